@@ -33,6 +33,9 @@ It is longer than Python's switch interval of 5 ms. This matters in a member emb
 waits for the GIL requests it only if it was not released for this interval, and polling the sockets releases it for too
 short a time to take it."""
 
+CANCEL_TIMEOUT_S: Final = 1.0
+"""Maximum time that a closing loop waits for cancelled coroutines. They normally need a few turns."""
+
 APART: Final = frozenset({Envelope, StartupProbe, Tick, _ActorStop})
 """Messages that are delivered through Pykka's hooks. All others go directly to the actor's handle."""
 
@@ -246,8 +249,17 @@ class LoopDispatcher:
         try:
             self.loop.run_forever()
         finally:
+            self._cancel_tasks()
             self.loop.run_until_complete(self.loop.shutdown_asyncgens())
             self.loop.close()
+
+    def _cancel_tasks(self) -> None:
+        """Let the remaining coroutines close their sockets, because a program that embeds a member lives on."""
+        tasks = asyncio.all_tasks(self.loop)
+        for task in tasks:
+            task.cancel()
+        if tasks:
+            self.loop.run_until_complete(asyncio.wait(tasks, timeout=CANCEL_TIMEOUT_S))
 
     def _drain(self) -> None:
         ready = self._ready

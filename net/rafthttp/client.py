@@ -213,6 +213,7 @@ class PeerClient:
         self._dial_timeout_s = dial_timeout_s
         self._local_address = local_address
         self._idle: dict[str, list[_Exchange]] = {}
+        self._is_closed = False
 
     async def dial(self, url: str, make: Callable[[], P]) -> P:
         """Connect a new protocol to the peer at *url*."""
@@ -270,7 +271,8 @@ class PeerClient:
             exchange.close()
 
     def close(self) -> None:
-        """Close the idle connections."""
+        """Close the idle connections now, and the others when their requests end."""
+        self._is_closed = True
         for idle in self._idle.values():
             for exchange in idle:
                 exchange.close()
@@ -289,7 +291,7 @@ class PeerClient:
             exchange.close()
             raise
         idle = self._idle.setdefault(url, [])
-        if exchange.usable and len(idle) < IDLE_PER_URL_MAX:
+        if exchange.usable and not self._is_closed and len(idle) < IDLE_PER_URL_MAX:
             idle.append(exchange)
         else:
             exchange.close()

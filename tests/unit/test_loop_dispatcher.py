@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import socket
 import threading
 from typing import TYPE_CHECKING, Any
 
@@ -326,3 +328,24 @@ def test_messages_between_actors_are_counted_on_demand(crashes: Crashes) -> None
     assert counts == [{}, {("Parrot", "Counter", "str"): 2, ("Parrot", "Counter", "int"): 1}]
     assert ended
     assert journal == ["before", "one", "two", 3, "last", "after"]
+
+
+def test_close_lets_waiting_coroutines_close_their_sockets(dispatcher):
+    """An embedded member may stop while it waits for the response of another member."""
+    waiting = threading.Event()
+    here, there = socket.socketpair()
+
+    async def request():
+        reader, writer = await asyncio.open_connection(sock=here)
+        try:
+            waiting.set()
+            await reader.read()
+        finally:
+            writer.close()
+
+    with here, there:
+        pending = asyncio.run_coroutine_threadsafe(request(), dispatcher.loop)
+        assert waiting.wait(WAIT_S)
+        dispatcher.close()
+        assert pending.cancelled()
+        assert here.fileno() == -1
