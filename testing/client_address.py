@@ -13,10 +13,11 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.client import Client
+from actcd.net.accepting import accept_connections, cancel_and_wait
 from actcd.proxy.tcpproxy.tcp_proxy import pass_on
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine, Sequence
+    from collections.abc import Sequence
 
     from actcd.testing.node import Node
 
@@ -68,38 +69,27 @@ class ClientAddresses:
         urls = []
         for node in nodes:
             listener = socket.create_server(("127.0.0.1", 0))
-            listener.setblocking(False)
             urls.append(f"{node.url.partition(':')[0]}://127.0.0.1:{listener.getsockname()[1]}")
-            self._loop.call_soon_threadsafe(self._run, self._accept(listener, client, node.port))
+            self._loop.call_soon_threadsafe(self._accept, listener, client, node.port)
         return ClientAddress(urls)
 
     def close(self) -> None:
         """Close all connections and listeners."""
-        asyncio.run_coroutine_threadsafe(self._end(), self._loop).result()
+        asyncio.run_coroutine_threadsafe(cancel_and_wait(self._tasks), self._loop).result()
         self._loop.call_soon_threadsafe(self._loop.stop)
         self._thread.join()
         self._loop.close()
 
-    def _run(self, work: Coroutine[None, None, None]) -> None:
-        task = self._loop.create_task(work)
+    def _accept(self, listener: socket.socket, client: str, port: int) -> None:
+        task = self._loop.create_task(
+            accept_connections(listener, lambda incoming, _: self._serve(incoming, client, port))
+        )
+        task.add_done_callback(lambda _: listener.close())
         self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
-
-    async def _end(self) -> None:
-        tasks = [*self._tasks]
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
-
-    async def _accept(self, listener: socket.socket, client: str, port: int) -> None:
-        with listener:
-            while True:
-                incoming, _ = await self._loop.sock_accept(listener)
-                self._run(self._serve(incoming, client, port))
 
     async def _serve(self, incoming: socket.socket, client: str, port: int) -> None:
         """Forward one connection, or close it if the node is unreachable."""
-        with incoming, socket.socket() as outgoing, suppress(OSError):
+        with socket.socket() as outgoing, suppress(OSError):
             for each in (incoming, outgoing):
                 each.setblocking(False)
                 each.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

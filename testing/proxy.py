@@ -6,11 +6,13 @@ members, whichever of them has dialled: streams carry messages from the dialled 
 
 import asyncio
 import re
+import socket
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
 
 from actcd.daemon.embed import reserve_port
+from actcd.net.accepting import accept_connections, cancel_and_wait
 
 READ_BYTES_MAX: Final = 1 << 16
 _SENDER: Final = re.compile(rb"x-server-from: ([0-9a-f]+)\r\n", re.IGNORECASE)
@@ -34,7 +36,6 @@ class Proxy:
         self._break: tuple[bytes, int, int] = (b"", 0, 0)
         self._changed = asyncio.Event()
         self._open: dict[asyncio.StreamWriter, str] = {}
-        self._serving: set[asyncio.Task[None]] = set()
         asyncio.run_coroutine_threadsafe(self._start(), loop).result(10.0)
 
     def block(self, senders: Sequence[str], *, everybody: bool = False) -> None:
@@ -65,16 +66,11 @@ class Proxy:
 
     async def _start(self) -> None:
         self.reservation.listen()
-        self.reservation.setblocking(False)
-        self._server = await asyncio.start_server(self._accept, sock=self.reservation)
+        self._accepting = asyncio.create_task(accept_connections(self.reservation, self._serve))
 
     async def _close(self) -> None:
-        self._server.close()
-        await asyncio.sleep(0)  # connections that were accepted before get their tasks
-        while self._serving:  # also those that still wait for a request, or for the member to accept
-            for task in self._serving:
-                task.cancel()
-            await asyncio.wait(self._serving)
+        await cancel_and_wait([self._accepting])
+        self.reservation.close()
 
     async def _block(self, senders: frozenset[str], *, everybody: bool) -> None:
         self._blocked, self._all_blocked = senders, everybody
@@ -87,12 +83,8 @@ class Proxy:
         self._changed.set()
         self._changed = asyncio.Event()
 
-    def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        task = self._loop.create_task(self._serve(reader, writer))
-        self._serving.add(task)
-        task.add_done_callback(self._serving.discard)
-
-    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _serve(self, incoming: socket.socket, _address: object) -> None:
+        reader, writer = await asyncio.open_connection(sock=incoming)
         try:
             await self._forward(reader, writer)
         finally:
@@ -106,15 +98,17 @@ class Proxy:
             if self._keeps_out(sender):
                 return
             there_reader, there_writer = await asyncio.open_connection("127.0.0.1", self._target_port)
-            if self._keeps_out(sender):  # it may have been blocked while the connection was opened
-                there_writer.transport.abort()
-                return
             self._open[writer] = self._open[there_writer] = sender
-            there_writer.write(head)
-            await asyncio.gather(
-                self._pump(reader, there_writer, sender, bytes_max=self._take_break(head)),
-                self._pump(there_reader, writer, sender, answers=True),
-            )
+            try:
+                if self._keeps_out(sender):  # it may have been blocked while the connection was opened
+                    return
+                there_writer.write(head)
+                async with asyncio.TaskGroup() as pumps:
+                    pumps.create_task(self._pump(reader, there_writer, sender, bytes_max=self._take_break(head)))
+                    pumps.create_task(self._pump(there_reader, writer, sender, answers=True))
+            finally:
+                del self._open[writer], self._open[there_writer]
+                there_writer.transport.abort()
 
     def _keeps_out(self, sender: str) -> bool:
         return self._all_blocked or sender in self._blocked
@@ -150,5 +144,4 @@ class Proxy:
                     writer.write(data)
                     await writer.drain()
         finally:
-            self._open.pop(writer, None)
             writer.transport.abort()

@@ -8,12 +8,12 @@ closed, because it would be forwarded in an endless loop.  Behaviour: etcd's ``g
 from __future__ import annotations
 
 import asyncio
-import errno
 import socket
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from actcd.config.durations import format_duration
+from actcd.net.accepting import accept_connections, cancel_and_wait
 from actcd.net.keep_alive import keep_alive
 
 if TYPE_CHECKING:
@@ -25,12 +25,8 @@ if TYPE_CHECKING:
 
 DIAL_TIMEOUT_S = 5.0
 CHUNK_BYTES_MAX = 1 << 16
-ACCEPT_PAUSE_S = 0.1
 KEEPALIVE_S = 15
 """Idle time after which the kernel checks whether the other end still exists (Go's default)."""
-
-_PASSING = {errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM, errno.ECONNABORTED}
-"""Temporary errors of accept(): resources that are free again when connections end, or a client that has left."""
 
 
 class TcpProxy:
@@ -44,40 +40,26 @@ class TcpProxy:
         self._dialling: dict[socket.socket, Remote] = {}
         self._outgoing: dict[object, Remote] = {}
         """The remotes of open connections, by the local address of the connection."""
-        self._tasks: set[asyncio.Task[None]] = set()
 
     async def run(self, listener: socket.socket) -> None:
         """Serve on *listener* until cancelled.  Raises OSError if the listener fails."""
-        loop = asyncio.get_running_loop()
-        listener.setblocking(False)
         self._logger.info("ready to proxy client requests", endpoints=[each.address for each in self._remotes.all])
-        monitor = loop.create_task(self._monitor())
+        monitor = asyncio.create_task(self._monitor())
         try:
-            while True:
-                try:
-                    incoming, address = await loop.sock_accept(listener)
-                except OSError as error:
-                    if error.errno not in _PASSING:
-                        raise
-                    self._logger.warning("cannot accept a connection; trying again", error=error.strerror)
-                    await asyncio.sleep(ACCEPT_PAUSE_S)
-                    continue
-                task = loop.create_task(self._serve(incoming, address))
-                self._tasks.add(task)
-                task.add_done_callback(self._tasks.discard)
+            await accept_connections(listener, self._serve, self._log_pause)
         finally:
-            for task in (monitor, *self._tasks):
-                task.cancel()
+            await cancel_and_wait([monitor])
+
+    def _log_pause(self, error: OSError) -> None:
+        self._logger.warning("cannot accept a connection; trying again", error=error.strerror)
 
     async def _serve(self, incoming: socket.socket, address: object) -> None:
         own = self._own(address)
         if own is not None:
-            incoming.close()
             self._deactivate(own, "it is this gateway itself")
             return
         outgoing = await self._dial_any()
         if outgoing is None:
-            incoming.close()
             return
         local = outgoing.getsockname()
         try:
@@ -85,7 +67,6 @@ class TcpProxy:
             await pass_on(incoming, outgoing)
         finally:
             self._outgoing.pop(local, None)
-            incoming.close()
             outgoing.close()
 
     def _own(self, address: object) -> Remote | None:

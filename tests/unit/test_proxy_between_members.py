@@ -3,7 +3,7 @@
 import asyncio
 import socket
 import threading
-from contextlib import closing
+from contextlib import closing, suppress
 
 import pytest
 
@@ -36,12 +36,36 @@ def test_close_ends_connections_that_are_not_forwarded_yet(loop, busy_port):
         closing(socket.create_connection(("127.0.0.1", proxy.port), timeout=10)) as waiting,
     ):
         waiting.sendall(b"GET /raft/stream HTTP/1.1\r\n\r\n")
-        while len(_tasks(loop)) < 2:
+        while len(_tasks(loop)) < 3:  # one accepts connections
             pass
         proxy.close()
         assert _tasks(loop) == set()
         for client in (silent, waiting):
             assert _received(client) == b""
+
+
+@pytest.mark.parametrize("turns", range(20))
+def test_close_leaves_nothing_open_at_any_step_of_a_new_connection(loop, turns):
+    """A socket that is left to the garbage collector fails a later test of the user's suite."""
+
+    async def connect_and_close():
+        client.connect(("127.0.0.1", proxy.port))
+        client.sendall(b"GET /raft/stream HTTP/1.1\r\n\r\n")
+        for _ in range(turns):
+            await asyncio.sleep(0)
+        await proxy._close()
+        return asyncio.all_tasks() - {asyncio.current_task()}
+
+    with socket.create_server(("127.0.0.1", 0)) as member, socket.socket() as client:
+        client.settimeout(10)
+        proxy = Proxy(loop, member.getsockname()[1])
+        assert asyncio.run_coroutine_threadsafe(connect_and_close(), loop).result(10) == set()
+        assert _received(client) == b""
+        member.setblocking(False)
+        with suppress(BlockingIOError), member.accept()[0] as forwarded:
+            forwarded.settimeout(10)
+            while _received(forwarded):
+                pass
 
 
 def _tasks(loop):

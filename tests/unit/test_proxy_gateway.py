@@ -121,7 +121,7 @@ def test_an_unavailable_member_is_skipped_and_retried() -> None:
         async with await member(there)():
             for _ in range(4):
                 assert await said_through(port, b"a") == b"A"
-            async with await asyncio.start_server(shouting, "127.0.0.1", gone_port):
+            with socket.create_server(("127.0.0.1", gone_port)):
                 await log.told("activated")
 
     with listening() as reserved:
