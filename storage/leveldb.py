@@ -14,32 +14,33 @@ the database follows all others, so that there is always a next key.
 from __future__ import annotations
 
 import os
-import time
 from contextlib import suppress
 from itertools import islice
-from struct import Struct
 from threading import Lock
 from typing import TYPE_CHECKING, Any, Final
 
 from actcd.core.mvcc.key_encoding import DEAD, LAYOUT, RECORDS, after, record_start
 from actcd.core.mvcc.open_snapshots import OpenSnapshots
 from actcd.core.mvcc.record import POINTER_TAG
+from actcd.core.mvcc.revived_rows import needs_check
 from actcd.storage import plyvel
 from actcd.storage.force_compaction import compaction_markers
 from actcd.storage.hard_links import HardLinks
 from actcd.storage.leveldb_reader import RECORDS_PREFIX, LevelDbReader, LevelDbSnapshot
 from actcd.storage.leveldb_repair import cut_torn_logs
 from actcd.storage.listing import Listing
-from actcd.storage.records.cleaning import GARBAGE_SHARE_MIN, choose
-from actcd.storage.records.log import LogEnd, RecordLog
-from actcd.storage.records.places import as_place, key_of_place
+from actcd.storage.records.cleaning import GARBAGE_SHARE_MIN, choose, rewrite
+from actcd.storage.records.log import RecordLog
+from actcd.storage.records.manifest import MANIFEST, MANIFEST_END, decode_row
+from actcd.storage.records.places import as_place
 from actcd.storage.records.segment import DamagedRecord
 from actcd.storage.schema import StorageError, check_layout
+from actcd.storage.split_keys import delete_split_keys
 from actcd.wal.datasync import sync_path
 from actcd.wal.errors import DISK_FULL_ERRNOS
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Callable, Iterable, Iterator
     from pathlib import Path
 
     from actcd.core.mvcc.backend import Reader
@@ -61,12 +62,9 @@ _FIRST_KEY: Final = b""
 _LAST_KEY: Final = b"\xff"
 """Key of the row that ends every scan."""
 _BEHIND_LAST_KEY: Final = b"\xff" * 8
-_LOG_END_KEY: Final = LAYOUT + b"records"
-_LOG_END: Final = Struct(">IIQ")
 _REMOVED_PER_BATCH: Final = 10_000
-READ_S_MAX: Final = 0.3
-"""Files that were written again are deleted after this time: a read on the loop takes milliseconds."""
-_NEVER: Final = (1 << 64, 0)
+_ROLL_TIMEOUT_S: Final = 2.0
+"""Maximum time for which a defragmentation waits for the batches of the last record file. They take 0.1 s."""
 
 
 class LevelDbBatch:
@@ -77,24 +75,20 @@ class LevelDbBatch:
         self._backend = backend
         self._rows = rows
         self._put_row = rows.put
-        self._frames: FrameBatch | None = None
+        self._frames: list[FrameBatch] = []
         self._removed: list[int] = []
         """Main revisions of removed records."""
 
     def put(self, key: bytes, value: bytes) -> None:
         """Set *key*."""
-        if key[0] != RECORDS_PREFIX:
+        if key[0] == RECORDS_PREFIX:
+            self.put_record(key, value)
+        else:
             self._put_row(key, value)
-            return
-        if self._frames is None:
-            self._frames = self._backend.log.begin(as_place(key)[0])
-        self._frames.add(key, value)
 
     def put_record(self, at: bytes, kv: bytes) -> bytes:
         """Set the record key *at*, and return the live row that refers to it."""
-        if self._frames is None:
-            self._frames = self._backend.log.begin(as_place(at)[0])
-        return self._frames.add(at, kv)
+        return self._backend.log.add(self._frames, at, kv)
 
     def delete(self, key: bytes) -> None:
         """Delete *key*."""
@@ -104,16 +98,11 @@ class LevelDbBatch:
         else:
             self._rows.delete(key)
 
-    def close(self) -> None:
-        """Accept no more changes."""
-        if self._frames is not None:
-            self._put_row(_LOG_END_KEY, _LOG_END.pack(*self._backend.log.close_batch(self._frames)))
-
     def write(self, *, sync: bool = False) -> None:
         """Write the changes: all of them or, after an error or a crash, none."""
-        self._backend.write_batch(self._frames, self._rows, sync=sync)
-        for main in self._removed:
-            self._backend.log.note_removed(main)
+        self._backend.write_batch(self._frames, self._removed, self._rows)
+        if sync:
+            self._backend.sync()
         self.written = True
 
 
@@ -129,23 +118,20 @@ class LevelDbBackend(LevelDbReader):
         self._second_names = HardLinks(directory)
         self._second_names.clear()
         self.open_snapshots = OpenSnapshots()
-        self._has_counted_removed = False
+        self._writing = Lock()
+        """Held during each write, so that the files of the record log and their manifest change together."""
         self._cleaning = Lock()
-        """Held while record files are rewritten or deleted. Two threads do this if a client requests a
-        defragmentation."""
-        self._replaced: list[tuple[int, RecordSegment]] = []
-        """Record files that were rewritten, each with the number of the newest snapshot that may still read it."""
+        """Held while record files are rewritten or deleted, which three threads may do. Acquired before _writing."""
 
     def open_log(self) -> None:
         """Open the record log. Raises OSError or DamagedRecord."""
-        end = self._source.get(_LOG_END_KEY)
-        log_end = LogEnd(1, 0, 0) if end is None else LogEnd(*_LOG_END.unpack(end))
-        self.log = RecordLog(self._directory / RECORDS_FOLDER, log_end, durable=self._durable)
+        manifest = [decode_row(value) for value in self.scan_values(MANIFEST, MANIFEST_END)]
+        self.log = RecordLog(self._directory / RECORDS_FOLDER, manifest, durable=self._durable)
         self._has_log = True
         self._has_old_records = next(self.scan_rows(RECORDS, after(RECORDS)), None) is not None
 
     def snapshot(self) -> Reader:
-        """Return a snapshot of the store for one other thread. Its contents use disk space until it is dropped."""
+        """Return a snapshot of the store. Its contents use disk space until it is dropped."""
         rows = self._source.iterator(verify_checksums=True)
         return LevelDbSnapshot(rows, self.log_start, self.log.snapshot(), self.open_snapshots.add())
 
@@ -161,37 +147,57 @@ class LevelDbBackend(LevelDbReader):
                 batch.delete(key)
             else:
                 batch.put(key, value)
-        batch.close()
         batch.write(sync=sync)
 
-    def write_batch(self, frames: FrameBatch | None, rows: Any, *, sync: bool) -> None:
-        """Write one batch. The records are first, so that after a power loss no row refers to a missing one."""
-        if frames is not None:
-            try:
-                self.log.write(frames)
-            except OSError as error:
-                if error.errno not in DISK_FULL_ERRNOS:
-                    raise
-                self._make_room()
-                self.log.write(frames)
+    def write_batch(self, frames: list[FrameBatch], removed: list[int], rows: Any) -> None:
+        """Write one batch. The records are first, so that after a power loss no row refers to a missing one.
+
+        *removed* has the main revision of each record that *rows* marks as deleted.
+        """
+        with self._writing:
+            changed = {self._write_frames(each) for each in frames}
+            for main in removed:
+                segment = self.log.reader.segment_of(main)
+                if segment is not None:
+                    segment.dead_count += 1
+                    changed.add(segment)
+            for segment in changed:
+                rows.put(segment.row.key, segment.row.value)
+            self._write_rows(rows)
+
+    def _write_frames(self, frames: FrameBatch) -> RecordSegment:
+        try:
+            return self.log.write(frames)
+        except OSError as error:
+            if error.errno not in DISK_FULL_ERRNOS:
+                raise
+            self._make_room()
+            return self.log.write(frames)
+
+    def _write_rows(self, rows: Any) -> None:
         try:
             rows.write()
         except plyvel.IOError as error:
             if not any(os.strerror(number) in str(error) for number in DISK_FULL_ERRNOS):
                 raise
-            self._write_in_new_log(rows.write)
-        if sync:
-            self.sync()
+            # LevelDB's log may contain a part of the batch, after which nothing could be read: start a new one.
+            self._make_room()
+            self._write_tables()
+            rows.write()
 
-    def _write_in_new_log(self, write: Callable[[], None]) -> None:
-        """Repeat a write of LevelDB after the disk was full.
+    def _delete_rows(self, keys: Iterator[bytes]) -> None:
+        while some := list(islice(keys, _REMOVED_PER_BATCH)):
+            rows = self._source.write_batch()
+            for key in some:
+                rows.delete(key)
+            self.write_batch([], [], rows)
 
-        The log may contain a part of the batch, after which nothing could be read. A compaction, here of an empty
-        range, starts a new log, and deletes the old one when everything before that part is in a table.
-        """
-        self._make_room()
-        self._source.compact_range(start=_BEHIND_LAST_KEY, stop=_BEHIND_LAST_KEY)
-        write()
+    def _row_keys(self, start: bytes, stop: bytes) -> Iterator[bytes]:
+        """Return the keys of LevelDB's rows as they are now."""
+        keys: Iterator[bytes] = self._source.iterator(
+            start=start, stop=stop, include_value=False, fill_cache=False, verify_checksums=True
+        )
+        return keys
 
     def live_row(self, at: bytes) -> bytes:
         """Return the live row that refers to the record *at*."""
@@ -199,17 +205,14 @@ class LevelDbBackend(LevelDbReader):
 
     def clear(self) -> None:
         """Delete everything except for the description of the store."""
-        end = self.log.clear()
-        self.write([(_LOG_END_KEY, _LOG_END.pack(*end))], sync=True)
-        self.log.discard()
-        self._has_old_records = False
-        for start, stop in ((_FIRST_KEY, LAYOUT), (after(LAYOUT), _LAST_KEY)):
-            keys = self._source.iterator(start=start, stop=stop, include_value=False)
-            while removed := list(islice(keys, _REMOVED_PER_BATCH)):
-                rows = self._source.write_batch()
-                for key in removed:
-                    rows.delete(key)
-                rows.write()
+        with self._cleaning:
+            self._delete_rows(self._row_keys(MANIFEST, MANIFEST_END))
+            self.sync()
+            self.log.clear()
+            self.log.delete_obsolete()
+            self._has_old_records = False
+            self._delete_rows(self._row_keys(_FIRST_KEY, LAYOUT))
+            self._delete_rows(self._row_keys(after(LAYOUT), _LAST_KEY))
 
     def size_bytes(self) -> int:
         """Return the total size of all files, without those that have only second names."""
@@ -236,86 +239,57 @@ class LevelDbBackend(LevelDbReader):
         """Merge the tables of a range, and delete the files that this replaces."""
         start, stop = start or _FIRST_KEY, stop or _BEHIND_LAST_KEY  # plyvel does not pass None on to LevelDB correctly
         self._write_tables()
-        marks = self._source.write_batch()
-        for mark in compaction_markers(self._source.approximate_size, start, stop):
-            marks.delete(mark)
-        marks.write()
+        self._delete_rows(compaction_markers(self._source.approximate_size, start, stop))
         if start <= RECORDS < stop:
+            self._finish_last_file()
             # The files with the most garbage first: on a full disk they make room for the others.
             for garbage_share in (1.0, GARBAGE_SHARE_MIN, 0.0):
-                self._clean_all_records(garbage_share)
+                for _ in range(len(self.log.segments)):  # a compaction may add garbage all the time
+                    if not self._clean(garbage_share):
+                        break
         self._source.compact_range(start=start, stop=stop)
         self._write_tables()
 
-    def _clean_all_records(self, garbage_share: float) -> None:
-        runs_count = 0
-        while self._clean_locked(garbage_share):
-            runs_count += 1
-        if runs_count:
-            time.sleep(READ_S_MAX)  # reads on the loop that began with the old files
-            with self._cleaning:
-                self._delete_replaced()
+    def _finish_last_file(self) -> None:
+        """Complete the last record file if it has garbage, because only complete files are cleaned."""
+        segments = self.log.segments
+        if segments and segments[-1].dead_count and self.log.roll(_ROLL_TIMEOUT_S) == segments[-1].number:
+            with self._writing:
+                segments[-1].finish()
 
-    def _clean_locked(self, garbage_share: float) -> bool:
-        with self._cleaning:
-            return self._clean_records(garbage_share, whole=True)
-
-    def _clean_records(self, garbage_share: float, *, whole: bool = False) -> bool:
+    def _clean(self, garbage_share: float) -> bool:
         """Rewrite some record files without their deleted records. Return False if there was nothing to do."""
-        if not self._has_counted_removed:
-            self._has_counted_removed = True
-            for key in self._source.iterator(start=DEAD, stop=after(DEAD), include_value=False, fill_cache=False):
-                self.log.note_removed(as_place(key)[0])
-        if not choose(self.log.segments, garbage_share):
-            return False
-        self.sync()  # if a power loss reverts a deletion, its record must still exist
-        newest = self.open_snapshots.newest
-        before = set(self.log.replaced)
+        with self._cleaning:
+            run = choose(self.log.segments, garbage_share)
+            cleaned = bool(run) and self._rewrite(run)
+            run.clear()  # files are deleted only after their last reference
+            self.log.delete_obsolete()
+            return cleaned
+
+    def _rewrite(self, run: list[RecordSegment]) -> bool:
+        """Replace the files of *run* by one. Return False if the disk has no room for it."""
+        start, stop = DEAD + record_start(run[0].first)[1:], DEAD + record_start(run[-1].last + 1)[1:]
+        with self._writing:  # the marks and their number are of one moment
+            marks, used_marks = self._row_keys(start, stop), self._row_keys(start, stop)
+            marks_count = sum([segment.dead_count for segment in run])
         try:
-            gone = self.log.clean(self._find_dead, garbage_share, whole=whole)
+            made = rewrite(self.log, run, map(as_place, marks))
         except OSError as error:
             if error.errno not in DISK_FULL_ERRNOS:
                 raise
-            return False  # the old files stay, and are cleaned when there is room
-        if gone is None:
             return False
-        self._replaced += [(newest, segment) for segment in self.log.replaced if segment not in before]
-        for begin in range(0, len(gone), _REMOVED_PER_BATCH):
+        with self._writing:
+            made.dead_count = sum([segment.dead_count for segment in run]) - marks_count
             rows = self._source.write_batch()
-            for main, place in gone[begin : begin + _REMOVED_PER_BATCH]:
-                rows.delete(DEAD + key_of_place(main, place)[1:])
-            rows.write()
+            for segment in run:
+                rows.delete(segment.row.key)
+            rows.put(made.row.key, made.row.value)
+            self._write_rows(rows)
+            self.log.replace(run, made)
+        self.sync()
+        self.log.retire(run)
+        self._delete_rows(used_marks)
         return True
-
-    def _find_dead(self, start: int, stop: int, gone: list[tuple[int, int]]) -> Callable[[int, int], bool]:
-        """Return a function that tells for ascending keys between two main revisions whether they were deleted."""
-        rows = self._source.iterator(
-            start=DEAD + record_start(start)[1:],
-            stop=DEAD + record_start(stop)[1:],
-            include_value=False,
-            fill_cache=False,
-            verify_checksums=True,
-        )
-        dead = map(as_place, rows)
-        next_dead = next(dead, _NEVER)
-
-        def is_dead(main: int, place: int) -> bool:
-            nonlocal next_dead
-            while next_dead < (main, place):
-                next_dead = next(dead, _NEVER)
-            if next_dead != (main, place):
-                return False
-            gone.append(next_dead)
-            return True
-
-        return is_dead
-
-    def _delete_replaced(self) -> None:
-        """Delete replaced record files that no snapshot can read any more."""
-        free = [segment for newest, segment in self._replaced if self.open_snapshots.all_after(newest)]
-        if free:
-            self._replaced = [item for item in self._replaced if item[1] not in free]
-            self.log.remove_replaced(free)
 
     def _write_tables(self) -> None:
         """Make LevelDB write its log to a table, and delete replaced files that were still in use before."""
@@ -324,9 +298,7 @@ class LevelDbBackend(LevelDbReader):
     def purge_obsolete_files(self) -> None:
         """Free the blocks of files that LevelDB has deleted, and clean the record log."""
         self._second_names.update()
-        with self._cleaning:
-            self._delete_replaced()  # before new ones are replaced, so that short reads have ended by the next call
-            self._clean_records(GARBAGE_SHARE_MIN)
+        self._clean(GARBAGE_SHARE_MIN)
 
     def close(self) -> None:
         """Close the database, which releases its lock, and delete the second names of its files."""
@@ -346,7 +318,6 @@ class LevelDbBackend(LevelDbReader):
         for entry in os.scandir(self._directory):
             if entry.name.endswith(".log"):
                 _sync(entry.path)
-        _sync(str(self._directory / RECORDS_FOLDER))
         _sync(str(self._directory))
 
 
@@ -389,7 +360,10 @@ def open_leveldb(
         _sync(str(directory.parent))
     try:
         check_layout(backend, str(directory))
+        if needs_check(backend):
+            delete_split_keys(database)
         backend.open_log()
+        backend.sync()  # the name of the record log's folder
         if backend.get(_LAST_KEY) is None:
             backend.write([(_LAST_KEY, b"")])
     except StorageError:

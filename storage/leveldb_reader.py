@@ -7,6 +7,7 @@ older records in LevelDB, too.
 from __future__ import annotations
 
 from itertools import islice
+from threading import Lock
 from typing import TYPE_CHECKING, Any, Final
 
 from actcd.core.mvcc.key_encoding import DEAD, RECORDS, after
@@ -42,29 +43,34 @@ class LevelDbReader:
         """The first main revision whose records are in the log; 0 if all are."""
         return self.log.first if self._has_old_records else 0
 
+    @property
+    def records(self) -> RecordReader:
+        """Take it after the marks of deleted records, which are removed once the files no longer have these."""
+        return self.log.reader
+
     def get(self, key: bytes) -> bytes | None:
         """Return the value of *key*, or None."""
         if key[0] != RECORDS_PREFIX or as_place(key)[0] < self.log_start:
             found: bytes | None = self._source.get(key, verify_checksums=True)
             return found
-        if self._source.get(DEAD + key[1:]) is not None:
+        if self._source.get(DEAD + key[1:], verify_checksums=True) is not None:
             return None
-        return self.log.reader.get(key)
+        return self.records.get(key)
 
     def resolve(self, rows: list[bytes]) -> list[bytes]:
         """Return the records that live *rows* refer to."""
-        return resolve(rows, self.log_start, self.log.reader, self.get)
+        return resolve(rows, self.log_start, self.records, self.get)
 
     def scan(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[tuple[bytes, bytes]]:
         """Return keys and values in order."""
         if start[:1] == RECORDS:
-            return scan_records(self, self.log_start, self.log.reader, start, stop, reverse=reverse)
+            return scan_records(self, self.log_start, start, stop, reverse=reverse)
         return self.scan_rows(start, stop, reverse=reverse)
 
     def scan_keys(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[bytes]:
         """Return the keys in order."""
         if start[:1] == RECORDS:
-            return scan_record_keys(self, self.log_start, self.log.reader, start, stop, reverse=reverse)
+            return scan_record_keys(self, self.log_start, start, stop, reverse=reverse)
         # LevelDB reads the values nevertheless, but does not cache them, which leaves the cache to reads that need
         # values.
         found: Iterator[bytes] = self._source.iterator(
@@ -106,33 +112,35 @@ class LevelDbReader:
 
 
 class LevelDbSnapshot:
-    """Rows and records at one point in time, for one thread at a time. All reads use the same iterator."""
+    """Rows and records at one point in time. All reads, on any thread, use the same iterator."""
 
     def __init__(self, rows: Any, first: int, records: RecordReader, hold: SnapshotHandle) -> None:
         self._rows = rows
         self._first = first
-        self._records = records
+        self.records = records
         self._hold = hold
+        self._moving = Lock()
 
     def get(self, key: bytes) -> bytes | None:
         """Return the value of *key*, or None."""
         if key[0] != RECORDS_PREFIX or as_place(key)[0] < self._first:
             return self._get_row(key)
-        return self._records.get(key) if self._get_row(DEAD + key[1:]) is None else None
+        return self.records.get(key) if self._get_row(DEAD + key[1:]) is None else None
 
     def _get_row(self, key: bytes) -> bytes | None:
-        self._rows.seek(key)
-        found = next(self._rows, None)
+        with self._moving:
+            self._rows.seek(key)
+            found = next(self._rows, None)
         return found[1] if found is not None and found[0] == key else None
 
     def resolve(self, rows: list[bytes]) -> list[bytes]:
         """Return the records that live *rows* refer to."""
-        return resolve(rows, self._first, self._records, self.get)
+        return resolve(rows, self._first, self.records, self.get)
 
     def scan(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[tuple[bytes, bytes]]:
         """Return keys and values in order."""
         if start[:1] == RECORDS:
-            return scan_records(self, self._first, self._records, start, stop, reverse=reverse)
+            return scan_records(self, self._first, start, stop, reverse=reverse)
         return self.scan_rows(start, stop, reverse=reverse)
 
     def scan_rows(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[tuple[bytes, bytes]]:
@@ -140,10 +148,8 @@ class LevelDbSnapshot:
         if reverse:
             yield from self._scan_back(start, stop)
             return
-        rows = self._rows
         while start < stop:
-            rows.seek(start)
-            some = list(islice(rows, _ROWS_AT_A_TIME))
+            some = self._rows_from(start)
             if not some or some[-1][0] >= stop:
                 for item in some:
                     if item[0] >= stop:
@@ -155,20 +161,26 @@ class LevelDbSnapshot:
 
     def _scan_back(self, start: bytes, stop: bytes) -> Iterator[tuple[bytes, bytes]]:
         while start < stop:
+            found = self._row_before(stop)
+            if found is None or found[0] < start:
+                return
+            yield found
+            stop = found[0]
+
+    def _rows_from(self, start: bytes) -> list[tuple[bytes, bytes]]:
+        with self._moving:
+            self._rows.seek(start)
+            return list(islice(self._rows, _ROWS_AT_A_TIME))
+
+    def _row_before(self, stop: bytes) -> tuple[bytes, bytes] | None:
+        with self._moving:
             self._rows.seek(stop)
-            try:
-                key, value = self._rows.prev()
-            except StopIteration:
-                return
-            if key < start:
-                return
-            yield key, value
-            stop = key
+            return next(iter(self._rows.prev, None), None)
 
     def scan_keys(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[bytes]:
         """Return the keys in order."""
         if start[:1] == RECORDS:
-            return scan_record_keys(self, self._first, self._records, start, stop, reverse=reverse)
+            return scan_record_keys(self, self._first, start, stop, reverse=reverse)
         return _keys(self.scan_rows(start, stop, reverse=reverse))
 
     def scan_values(self, start: bytes, stop: bytes) -> Iterator[bytes]:
@@ -203,7 +215,6 @@ def _from_first_layout(row: bytes, first: int, get: Callable[[bytes], bytes | No
 def scan_records(
     rows: LevelDbReader | LevelDbSnapshot,
     first: int,
-    records: RecordReader,
     start: bytes,
     stop: bytes,
     *,
@@ -211,7 +222,7 @@ def scan_records(
 ) -> Iterator[tuple[bytes, bytes]]:
     """Yield keys and KeyValues: first those before *first*, which are rows of LevelDB, then those in the log."""
     if reverse:  # rare, and only for a few records
-        for key in scan_record_keys(rows, first, records, start, stop, reverse=True):
+        for key in scan_record_keys(rows, first, start, stop, reverse=True):
             kv = rows.get(key)
             if kv is not None:
                 yield key, kv
@@ -220,7 +231,7 @@ def scan_records(
         yield from rows.scan_rows(start, stop)
     removed = rows.scan_rows(DEAD + start[1:], _dead_stop(stop))
     next_removed = next(removed, None)
-    for item in records.scan(as_place(start), as_place(stop)):
+    for item in rows.records.scan(as_place(start), as_place(stop)):
         key = item[0]
         while next_removed is not None and next_removed[0][1:] < key[1:]:
             next_removed = next(removed, None)
@@ -231,7 +242,6 @@ def scan_records(
 def scan_record_keys(
     rows: LevelDbReader | LevelDbSnapshot,
     first: int,
-    records: RecordReader,
     start: bytes,
     stop: bytes,
     *,
@@ -243,7 +253,7 @@ def scan_record_keys(
         yield from _keys(rows.scan_rows(start, stop))
     removed = rows.scan_rows(DEAD + start[1:], _dead_stop(stop), reverse=reverse)
     next_removed = next(removed, None)
-    for key in records.scan_keys(as_place(start), as_place(stop), reverse=reverse):
+    for key in rows.records.scan_keys(as_place(start), as_place(stop), reverse=reverse):
         while next_removed is not None and (
             next_removed[0][1:] > key[1:] if reverse else next_removed[0][1:] < key[1:]
         ):

@@ -14,6 +14,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX, Bucket
+from actcd.core.mvcc.revived_rows import CHECK_MARK
 from actcd.storage.bbolt.load import import_into
 from actcd.storage.bbolt.pages import BoltError
 from actcd.storage.bbolt.status import read_status
@@ -108,19 +109,19 @@ def replace_store(
     """Durably replace the contents of *backend* by those of the file at *path*, then delete the file.
 
     *conf_state* is used if the file does not contain one, and *members* replace those in the file. Slow. No other
-    thread may write at the same time; existing views do not change. After a BoltError or OSError, the store has no
+    thread may write at the same time; pinned views do not change. After a BoltError or OSError, the store has no
     applied index.
     """
 
-    def told() -> Iterator[tuple[bytes, bytes | None]]:
+    def last_changes() -> Iterator[tuple[bytes, bytes | None]]:
         for member in members:
             yield Bucket.MEMBERS.prefix + member.hex_id.encode(), member.to_json()
         if backend.get(_CONF_STATE) is None:
             yield _CONF_STATE, conf_state
 
-    backend.write([(APPLIED_INDEX, None)], sync=True)
+    backend.write([(APPLIED_INDEX, None), (CHECK_MARK, None)], sync=True)  # the check is only for the first layout
     backend.clear()
-    import_into(path, backend, last=told, fs=fs)
+    import_into(path, backend, last=last_changes, fs=fs)
     fs.remove_in_pieces(path)
 
 

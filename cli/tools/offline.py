@@ -159,12 +159,8 @@ def _shadow(source: Path, target: Path) -> None:
     records = source / RECORDS_FOLDER
     if records.is_dir():
         (target / RECORDS_FOLDER).mkdir()
-        paths = sorted(records.iterdir())
-        for path in paths:
-            if path.stem == paths[-1].stem:  # new records are appended to the last file
-                shutil.copyfile(path, target / RECORDS_FOLDER / path.name)
-            else:
-                (target / RECORDS_FOLDER / path.name).symlink_to(path.resolve())
+        for path in records.iterdir():
+            (target / RECORDS_FOLDER / path.name).symlink_to(path.resolve())
     for entry in os.scandir(source):
         if entry.name.endswith(_NEVER_CHANGED):
             (target / entry.name).symlink_to(Path(entry.path).resolve())

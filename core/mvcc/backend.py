@@ -53,8 +53,8 @@ class Reader(Protocol):
 class Batch(Protocol):
     """Changes that are written atomically.
 
-    One thread fills all batches of a backend. It closes each batch before it fills the next one. Another thread may
-    write closed batches, in the same order.
+    One thread fills all batches of a backend, one after the other. Another thread may write complete batches, in the
+    same order.
     """
 
     written: bool
@@ -68,9 +68,6 @@ class Batch(Protocol):
 
     def delete(self, key: bytes) -> None:
         """Delete *key*."""
-
-    def close(self) -> None:
-        """Accept no more changes."""
 
     def write(self, *, sync: bool = False) -> None:
         """Write the changes: all of them or, after an error or a crash, none.
@@ -89,7 +86,7 @@ class Backend(Reader, Protocol):
     """The snapshots that are still in use."""
 
     def snapshot(self) -> Reader:
-        """Return a snapshot of the map, for one thread at a time. Later writes do not change it."""
+        """Return a snapshot of the map, for any threads. Later writes do not change it."""
 
     def batch(self) -> Batch:
         """Return an empty batch."""
@@ -191,10 +188,6 @@ class ListedBatch(Batch):
     @override
     def delete(self, key: bytes) -> None:
         self._changes.append((key, None))
-
-    @override
-    def close(self) -> None:
-        pass
 
     @override
     def write(self, *, sync: bool = False) -> None:

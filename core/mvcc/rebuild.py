@@ -33,7 +33,7 @@ BATCH_SIZE_BYTES = 1 << 20
 """Size of a write, which is large enough to make the overhead of a batch negligible."""
 
 ROWS_PER_BATCH = 10_000
-_DOUBTED = LAYOUT + b"doubted"
+REBUILD_MARK = LAYOUT + b"doubted"
 
 
 def rebuild(backend: Backend) -> Iterator[tuple[str, int]]:
@@ -68,12 +68,12 @@ def delete_in_batches(backend: Backend, keys: Iterable[bytes]) -> None:
 
 def mark_for_rebuild(backend: Backend) -> None:
     """Durably mark the derived rows as invalid, so that the next start derives them again."""
-    backend.write([(_DOUBTED, b"")], sync=True)
+    backend.write([(REBUILD_MARK, b"")], sync=True)
 
 
 def needs_rebuild(reader: Reader) -> bool:
     """Return whether mark_for_rebuild() was called, and rebuild_in_place() has not finished since."""
-    return reader.get(_DOUBTED) is not None
+    return reader.get(REBUILD_MARK) is not None
 
 
 def rebuild_in_place(backend: Backend) -> None:
@@ -83,7 +83,7 @@ def rebuild_in_place(backend: Backend) -> None:
     for _ in rebuild(backend):
         pass
     backend.sync()
-    backend.write([(_DOUBTED, None)], sync=True)
+    backend.write([(REBUILD_MARK, None)], sync=True)
 
 
 class _Derivation:

@@ -13,33 +13,37 @@ from typing import TYPE_CHECKING
 
 from actcd.core.mvcc.integrity_check import iter_keys, weight
 from actcd.core.mvcc.key_encoding import (
+    ATTACHED,
     CURRENT,
     HISTORY,
     LAYOUT,
     RECORDS,
     after,
+    attached_parts,
     history_key,
     record_key_of_history,
     record_revision,
 )
-from actcd.core.mvcc.rebuild import delete_in_batches, mark_for_rebuild
-from actcd.core.mvcc.record import key_of, revision_of_row
+from actcd.core.mvcc.rebuild import REBUILD_MARK, needs_rebuild
+from actcd.core.mvcc.record import decode_kv, key_of, revision_of_row, untagged
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from actcd.core.mvcc.backend import Backend, Reader
 
-_UNCHECKED = LAYOUT + b"unchecked"
+CHECK_MARK = LAYOUT + b"unchecked"
 """Exists until a store of the first layout has been checked."""
 
 
 def mark_for_check(backend: Backend) -> None:
     """Record that the rows have not been checked yet."""
-    backend.write([(_UNCHECKED, b"")], sync=True)
+    backend.write([(CHECK_MARK, b"")], sync=True)
 
 
 def needs_check(reader: Reader) -> bool:
     """Return whether mark_for_check() was called, and remove_revived() has not ended since."""
-    return reader.get(_UNCHECKED) is not None
+    return reader.get(CHECK_MARK) is not None
 
 
 def remove_revived(backend: Backend) -> int:
@@ -48,6 +52,16 @@ def remove_revived(backend: Backend) -> int:
     If there are any, the store is also marked, so that the remaining rows are derived again. This takes some
     microseconds per key.
     """
+    # An interrupted rebuild has left records without derived rows, which were not deleted.
+    revived = set() if needs_rebuild(backend) else _find_revived(backend)
+    changes: dict[bytes, bytes | None] = dict.fromkeys([*revived, CHECK_MARK])
+    if revived:
+        changes[REBUILD_MARK] = b""
+    backend.write(changes.items(), sync=True)
+    return len(revived)
+
+
+def _find_revived(backend: Reader) -> set[bytes]:
     revived: set[bytes] = set()
     difference = sum(weight(*record_revision(at)) for at in backend.scan_keys(RECORDS, after(RECORDS)))
     for key, row, history in iter_keys(backend):
@@ -61,11 +75,16 @@ def remove_revived(backend: Backend) -> int:
     if difference:
         revived.update(_unpaired(backend))
     revived.update([record_key_of(backend, at) for at in revived if at.startswith(HISTORY)])
-    if revived:
-        mark_for_rebuild(backend)
-        delete_in_batches(backend, sorted(revived))
-    backend.write([(_UNCHECKED, None)], sync=True)
-    return len(revived)
+    # The rebuild that follows any finding also replaces the attachments.
+    return revived or set(_stale_attachments(backend))
+
+
+def _stale_attachments(backend: Reader) -> Iterator[bytes]:
+    for at in backend.scan_keys(ATTACHED, after(ATTACHED)):
+        lease, key = attached_parts(at)
+        row = backend.get(CURRENT + key)
+        if row is None or decode_kv(untagged(backend.resolve([row])[0])).lease != lease:
+            yield at
 
 
 def record_key_of(reader: Reader, history: bytes) -> bytes:

@@ -108,8 +108,8 @@ class LayeredReader:
         return self._committed.scan_values(start, stop)
 
     def pin(self) -> LayeredReader:
-        """Return this reader, which does not change."""
-        return self
+        """Return a reader of the same state for one other thread."""
+        return LayeredReader(self._committed, [layer.copy() for layer in self._layers], self.revision)
 
     def finder(self) -> Find:
         """Return a function that finds the last key of a range, including rows staged until its call."""
@@ -238,7 +238,6 @@ class WriteBuffer(LayeredReader):
         """Return everything staged as a batch to be written, and start the next one."""
         assert self._sealed is None, "one batch at a time"
         batch = self.batch
-        batch.close()
         self._sealed_batch = batch
         self._sealed = self.staged
         self.staged = Generation()

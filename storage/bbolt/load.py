@@ -37,7 +37,7 @@ _LEASE = re.compile(rb"\x30%b" % _NUMBER)
 _PUT_KEY_SIZE_BYTES = 17
 _TOMBSTONE_KEY_SIZE_BYTES = 18
 _META_SIZES_BYTES = {b"consistent_index": 8, b"term": 8, b"scheduledCompactRev": 17, b"finishedCompactRev": 17}
-_SUB_MAX = (1 << 32) - 1
+_SUB_MAX = (1 << 31) - 1
 _KNOWN = {bucket.bucket_name.encode(): bucket for bucket in Bucket}
 
 

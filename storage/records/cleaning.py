@@ -1,22 +1,22 @@
 """Free the space of deleted records: files with many of them are rewritten without them.
 
-Neighbouring files are merged, so that the log stays in the order of revisions. The new file gets its final name only
-when it is complete and durable. The name identifies the files that it replaces, and a start deletes those. Reads and
-writes continue during this time, because the source files do not change.
+Neighbouring files are merged, so that the log stays in the order of revisions. The new file enters the manifest
+when it is complete and durable. Reads and writes continue during this time, because the source files do not change.
 """
 
 from __future__ import annotations
 
-import os
 import time
 from typing import TYPE_CHECKING, Final
 
-from actcd.storage.records.segment import HEADER_SIZE_BYTES, SEGMENT_SIZE_BYTES, RecordSegment
+from actcd.storage.records.places import BEHIND_ALL
+from actcd.storage.records.segment import HEADER_SIZE_BYTES, SEGMENT_SIZE_BYTES, SPAN_MAX, RecordSegment, segment_path
 from actcd.wal.datasync import sync_path
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-    from pathlib import Path
+    from collections.abc import Iterator, Sequence
+
+    from actcd.storage.records.log import RecordLog
 
 GARBAGE_SHARE_MIN: Final = 0.5
 """A file is rewritten when at least this fraction of its records is deleted. So each byte is copied once at most, on
@@ -37,48 +37,59 @@ def choose(segments: Sequence[RecordSegment], garbage_share: float) -> list[Reco
     """Return neighbouring files that should be rewritten as one of limited size; empty if there are none."""
     run: list[RecordSegment] = []
     worthwhile = False
-    left_bytes = 0.0
+    live_bytes = 0
     for segment in segments:
-        count, dead_count = len(segment), segment.dead_count
-        is_garbage = dead_count > 0 and dead_count >= garbage_share * count
-        own_bytes = segment.end * (1 - dead_count / count) if count else 0.0
-        if (is_garbage or own_bytes < SMALL_SIZE_BYTES) and left_bytes + own_bytes <= SEGMENT_SIZE_BYTES:
+        is_garbage = segment.dead_count > 0 and segment.dead_count >= garbage_share * len(segment)
+        is_wanted = segment.is_complete and (is_garbage or segment.live_bytes < SMALL_SIZE_BYTES)
+        if run and not (
+            is_wanted
+            and live_bytes + segment.live_bytes <= SEGMENT_SIZE_BYTES
+            and segment.last - run[0].first < SPAN_MAX
+        ):
+            if worthwhile:
+                return run
+            run, live_bytes = [], 0
+        if is_wanted:
             run.append(segment)
-            left_bytes += own_bytes
+            live_bytes += segment.live_bytes
             worthwhile = worthwhile or is_garbage or len(run) == SMALL_FILES_MAX
-        elif worthwhile:
-            return run
-        else:
-            run, left_bytes = [], 0.0
     return run if worthwhile else []
 
 
-def rewrite(
-    run: Sequence[RecordSegment], path: Path, number: int, is_dead: Callable[[int, int], bool], *, durable: bool
-) -> RecordSegment:
-    """Write the live records of the files in *run* to a new file at *path*. Raises OSError or DamagedRecord.
+def rewrite(log: RecordLog, run: Sequence[RecordSegment], dead: Iterator[tuple[int, int]]) -> RecordSegment:
+    """Return a new, durable file with the live records of the files in *run*. Raises OSError.
 
-    *is_dead* is called with the main revision and place of each record, in ascending order.
+    *dead* yields main revision and place of the deleted records, in ascending order.
     """
-    unfinished = path.with_suffix(".part")
-    made = RecordSegment.create(unfinished, number, run[0].first)
+    number, first, deleted = log.next_number(), run[0].first, _Deleted(dead)
     try:
+        made = RecordSegment.create(log.folder, number, first)
         for segment in run:
-            _copy_live(segment, made, is_dead)
-        made.finish(durable=durable)
+            _copy_live(segment, made, deleted)
+        if log.durable:
+            made.sync()
+            sync_path(log.folder)
     except OSError:
-        unfinished.unlink(missing_ok=True)
-        unfinished.with_suffix(".index").unlink(missing_ok=True)
+        segment_path(log.folder, number, first).unlink(missing_ok=True)
         raise
-    unfinished.with_suffix(".index").replace(path.with_suffix(".index"))
-    unfinished.replace(path)
-    if durable:
-        sync_path(path.parent)
-    made.path = path
+    made.finish()
     return made
 
 
-def _copy_live(source: RecordSegment, target: RecordSegment, is_dead: Callable[[int, int], bool]) -> None:
+class _Deleted:
+    """A sorted stream of deleted records, which is queried in the same order."""
+
+    def __init__(self, dead: Iterator[tuple[int, int]]) -> None:
+        self._dead = dead
+        self._main = self._place = -1
+
+    def has(self, main: int, place: int) -> bool:
+        while self._main < main or (self._main == main and self._place < place):
+            self._main, self._place = next(self._dead, (BEHIND_ALL, 0))
+        return self._main == main and self._place == place
+
+
+def _copy_live(source: RecordSegment, target: RecordSegment, deleted: _Deleted) -> None:
     """Append the live frames of *source* to *target*. Consecutive ones are copied together."""
     offset = source.first - target.first << 32
     begin = 0
@@ -89,7 +100,7 @@ def _copy_live(source: RecordSegment, target: RecordSegment, is_dead: Callable[[
             time.sleep(0)  # compiled code does not switch threads by itself
         if position < count:
             key = keys[position]
-            if not is_dead(source.first + (key >> 32), key & 0xFFFFFFFF):
+            if not deleted.has(source.first + (key >> 32), key & 0xFFFFFFFF):
                 start = source.ends[begin - 1] if begin else HEADER_SIZE_BYTES
                 if source.ends[position] - start < PIECE_SIZE_BYTES:
                     continue
@@ -99,11 +110,3 @@ def _copy_live(source: RecordSegment, target: RecordSegment, is_dead: Callable[[
         if begin < position:
             target.copy_from(source, begin, position, offset)
         begin = position + 1
-
-
-def remove(segments: Sequence[RecordSegment], delete: Callable[[Path], None]) -> None:
-    """Delete replaced files, which must not be in use. *delete* may be slow."""
-    for segment in segments:
-        segment.path.with_suffix(".index").unlink(missing_ok=True)
-        if os.path.lexists(segment.path):
-            delete(segment.path)

@@ -1,4 +1,4 @@
-"""Where changes lie in the order of the log: main revision and place.
+"""The position of a change in the order of the log: main revision and place.
 
 A place is the sub revision, shifted left by one, plus 1 for a tombstone.
 """
@@ -11,6 +11,8 @@ from actcd.core.mvcc.key_encoding import RECORDS, TOMBSTONE, record_key
 
 KEY_SIZE_BYTES: Final = 18
 """Size of a record key without the mark of a tombstone."""
+BEHIND_ALL: Final = 1 << 63
+"""A main revision after all others."""
 
 
 def key_of_place(main: int, place: int) -> bytes:
@@ -21,7 +23,7 @@ def key_of_place(main: int, place: int) -> bytes:
 def as_place(key: bytes) -> tuple[int, int]:
     """Return main revision and place of a key. For any other string, return those of the first key after it."""
     if key[:1] > RECORDS:
-        return 1 << 63, 0
+        return BEHIND_ALL, 0
     main = int.from_bytes(key[1:9].ljust(8, b"\x00"), "big")
     sub = int.from_bytes(key[10:18].ljust(8, b"\x00"), "big")
     rest = key[KEY_SIZE_BYTES:]

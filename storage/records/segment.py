@@ -1,11 +1,11 @@
 """A file of records: frames in the order of their revisions, and the end of each.
 
     file header   magic (8 bytes), file number (4), 0 (4), first main revision (8)
-    frame         CRC-32C of the rest (4), size of the record (4), main revision (8), place (4), record
+    frame         CRC-32C (4), size of the record (4), main revision (8), place (4), record
 
 A place is the sub revision shifted left by one, plus 1 for a tombstone. A record is a KeyValue with its tag and length,
-as in a response. All numbers are little-endian. A complete file has an index beside it (``.index``), which can always
-be derived from the file.
+as in a response. The checksum covers the record, then the three numbers. All numbers are little-endian. A complete file
+never changes, and has an index beside it (storage/records/index.py).
 """
 
 from __future__ import annotations
@@ -20,6 +20,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 import google_crc32c
 
+from actcd.storage.records.index import INDEX_SUFFIX, map_index, write_index
+from actcd.storage.records.manifest import ManifestRow
 from actcd.wal.datasync import datasync
 
 if TYPE_CHECKING:
@@ -35,12 +37,12 @@ CHECKSUM_SIZE_BYTES: Final = 4
 FRAME_SIZE_BYTES: Final = 20
 """Size of a frame without its record."""
 SEGMENT_SIZE_BYTES: Final = 32 << 20
-"""A file accepts no further batch beyond this size. If it is the last one at a start, it is read completely, in 0.1
-s."""
+"""A file accepts no further revision beyond this size. After a kill, the last one is read completely, in 0.1 s."""
+SPAN_MAX: Final = 1 << 31
+"""Maximum range of main revisions in one file. Restored stores may have larger gaps."""
 READ_SIZE_BYTES: Final = 256 << 10
 """Number of bytes read at a time during a scan. Scans do not use the mapping, so that they do not count as memory in
 use."""
-INDEX_COUNT: Final = Struct("<Q")
 
 
 class DamagedRecord(Exception):
@@ -53,7 +55,18 @@ class DamagedRecord(Exception):
 class RecordSegment:
     """One file. Its owner appends frames. Any thread may read those appended before."""
 
-    __slots__ = ("_data", "_descriptor", "dead_count", "ends", "first", "keys", "number", "path")
+    __slots__ = (
+        "_data",
+        "_descriptor",
+        "dead_count",
+        "ends",
+        "first",
+        "is_complete",
+        "keys",
+        "number",
+        "obsolete",
+        "path",
+    )
 
     def __init__(self, path: Path, number: int, first: int, descriptor: int) -> None:
         self.path = path
@@ -68,33 +81,50 @@ class RecordSegment:
         """The end of each frame."""
         self.dead_count = 0
         """Number of deleted records, which still use space."""
+        self.is_complete = False
+        self.obsolete: list[Path] | None = None
+        """Set when the file has left the log: the list that receives its path after the last reader has ended."""
 
     @classmethod
-    def create(cls, path: Path, number: int, first: int) -> RecordSegment:
+    def create(cls, folder: Path, number: int, first: int) -> RecordSegment:
         """Create an empty file. Raises OSError."""
-        descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
-        os.pwrite(descriptor, HEADER.pack(MAGIC, number, 0, first), 0)
-        return cls(path, number, first, descriptor)
+        path = segment_path(folder, number, first)
+        segment = cls(path, number, first, os.open(path, os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600))
+        segment._write(0, HEADER.pack(MAGIC, number, 0, first))
+        return segment
 
     @classmethod
-    def open(cls, path: Path, number: int, first: int) -> RecordSegment:
-        """Open an existing file without its index. Raises OSError or DamagedRecord."""
+    def open(cls, folder: Path, row: ManifestRow) -> RecordSegment:
+        """Open an existing file for reading. Raises OSError or DamagedRecord."""
+        path = segment_path(folder, row.number, row.first)
         try:
-            descriptor = os.open(path, os.O_RDWR | os.O_CLOEXEC)
-        except PermissionError:  # tools may read copies without write permission
             descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-        segment = cls(path, number, first, descriptor)
-        if os.pread(descriptor, HEADER_SIZE_BYTES, 0) != HEADER.pack(MAGIC, number, 0, first):
+        except FileNotFoundError:
+            raise DamagedRecord(f"{path} is missing") from None
+        segment = cls(path, row.number, row.first, descriptor)
+        size = os.fstat(descriptor).st_size
+        if size < row.end:
+            raise DamagedRecord(f"{path} ends at offset {size} instead of {row.end}")
+        if os.pread(descriptor, HEADER_SIZE_BYTES, 0) != HEADER.pack(MAGIC, row.number, 0, row.first):
             raise DamagedRecord(f"{path} is not a record file, or does not match its name")
+        segment.dead_count = row.dead_count
+        segment.is_complete = True
+        segment._load_index(row.end)
         return segment
 
     def __len__(self) -> int:
         return len(self.ends)
 
     def __del__(self) -> None:
-        """Close the file with the last reference, because readers of an old view may need it after it was deleted."""
+        """Close the file with the last reference, on the thread that drops it."""
         with suppress(OSError):
             os.close(self._descriptor)
+        if self.obsolete is not None:
+            self.obsolete.append(self.path)
+
+    @property
+    def row(self) -> ManifestRow:
+        return ManifestRow(self.first, self.number, self.end, self.dead_count)
 
     @property
     def end(self) -> int:
@@ -103,17 +133,27 @@ class RecordSegment:
         end: int = ends[-1] if len(ends) else HEADER_SIZE_BYTES
         return end
 
+    @property
+    def live_bytes(self) -> int:
+        """The approximate size without deleted records."""
+        count = len(self)
+        return self.end * max(count - self.dead_count, 0) // count if count else 0
+
+    @property
+    def last(self) -> int:
+        """The latest main revision in the file."""
+        last: int = self.first + (self.keys[-1] >> 32 if len(self.keys) else 0)
+        return last
+
     def append(self, at: int, data: bytes, keys: array[int], ends: array[int], *, durable: bool) -> None:
         """Write frames at the offset *at* durably, and make them readable. After an OSError, it can be called again."""
         descriptor = self._descriptor
         size = os.fstat(descriptor).st_size
         if size < at + len(data):  # in large steps, because the mapping is renewed after each
             os.ftruncate(descriptor, max(at + len(data), min(2 * size, SEGMENT_SIZE_BYTES)))
-        written = os.pwrite(descriptor, data, at)
-        while written < len(data):
-            written += os.pwrite(descriptor, memoryview(data)[written:], at + written)
+        self._write(at, data)
         if durable:
-            datasync(descriptor)
+            self.sync()
         self.ends.extend(ends)
         self.keys.extend(keys)  # last, because a reader that finds a key also needs its end
 
@@ -121,67 +161,47 @@ class RecordSegment:
         """Append the frames *begin* to *end* of another file, and add *key_offset* to their keys. Raises OSError."""
         start = source.ends[begin - 1] if begin else HEADER_SIZE_BYTES
         at = self.end
-        data = os.pread(source._descriptor, source.ends[end - 1] - start, start)
-        written = os.pwrite(self._descriptor, data, at)
-        while written < len(data):
-            written += os.pwrite(self._descriptor, memoryview(data)[written:], at + written)
+        self._write(at, os.pread(source._descriptor, source.ends[end - 1] - start, start))
         shift = at - start
         self.ends.extend([place + shift for place in source.ends[begin:end]])
         self.keys.extend([key + key_offset for key in source.keys[begin:end]])
 
-    def finish(self, *, durable: bool) -> None:
-        """Truncate the file to its end and write its index. No frame can be appended afterwards. Raises OSError."""
-        if not isinstance(self.keys, array):  # already finished
-            return
-        os.ftruncate(self._descriptor, self.end)
-        path = self.path.with_suffix(".index")
-        unfinished = self.path.with_suffix(".index-part")  # an older index may be in use
-        with unfinished.open("wb") as file:
-            file.write(INDEX_COUNT.pack(len(self.keys)))
-            file.write(self.keys)
-            file.write(self.ends)
-            if durable:
-                file.flush()
-                datasync(file.fileno())
-        unfinished.replace(path)
-        if durable:
-            datasync(self._descriptor)
+    def _write(self, at: int, data: bytes) -> None:
+        written = os.pwrite(self._descriptor, data, at)
+        while written < len(data):
+            written += os.pwrite(self._descriptor, memoryview(data)[written:], at + written)
+
+    def sync(self) -> None:
+        datasync(self._descriptor)
+
+    def finish(self) -> None:
+        """Truncate the file to its end and write its index. No frame can be appended afterwards."""
+        if not self.is_complete:
+            self.is_complete = True
+            with suppress(OSError):  # the rest is a hole
+                os.ftruncate(self._descriptor, self.end)
+            self._save_index()
+
+    def _load_index(self, end: int) -> None:
+        """Map the index, or derive it from the frames up to *end*. Raises DamagedRecord."""
         self._map_index()
+        if self.end != end:
+            self.keys, self.ends = array("Q"), array("I")
+            for at, main, place, record in self.frames(HEADER_SIZE_BYTES, end):
+                self.ends.append(at + FRAME_SIZE_BYTES + len(record))
+                self.keys.append((main - self.first) << 32 | place)
+            self._save_index()
 
-    def load_index(self, end: int, *, grows: bool) -> None:
-        """Load the index, or derive it from the frames up to *end* (0: the end of the file). Raises DamagedRecord.
+    def _save_index(self) -> None:
+        """Move the index from memory to its file, unless the disk is full."""
+        with suppress(OSError):
+            write_index(self.path.with_suffix(INDEX_SUFFIX), self.keys, self.ends)
+            self._map_index()
 
-        If the file *grows*, the index is kept in memory, where it can be extended.
-        """
-        if self._map_index() and end in {0, self.end}:
-            if grows:
-                mapped_keys, mapped_ends = self.keys, self.ends
-                self.keys, self.ends = array("Q"), array("I")
-                self.keys.frombytes(mapped_keys.tobytes())
-                self.ends.frombytes(mapped_ends.tobytes())
-            return
-        self.keys, self.ends = array("Q"), array("I")
-        for at, main, place, record in self.frames(HEADER_SIZE_BYTES, end or os.fstat(self._descriptor).st_size):
-            self.ends.append(at + FRAME_SIZE_BYTES + len(record))
-            self.keys.append((main - self.first) << 32 | place)
-
-    def _map_index(self) -> bool:
-        """Map the index file into memory. Return False if it is missing or does not match."""
-        try:
-            with self.path.with_suffix(".index").open("rb") as file:
-                data = memoryview(mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ))
-        except (OSError, ValueError):
-            return False
-        count = INDEX_COUNT.unpack_from(data)[0] if len(data) >= INDEX_COUNT.size else -1
-        if len(data) != INDEX_COUNT.size + 12 * count:
-            return False
-        middle = INDEX_COUNT.size + 8 * count
-        ends = data[middle:].cast("I")
-        if (ends[-1] if count else HEADER_SIZE_BYTES) != os.fstat(self._descriptor).st_size:
-            return False
-        self.ends = ends
-        self.keys = data[INDEX_COUNT.size : middle].cast("Q")
-        return True
+    def _map_index(self) -> None:
+        mapped = map_index(self.path.with_suffix(INDEX_SUFFIX))
+        if mapped is not None:
+            self.keys, self.ends = mapped
 
     def position(self, main: int, place: int) -> int:
         """Return the position of the first frame at or after (main, place)."""
@@ -199,18 +219,19 @@ class RecordSegment:
         position = bisect_left(keys, key)
         return position if position < count and keys[position] == key else -1
 
-    def data(self) -> Any:
-        """Return the mapped file, including everything written so far."""
+    def read(self, start: int, end: int) -> bytes:
+        """Return the bytes between two offsets, from mapped memory."""
         data = self._data
-        if self.end > len(data):
+        if end > len(data):
             data = self._data = mmap.mmap(self._descriptor, 0, access=mmap.ACCESS_READ)
-        return data
+        found: bytes = data[start:end]
+        return found
 
     def record_at(self, position: int) -> bytes:
         """Return the record of the frame at *position*. Raises DamagedRecord."""
         ends = self.ends
         start = ends[position - 1] if position else HEADER_SIZE_BYTES
-        return checked_record(self.data()[start : ends[position]], self.path, start)
+        return checked_record(self.read(start, ends[position]), self.path, start)
 
     def frames(self, start: int, end: int) -> Iterator[tuple[int, int, int, bytes]]:
         """Yield offset, main revision, place and record of the frames between two offsets. Raises DamagedRecord."""
@@ -234,6 +255,10 @@ class RecordSegment:
                 if not more:
                     raise DamagedRecord(f"{self.path} ends at offset {at + len(data)} instead of {end}")
                 data += more
+
+
+def segment_path(folder: Path, number: int, first: int) -> Path:
+    return folder / f"{first:016x}-{number:08x}.records"
 
 
 def checked_record(frame: bytes, path: Path, offset: int) -> bytes:

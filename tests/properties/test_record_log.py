@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import os
 import shutil
+from concurrent.futures import ThreadPoolExecutor
 from random import Random
+from threading import Event
 
 import google_crc32c
 import pytest
@@ -12,6 +15,7 @@ from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.hashing import hash_kv
 from actcd.core.mvcc.integrity_check import check_integrity
 from actcd.core.mvcc.store import Store
+from actcd.storage import leveldb
 from actcd.storage.leveldb import open_leveldb
 
 KEYS = [b"key%d" % number for number in range(12)]
@@ -24,6 +28,7 @@ def small_files(monkeypatch):
     for module in ("segment", "log", "cleaning"):
         monkeypatch.setattr(f"actcd.storage.records.{module}.SEGMENT_SIZE_BYTES", 600)
     monkeypatch.setattr("actcd.storage.records.cleaning.SMALL_SIZE_BYTES", 100)
+    monkeypatch.setattr("actcd.wal.chunked_delete.PIECE_BYTES", 300)
 
 
 class Pair:
@@ -124,4 +129,90 @@ def test_the_store_on_disk_reads_like_the_one_in_memory(seed, tmp_path):
             assert list(view.revisions()) == revisions
             assert view.range(b"key", b"kez") == records
     held.clear()
+    pair.backend.close()
+
+
+def churn(pair, count):
+    for _ in range(count):
+        pair.new_changes()
+        pair.change()
+    pair.compact()
+
+
+def state(view):
+    return list(view.revisions()), view.range(b"key", b"kez")
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_a_kill_at_any_write_leaves_the_state_before_or_after_the_batch(seed, tmp_path, monkeypatch):
+    pair = Pair(tmp_path / "db", Random(seed))
+    copies = []
+
+    def then_copy(call):
+        def called(*arguments):
+            result = call(*arguments)
+            if pair.random.random() < 0.3:
+                copies.append(shutil.copytree(pair.folder, tmp_path / f"killed{len(copies)}"))
+            return result
+
+        return called
+
+    for _ in range(3):
+        before = state(pair.memory.view())
+        churn(pair, 15)
+        with monkeypatch.context() as patched:
+            for name in ("pwrite", "ftruncate", "fsync", "unlink"):
+                patched.setattr(os, name, then_copy(getattr(os, name)))
+            pair.disk.flush()
+            pair.backend.purge_obsolete_files()
+        while copies:
+            backend = open_leveldb(copies[-1], durable=False)
+            assert state(Store.open(backend).view()) in (before, state(pair.memory.view()))
+            backend.close()
+            shutil.rmtree(copies.pop())
+        pair.backend.compact()
+        pair.reopen()
+    pair.backend.close()
+
+
+def test_views_stay_readable_while_other_threads_write_and_clean(tmp_path, monkeypatch):
+    """A view that is pinned during a rewrite still reads the old files."""
+    monkeypatch.setattr(leveldb, "_ROLL_TIMEOUT_S", 0.01)
+    pair, over, held = Pair(tmp_path / "db", Random(1)), Event(), []
+
+    def repeat(work):
+        while not over.wait(0.001):
+            work()
+
+    with ThreadPoolExecutor(3) as pool:
+        cleaners = [pool.submit(repeat, work) for work in (pair.backend.purge_obsolete_files, pair.backend.compact)]
+        try:
+            for _ in range(60):
+                written = pool.submit(pair.disk.seal().write)
+                churn(pair, 8)
+                held = [*held[-5:], (pair.disk.view().pin(), state(pair.memory.view()))]
+                for view, expected in [*held, (pair.disk.view(), held[-1][1])]:
+                    assert state(view) == expected
+                written.result()
+                pair.disk.settle()
+        finally:
+            over.set()
+        for cleaner in cleaners:
+            cleaner.result()
+    pair.reopen()
+    pair.check()
+    pair.backend.close()
+
+
+def test_revisions_may_jump_by_billions(tmp_path):
+    """As after `snapshot restore --bump-revision`. Files count revisions in 32 bits."""
+    pair = Pair(tmp_path / "db", Random(1))
+    for _ in range(4):
+        churn(pair, 3)
+        pair.disk.revision = pair.memory.revision = pair.disk.revision + 10**10
+    churn(pair, 3)
+    pair.disk.flush()
+    pair.backend.compact()
+    pair.reopen()
+    assert state(pair.disk.view()) == state(pair.memory.view())
     pair.backend.close()

@@ -29,7 +29,7 @@ def test_a_sync_covers_every_log_and_the_directory(tmp_path: Path, monkeypatch: 
     backend.write([(b"c2", b"")], sync=True)
     logs = set((tmp_path / "db").glob("*.log"))
     assert logs
-    assert synced == logs | {tmp_path / "db", tmp_path / "db" / "records"}
+    assert synced == logs | {tmp_path / "db"}
     synced.clear()
     backend.sync()
     assert synced == logs | {tmp_path / "db", tmp_path / "db" / "records"}

@@ -4,12 +4,14 @@ import pytest
 
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.integrity_check import check_integrity
-from actcd.core.mvcc.key_encoding import CURRENT, HISTORY, RECORDS, TOMBSTONE, history_key, record_key
-from actcd.core.mvcc.rebuild import needs_rebuild, rebuild_in_place
+from actcd.core.mvcc.key_encoding import CURRENT, HISTORY, RECORDS, TOMBSTONE, attached_key, history_key, record_key
+from actcd.core.mvcc.rebuild import mark_for_rebuild, needs_rebuild, rebuild_in_place
 from actcd.core.mvcc.record import encode_key_only, encode_kv, tagged
 from actcd.core.mvcc.revived_rows import mark_for_check, needs_check, remove_revived
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.varint import varint
+from actcd.storage.bbolt.export import export
+from actcd.storage.received_snapshot import replace_store
 
 
 def version(key, revision, *, live, number=1):
@@ -61,3 +63,30 @@ def test_a_sound_store_stays_as_it_is():
     assert not needs_rebuild(backend)
     assert dict(backend.scan(CURRENT, b"z")) == before
     assert check_integrity(Store.open(backend).view()) == ""
+
+
+def test_a_revived_attachment_is_removed():
+    """The end of the lease would delete a key that no longer belongs to it."""
+    backend = MemoryBackend()
+    backend.write({**SOUND, attached_key(9, b"a"): b""}.items())
+    assert remove_revived(backend) == 1
+    assert list(Store.open(backend).attached_keys()) == []
+
+
+def test_records_of_an_interrupted_rebuild_are_kept():
+    backend = MemoryBackend()
+    backend.write([item for item in SOUND.items() if not item[0].startswith(HISTORY)])
+    mark_for_rebuild(backend)
+    assert remove_revived(backend) == 0
+    rebuild_in_place(backend)
+    assert len(Store.open(backend).view().range(b"\0", b"\0")) == 2
+
+
+def test_a_store_that_a_snapshot_has_replaced_is_not_checked(tmp_path):
+    """The earlier version was killed during the installation. The check would take all live keys for revived."""
+    backend = MemoryBackend()
+    backend.write(SOUND.items())
+    export(Store.open(backend).view(), tmp_path / "snapshot")
+    mark_for_check(backend)
+    replace_store(tmp_path / "snapshot", backend, b"")
+    assert not needs_check(backend)

@@ -6,15 +6,16 @@ from random import Random
 
 import pytest
 
-from actcd.core.mvcc.key_encoding import CURRENT
+from actcd.core.mvcc.key_encoding import CURRENT, LAYOUT
 from actcd.storage.leveldb import open_leveldb
 
-KEYS_COUNT = 400_000
+KEYS_COUNT = 12_000
 TABLE = re.compile(r" \d+:\d+\['(.*?)' @ \d+ : \d \.\. '(.*?)' @ \d+ : \d\]")
 
 
 def key(number):
-    return CURRENT + b"/registry/%08d" % number
+    """Return a long key. Most tables end after such a key's first entry, which is its deletion."""
+    return CURRENT + b"/registry\xff\x00/%08d" % number + b"." * 1000
 
 
 def write(backend, numbers, value):
@@ -22,8 +23,8 @@ def write(backend, numbers, value):
         backend.write([(key(number), value(number)) for number in numbers[start : start + 1000]])
 
 
-@pytest.mark.long
-def test_deleted_keys_stay_deleted_after_compactions_beside_an_open_view(tmp_path):
+@pytest.mark.parametrize("first_layout", [False, True])
+def test_deleted_keys_stay_deleted_after_compactions_beside_an_open_view(tmp_path, first_layout):
     """Views are open most of the time. Clients, backups and new members must not get deleted keys."""
     random = Random(3)
     backend = open_leveldb(tmp_path, durable=False)
@@ -31,15 +32,21 @@ def test_deleted_keys_stay_deleted_after_compactions_beside_an_open_view(tmp_pat
     write(backend, range(KEYS_COUNT), lambda _: random.randbytes(20))
     database.compact_range(start=b"\0", stop=b"\xff" * 8)
     deleted = sorted(random.sample(range(KEYS_COUNT), KEYS_COUNT // 2))
-    view = backend.snapshot()
+    view = database.snapshot() if first_layout else backend.snapshot()
     write(backend, deleted, lambda _: None)
     database.compact_range(start=b"\0", stop=b"\xff" * 8)
     del view
+    if first_layout:
+        database.put(LAYOUT + b"version", b"1")
+        backend.close()
+        backend = open_leveldb(tmp_path, durable=False)
+        database = backend._source
     # Compact the first of each two tables that share a key, as LevelDB does sooner or later.
     tables = TABLE.findall(database.get_property(b"leveldb.sstables").decode())
-    shared = [first[1] for first, second in pairwise(tables) if first[1] == second[0]]
+    shared = [first[1] for first, second in pairwise(tables) if first[1] == second[0] != "0version"]
+    assert bool(shared) == first_layout
     for name in shared:
-        near = key(int(name[-8:]) - 50) + b"x"
+        near = key(int(name.rstrip(".")[-8:]) - 50) + b"x"
         backend.write([(near, b"anything")])
         database.compact_range(start=near, stop=near + b"z")
     assert [number for number in deleted if backend.get(key(number)) is not None] == []

@@ -8,6 +8,7 @@ from actcd.core.mvcc.store import Store
 from actcd.storage import plyvel
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.records.segment import DamagedRecord
+from actcd.storage.schema import StorageError
 
 KEYS_COUNT = 3000
 
@@ -66,3 +67,23 @@ def test_a_damaged_table_does_not_shorten_a_range(filled, read, pinned):
     with pytest.raises(plyvel.Error):
         READS[read](view)
     store.backend.close()
+
+
+@pytest.mark.parametrize("loss", ["is missing", "ends at offset"])
+def test_a_store_with_a_missing_or_short_record_file_does_not_open(filled, loss):
+    """Snapshots, hashes and watchers would lack its revisions without an error."""
+    [records] = (filled / "records").glob("*.records")
+    if loss == "is missing":
+        records.unlink()
+    else:
+        os.truncate(records, 24)
+    with pytest.raises(StorageError, match=f"{records.name} {loss}"):
+        open_leveldb(filled)
+
+
+def test_a_damaged_index_is_derived_again(filled):
+    [index] = (filled / "records").glob("*.index")
+    sound = index.read_bytes()
+    damage(index)
+    open_leveldb(filled).close()
+    assert index.read_bytes() == sound

@@ -1,0 +1,43 @@
+"""The index of a complete record file: the key and the end of each frame.
+
+    number of frames (4 bytes), CRC-32C of the rest (4), keys (8 each), ends (4 each)
+
+Numbers are in the machine's byte order. An index is never synced: if it is missing or damaged, it is derived from the
+records again.
+"""
+
+from __future__ import annotations
+
+import mmap
+from struct import Struct
+from typing import TYPE_CHECKING, Final
+
+import google_crc32c
+
+if TYPE_CHECKING:
+    from array import array
+    from pathlib import Path
+
+INDEX_SUFFIX: Final = ".index"
+_HEADER: Final = Struct("=II")
+
+
+def write_index(path: Path, keys: array[int], ends: array[int]) -> None:
+    """Replace the file at *path*. Raises OSError."""
+    content = keys.tobytes() + ends.tobytes()
+    path.unlink(missing_ok=True)  # in the copy that a tool reads, it is a link to the member's own
+    path.write_bytes(_HEADER.pack(len(keys), google_crc32c.value(content)) + content)
+
+
+def map_index(path: Path) -> tuple[memoryview, memoryview] | None:
+    """Return keys and ends in mapped memory, or None if the file is missing or damaged."""
+    try:
+        with path.open("rb", buffering=0) as file:
+            header, content = file.read(_HEADER.size), file.readall()
+            count = len(content) // 12
+            if header != _HEADER.pack(count, google_crc32c.value(content)):
+                return None
+            data = memoryview(mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ))[_HEADER.size :]
+    except OSError:
+        return None
+    return data[: 8 * count].cast("Q"), data[8 * count :].cast("I")
