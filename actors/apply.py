@@ -236,6 +236,7 @@ class ApplyActor(NodeActor[ApplyMessage | _Step | _WriteDue]):
         metadata = message.snapshot.metadata
         self._logger.info("applying a snapshot from the leader", index=metadata.index, term=metadata.term)
         self._installing = True
+        self._subscribers.freeze()
         job = partial(self._replace_store, message.snapshot)
         # A batch that is being written has to finish first.
         self._writer.sync(lambda: self._replies.run_in_worker(self._worker, job, lambda _: self._end_install(message)))

@@ -77,14 +77,12 @@ class StoreWriter:
     def due(self) -> None:
         """Write the accumulated changes."""
         self._scheduled = False
-        if not self._applier.store.staging.writing:
-            self.write()
+        self.write()
 
     def sync(self, then: Callable[[], None]) -> None:
         """Make everything applied so far durable, then call *then*."""
         self._syncs.append(then)
-        if not self._applier.store.staging.writing:
-            self.write()
+        self.write()
 
     def when_written(self, then: Callable[[], None]) -> None:
         """Call *then* once all applied changes are written: immediately if they are."""
@@ -95,9 +93,9 @@ class StoreWriter:
             then()
 
     def write(self) -> None:
-        """Write all unwritten changes. No other batch may be in progress."""
+        """Write all unwritten changes, unless a batch is in progress, whose end schedules the next one."""
         store = self._applier.store
-        if store.unsealed or self._syncs:
+        if (store.unsealed or self._syncs) and not store.staging.writing:
             self._syncing, self._syncs = self._syncs, []
             job = partial(write_batch, store.seal(), self._clock.monotonic_s, sync=bool(self._syncing))
             self._replies.run_in_worker(self._worker, job, self._end)

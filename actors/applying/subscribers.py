@@ -63,6 +63,8 @@ class Subscribers:
         self._leases: list[Address[LeaseEvent]] = []
         self._auth: list[Address[AuthEvent]] = []
         self._cluster: list[Address[MembershipUpdate]] = []
+        self._frozen: View | None = None
+        """The last view of a store that is being replaced."""
 
     def add(self, subscription: Subscription) -> None:
         """Register an observer, and send it the current state."""
@@ -90,7 +92,7 @@ class Subscribers:
 
     def publish(self) -> View:
         """Send the current view to all observers, and return it."""
-        view = self._applier.store.view()
+        view = self._frozen or self._applier.store.view()
         published = self._published(view)
         for observer in self._views:
             observer.tell(published)
@@ -170,8 +172,14 @@ class Subscribers:
         for observer in self._cluster:
             observer.tell(now)
 
+    def freeze(self) -> None:
+        """Give all observers a view that stays readable while the store is replaced, until tell_restored()."""
+        self._frozen = self._applier.store.view().pin()
+        self.tell_changes((), self.publish())
+
     def tell_restored(self, leases_before: set[LeaseId]) -> None:
         """Notify all observers that the store was replaced, including its leases."""
+        self._frozen = None
         view = self.publish()
         for watcher in self._changes:
             watcher.tell(Restored(view, self.term))

@@ -122,8 +122,9 @@ class HealthCheckHandler:
         self._node.queries.alarms(judge)
 
     def _check_serializable_read(self, _responder: HttpResponder, report: Report) -> None:
-        # Any answer shows that the state machine is running; its content does not matter.
-        self._node.queries.alarms(lambda _alarms: report(""))
+        # The view is readable even while a snapshot replaces the store, which a liveness probe must not interrupt.
+        self._node.reads.view.get(b"\x00")
+        report("")
 
     def _check_linearizable_read(self, responder: HttpResponder, report: Report) -> None:
         self._node.reads.read(CheckRead(responder, lambda status: report(status.message)), lambda _view: report(""))

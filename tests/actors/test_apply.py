@@ -255,6 +255,29 @@ def test_no_entry_is_applied_while_too_much_is_unwritten(monkeypatch) -> None:
     assert [applied.index for applied in machine.of(Applied)] == list(range(1, 10))
 
 
+def test_a_snapshot_that_is_due_among_waiting_entries_waits_for_the_current_write(monkeypatch) -> None:
+    monkeypatch.setattr(store_writer, "UNWRITTEN_BYTES_MAX", 20_000)
+    monkeypatch.setattr(store_writer, "BATCH_BYTES", 1000)
+    machine = Machine(snapshot_entries=13)
+    for number in range(30):
+        machine.apply(machine.log.put(b"%d" % number, b"x" * 2000))
+    for _ in range(30):
+        machine.work()
+    assert machine.applier.store.applied_index == 30
+    assert machine.of(SaveSnapshot)
+
+
+def test_readers_keep_the_old_keys_while_a_snapshot_replaces_the_store(machine: Machine) -> None:
+    """Serializable reads and watchers that catch up continue, and must not see a store that is half filled."""
+    machine.tell(ObserveView(machine.listener), ObserveChanges(machine.listener))
+    machine.apply(machine.log.put(b"a"))
+    machine.tell(InstallSnapshot(machine.applier.raft_snapshot(), machine.raft))
+    machine.work()
+    machine.backend.clear()
+    for view in (machine.of(Published)[-1].view, machine.of(RevisionsApplied)[-1].view):
+        assert len(view.range(b"a", b"b")) == len(view.pin().history(0, 10)) == 1
+
+
 def test_a_batch_without_events_sends_the_latest_view(machine: Machine) -> None:
     """A new leader's empty entry has no events, but older views must not be kept."""
     machine.tell(ObserveChanges(machine.listener))
