@@ -182,10 +182,7 @@ class FailpointBackend(ObjectProxy):
         purposes = [
             (SCHEDULED in told, "compact{}CommitScheduledCompact"),
             (FINISHED in told, "compact{}SetFinishedCompact"),
-            (
-                FINISHED not in told and any(value is None and key.startswith(RECORDS) for key, value in changes),
-                "compact{}CommitBatch",
-            ),
+            (any(value is None and key.startswith(RECORDS) for key, value in changes), "compact{}CommitBatch"),
         ]
         names = [name for applies, name in purposes if applies] or ["{}Commit"]
         before, after = (
