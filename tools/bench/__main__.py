@@ -15,7 +15,7 @@ from pathlib import Path
 from actcd.daemon.process.compiled import ROOT, library_path
 from tests.e2e import releases
 from tests.e2e.harness import Program, Server, actcd, real_etcd, running
-from tools.bench import archive, floods, h2load, random_load, report, scale
+from tools.bench import archive, floods, h2load, history, random_load, report, scale, upkeep
 from tools.bench.clients import python_clients
 from tools.bench.members import three_members
 from tools.bench.rows import Bench, Row, restart_with_a_million_keys, rows
@@ -78,6 +78,8 @@ def main() -> None:
         *scale.rows(),
         three_members(),
         *random_load.rows(),
+        history.row(),
+        upkeep.row(),
         python_clients(),
         *floods.rows(),
         archive.archive(),
