@@ -79,24 +79,26 @@ class Candidates:
 
     def __init__(self, endpoints: list[Endpoint]) -> None:
         self.all = endpoints
-        self._first = 0
+        """In the order in which they are tried.  The list is replaced, never changed, so threads need no lock."""
 
     def replace(self, endpoints: list[Endpoint]) -> None:
         """Use these from now on, and go on with the present one if it is among them."""
-        present = self.all[self._first]
-        self.all = endpoints
-        self._first = endpoints.index(present) if present in endpoints else 0
+        present, self.all = self.all[0], endpoints
+        self.prefer(present)
 
     def in_order(self) -> list[Endpoint]:
         """Return all, the next one first."""
-        return self.all[self._first :] + self.all[: self._first]
+        return list(self.all)
 
     def prefer(self, endpoint: Endpoint) -> None:
         """Begin with *endpoint* from now on."""
-        if endpoint in self.all:
-            self._first = self.all.index(endpoint)
+        endpoints = self.all
+        if endpoint in endpoints[1:]:
+            first = endpoints.index(endpoint)
+            self.all = endpoints[first:] + endpoints[:first]
 
     def skip(self, endpoint: Endpoint) -> None:
         """Begin with the one after *endpoint*, if that one was first."""
-        if self.all[self._first] == endpoint:
-            self._first = (self._first + 1) % len(self.all)
+        first, *others = self.all
+        if first == endpoint:
+            self.all = [*others, first]

@@ -147,10 +147,25 @@ _BY_CODE: Final[dict[int, type[EtcdError]]] = {
 }
 
 _NOT_DONE: Final = frozenset(("no leader", "rpc not supported for learner", "raft proposal dropped"))
-"""A member says so before it does anything, and another one may do better."""
+"""Errors of requests that had no effect, and that another member may accept."""
 _TOKEN_IS_OLD: Final = frozenset(("invalid auth token", "revision of auth store is old", "user name is empty"))
-_MAY_PASS: Final = frozenset((4, 13, 14))
-"""DEADLINE_EXCEEDED, INTERNAL, UNAVAILABLE: of the server or a proxy before it."""
+_MAY_PASS: Final = frozenset((1, 4, 13, 14))
+"""CANCELLED, DEADLINE_EXCEEDED, INTERNAL, UNAVAILABLE: of the server or a proxy before it."""
+_INTERRUPTED: Final = frozenset(("context canceled", "context deadline exceeded", "raft: stopped"))
+"""Errors of Go's libraries that etcd passes on with the code UNKNOWN."""
+
+PAUSE_S: Final = 0.05
+PAUSE_S_MAX: Final = 1.0
+
+
+def pause_after(rounds_count: int) -> float:
+    """Return the seconds to wait after this number of failed rounds through all endpoints; doubled each time."""
+    return min(PAUSE_S * (1 << min(rounds_count, 10)), PAUSE_S_MAX)
+
+
+def is_interrupted(outcome: Outcome) -> bool:
+    """Whether the call failed because of the member or the connection, and not because of its request."""
+    return outcome.lost or outcome.code in _MAY_PASS or outcome.message in _INTERRUPTED
 
 
 def what_next(outcome: Outcome, *, repeatable: bool, has_user: bool) -> Next:
@@ -162,7 +177,7 @@ def what_next(outcome: Outcome, *, repeatable: bool, has_user: bool) -> Next:
         return Next.PAUSE
     if has_user and text in _TOKEN_IS_OLD:
         return Next.LOG_IN
-    if repeatable and (outcome.lost or outcome.code in _MAY_PASS):
+    if repeatable and is_interrupted(outcome):
         return Next.ASK_ANOTHER
     return Next.FAIL
 
@@ -177,9 +192,9 @@ def reason_of(error: Exception) -> str:
 def error_of(outcome: Outcome, about: str, *, repeatable: bool) -> EtcdError:
     """Return the error for *outcome*; *about* names the call, the key and the endpoint."""
     text = outcome.message.removeprefix(_PREFIX)
-    kind = _BY_TEXT.get(text) or _BY_CODE.get(outcome.code, EtcdError)
-    is_open = outcome.lost or (outcome.code in _MAY_PASS and text not in _NOT_DONE)
-    if is_open and not repeatable and not outcome.refused and kind in {Unavailable, TimedOut, EtcdError}:
+    kind = _BY_TEXT.get(text) or _BY_CODE.get(outcome.code, Unavailable if is_interrupted(outcome) else EtcdError)
+    is_open = is_interrupted(outcome) and text not in _NOT_DONE
+    if is_open and not repeatable and not outcome.refused and kind in {Unavailable, TimedOut}:
         kind, text = OutcomeUnknown, f"{text}; it may have had its effect or not"
     error = kind(f"{about}: {text}")
     error.code, error.server_text = outcome.code, outcome.message

@@ -65,7 +65,7 @@ class Limits(NamedTuple):
     """What one connection expects of its server."""
 
     ping_after_s: float = 1.0
-    """Silence on a connection with open calls before a PING, from the next check on, of which there is one a second."""
+    """Seconds of silence before a connection with open calls sends a PING.  Checked once per second."""
     ping_interval_s: float = 6.0
     """etcd closes connections that send one more often than every 5 s."""
     ping_timeout_s: float = 4.0
@@ -163,7 +163,7 @@ class Call:
                 if len(message) > bytes_max:
                     raise TooLargeError(f"received message larger than max ({bytes_max})")
             self.messages.append(message)
-            self.held_bytes += size
+            self.held_bytes += len(message)
             position = end
         del partial[:position]
 
@@ -198,6 +198,8 @@ class Connection:
         """None: since the next check at the earliest."""
         self._pinged_s = 0.0
         self._awaits_ping = False
+        self._awaits_input = False
+        """Whether a call has begun since the last input.  The silence then adds up over calls that time out."""
         settings = ((HEADER_TABLE_SIZE, 0), (ENABLE_PUSH, 0), (INITIAL_WINDOW_SIZE, CALL_WINDOW_BYTES))
         payload = b"".join(_SETTING.pack(name, value) for name, value in settings)
         self.output.append(PREFACE + _HEAD.pack(len(payload) << 8 | SETTINGS, 0, 0) + payload)
@@ -234,7 +236,7 @@ class Connection:
         self._send_data(call)
 
     def finish(self, call: Call) -> None:
-        """Tell the server that no further message follows."""
+        """End the requests of *call*; responses may still arrive."""
         call.unsent_end = True
         self._send_data(call)
 
@@ -285,7 +287,7 @@ class Connection:
     def receive(self, data: bytes) -> None:
         """Take what the server has sent; raises WireError if that is not HTTP/2."""
         self._quiet_since_s = None
-        self._awaits_ping = False
+        self._awaits_ping = self._awaits_input = False
         if self._rest:
             data = self._rest + data
         position, end = 0, len(data)
@@ -429,8 +431,9 @@ class Connection:
                 call.unsent_end = False
 
     def _begin(self, call: Call) -> None:
-        if not self.calls:
+        if not self.calls and not self._awaits_input:
             self._quiet_since_s = None  # an idle connection may be silent
+        self._awaits_input = True
         stream_id = self._next_id
         self._next_id += 2
         self.is_open = stream_id < 0x7FFF_FFFD

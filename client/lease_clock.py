@@ -10,6 +10,8 @@ from typing import Final
 
 RENEWALS: Final = 3
 """In each time to live: two may fail."""
+RETRY_S_MAX: Final = 0.5
+"""Seconds after a failed renewal until the next attempt, as in Go's client."""
 
 
 class LeaseClock:
@@ -32,7 +34,7 @@ class LeaseClock:
 
     def failed(self, now_s: float) -> None:
         """Try again soon: the closer the end, the sooner."""
-        self.due_s = now_s + max((self.ends_s - now_s) / 8, 0.05)
+        self.due_s = now_s + min(max((self.ends_s - now_s) / 8, 0.05), RETRY_S_MAX)
 
     def is_over(self, now_s: float) -> bool:
         """Whether it may have ended."""

@@ -16,7 +16,7 @@ class Queueing(NamedTuple):
     """How the holders and waiters of a lock queue: each has a key, and older keys come first."""
 
     own: bytes
-    """Prefix of the keys of those that want the same."""
+    """Prefix of the keys of this kind of holder, such as readers."""
     rivals: bytes
     """Prefix of the keys that must go before a younger one is served."""
     places_count: int = 1
@@ -70,6 +70,8 @@ def write_queue(name: str | bytes) -> Queueing:
 
 def semaphore_queue(name: str | bytes, places_count: int) -> Queueing:
     """Return the queue of a semaphore.  Go's clientv3 has none."""
+    if places_count < 1:
+        raise ValueError(f"a semaphore needs a count of at least 1, not {places_count}")
     return lock_queue(name)._replace(places_count=places_count)
 
 
@@ -78,6 +80,12 @@ def revision_of(answer: rpc.TxnResponse) -> int:
     if answer.succeeded:
         return answer.header.revision
     return answer.responses[0].response_range.kvs[0].create_revision
+
+
+def is_first(answer: rpc.TxnResponse) -> bool:
+    """Whether the key of Queueing.enqueue() has no older rival."""
+    oldest = answer.responses[1].response_range.kvs
+    return not oldest or oldest[0].create_revision >= revision_of(answer)
 
 
 def first_created(prefix: bytes) -> rpc.RangeRequest:

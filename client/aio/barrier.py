@@ -37,7 +37,8 @@ class AsyncBarrier:
 
     async def release(self) -> None:
         """Open the barrier."""
-        await delete(self._connections, self._key)
+        # Not repeatable: another client may have closed it again.
+        await self._connections.calls.call(DELETE, rpc.DeleteRangeRequest(key=self._key), self._key)
 
     async def wait(self, timeout: float | None = None) -> bool:
         """Wait until the barrier is open; return False if it is closed for *timeout* seconds."""
@@ -74,7 +75,12 @@ class AsyncDoubleBarrier:
         lease, self._lease = self._lease, None
         if lease is None:
             return
-        mine = self._waiters + b"%x" % lease.id
+        try:
+            await self._leave(self._waiters + b"%x" % lease.id)
+        finally:
+            await lease.close()
+
+    async def _leave(self, mine: bytes) -> None:
         while entered := await self._entered():
             oldest, youngest = entered[0].key, entered[-1].key
             if [oldest] == [mine] == [kv.key for kv in entered]:
@@ -83,7 +89,6 @@ class AsyncDoubleBarrier:
             if oldest != mine:
                 await delete(self._connections, mine)
             await wait_for(self._connections, youngest if oldest == mine else oldest, exists=False, timeout_s=None)
-        await lease.close()
 
     async def __aenter__(self) -> Self:
         await self.enter()

@@ -5,15 +5,16 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 
+from actcd.client.aio.callbacks import notify
 from actcd.client.aio.watch import AsyncWatch
-from actcd.client.callbacks import notify
 from actcd.client.drivers.aio import Background, Signal, Startable, now
 from actcd.client.errors import Closed, EtcdError, TimedOut
+from actcd.client.forks import note_fork
 from actcd.client.items import Event, Item, Reload, name_of
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, ItemsView, Iterator, ValuesView
 
     from actcd.client.aio.connections import Connections
     from actcd.client.cursor import Watched
@@ -23,10 +24,10 @@ CHECK_S: Final = 0.05
 
 
 class AsyncCache(Startable, Mapping[str, Item]):
-    """A mapping from keys to Items: what the store had at `revision`.
+    """A mapping from keys to Items: the store's contents at `revision`.
 
-    Changes of one revision appear one by one.  If the cache cannot go on, since the program may not read these keys
-    any more for instance, `error` says why, and wait_for() raises it.
+    Changes of one revision appear one by one.  If the cache cannot follow the store any more, for example because the
+    user has lost the permission, `error` has the reason, and every read raises it.
     """
 
     def __init__(
@@ -47,19 +48,27 @@ class AsyncCache(Startable, Mapping[str, Item]):
         """Load all keys, and follow their changes from then on."""
         if self._watch is not None:
             return
-        self._watch = AsyncWatch(self._connections.beside, self._watched, 1, reloads=True)
-        await self._watch.load()
-        first = await self._watch.next()
+        watch: AsyncWatch[Event | Reload] = AsyncWatch(self._connections.beside, self._watched, 1, reloads=True)
+        await watch.load()
+        first = await watch.next()
         assert first is not None, "load() has added it"
-        self._take([first])
-        self._background = Background(self._follow, "etcd cache")
+        await self._take([first])
+        self._watch = watch
+        self._background = self._connections.workers.start(self._follow, "etcd cache")
+        note_fork(self)
+
+    def after_fork(self) -> None:
+        """Fail instead of becoming stale unnoticed: only the parent process follows the changes."""
+        if self._background is not None:
+            self.error = Closed("the cache belongs to the parent process: call client.cache() again after the fork")
 
     async def close(self) -> None:
         """Follow no further changes; the contents stay."""
         if self._watch is not None:
             await self._watch.close()
-        if self._background is not None:
-            await self._background.join()
+        background, self._background = self._background, None
+        if background is not None:
+            await background.join()
 
     async def wait_for(self, revision: int, timeout: float | None = None) -> None:
         """Wait until all changes up to *revision* are in the cache, such as the one that put() returned.
@@ -72,7 +81,7 @@ class AsyncCache(Startable, Mapping[str, Item]):
             seen_count = self._changed.count
             if self.error is not None:
                 raise self.error
-            if self._background is None or not self._background.is_running:
+            if (background := self._background) is None or not background.is_running:
                 raise Closed("the cache is closed")
             left_s = deadline_s - now()
             if left_s <= 0:
@@ -81,30 +90,51 @@ class AsyncCache(Startable, Mapping[str, Item]):
                 await self._catch_up()
                 pause_s *= 2
 
+    def copy(self) -> dict[str, Item]:
+        """Return the contents as a dict, which later changes do not affect."""
+        return self._current().copy()
+
+    def items(self) -> ItemsView[str, Item]:
+        """Return a view of a copy, because keys may be deleted during an iteration."""
+        return self.copy().items()
+
+    def values(self) -> ValuesView[Item]:
+        """Return a view of a copy, because keys may be deleted during an iteration."""
+        return self.copy().values()
+
     def __getitem__(self, key: str) -> Item:
-        return self._items[key]
+        return self._current()[key]
 
     def __iter__(self) -> Iterator[str]:
-        return iter(list(self._items))
+        return iter(self.copy())
 
     def __len__(self) -> int:
-        return len(self._items)
+        return len(self._current())
+
+    def _current(self) -> dict[str, Item]:
+        if self.error is not None:
+            raise self.error.with_traceback(None)
+        if not self.revision:
+            raise Closed("the cache is not loaded yet: it has to be awaited or entered first")
+        return self._items
 
     async def _follow(self) -> None:
         assert self._watch is not None
         try:
             async for changes in self._watch.revisions():
-                self._take(changes)
+                await self._take(changes)
         except EtcdError as error:
             self.error = error
         self._changed.set()
 
-    def _take(self, changes: list[Event | Reload]) -> None:
+    async def _take(self, changes: list[Event | Reload]) -> None:
         """Apply the changes of one revision."""
         for change in changes:
             if isinstance(change, Reload):
                 self._items = {item.key: item for item in change.items}
-                self.revision = 0  # the store may have been replaced by an older one
+                self.revision = change.revision  # the store may have been replaced by an older one
+            elif change.revision <= self.revision:
+                pass  # _catch_up() has found that later changes undo it
             elif change.is_delete:
                 self._items.pop(change.key, None)
             else:
@@ -112,7 +142,7 @@ class AsyncCache(Startable, Mapping[str, Item]):
         self.revision = max(self.revision, changes[-1].revision)
         self._changed.set()
         for change in changes:
-            notify(self._on_change, change)
+            await notify(self._on_change, change)
 
     async def _catch_up(self) -> None:
         """Advance the revision if nothing has changed since, though the store's revision is higher."""

@@ -8,9 +8,20 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from actcd.client.drivers.aio import Channel, Lock, Signal, note_fork, now
+from actcd.client.drivers.aio import Channel, Lock, Signal, now
 from actcd.client.endpoints import Candidates, Endpoint
-from actcd.client.errors import Closed, Next, Unavailable, error_of, reason_of, what_next
+from actcd.client.errors import (
+    Closed,
+    Next,
+    TimedOut,
+    Unavailable,
+    error_of,
+    is_interrupted,
+    pause_after,
+    reason_of,
+    what_next,
+)
+from actcd.client.forks import note_fork
 from actcd.client.headers import request_block
 from actcd.client.items import name_of
 from actcd.client.methods import AUTHENTICATE, Method
@@ -24,9 +35,8 @@ if TYPE_CHECKING:
     from actcd.client.http2 import Call
     from actcd.client.settings import Settings
 
-PAUSE_S: Final = 0.05
-PAUSE_S_MAX: Final = 1.0
-"""Between rounds through all endpoints; doubled each time."""
+CONNECT_S_MIN: Final = 0.1
+"""Seconds for a new connection, even if the call has less time left."""
 
 _LOST: Final = Outcome(14, "the connection was lost", refused=True, lost=True)
 
@@ -160,7 +170,7 @@ class Caller:
                 return line, Exchange(line.channel, call)
 
     def deadline(self, timeout_s: float | None) -> float:
-        """Return when a call is over that may take *timeout_s*, or the time for each."""
+        """Return the deadline of a call that begins now; without *timeout_s*, by the client's timeout."""
         return now() + (self.settings.timeout_s if timeout_s is None else timeout_s)
 
     async def recover(
@@ -169,19 +179,24 @@ class Caller:
         """Prepare the next attempt after *outcome*; raises EtcdError if there should be none."""
         step = what_next(outcome, repeatable=repeatable, has_user=bool(self.settings.user))
         endpoint = line.channel.endpoint
-        if step is Next.FAIL or now() >= deadline_s:
-            raise error_of(outcome, f"{about} at {endpoint}", repeatable=repeatable)
+        # Also if this call fails: the next one must not meet the same token or the same member.
         if step is Next.LOG_IN:
             if self._login.token == line.token:
                 self._login.token = None
             self._present = None
-        elif step is Next.ASK_ANOTHER:
-            self.candidates.skip(endpoint)
-            if self._present is line:
-                self._present = None
+        elif step is Next.ASK_ANOTHER or is_interrupted(outcome):
+            self.avoid(line)
         rounds_count = failures_count // len(self.candidates.all)
-        if rounds_count or step is Next.PAUSE:
-            await self.pause(min(PAUSE_S * 2**rounds_count, PAUSE_S_MAX), deadline_s)
+        if step is Next.PAUSE or (rounds_count and step is not Next.FAIL):
+            await self.pause(pause_after(rounds_count), deadline_s)
+        if step is Next.FAIL or now() >= deadline_s:
+            raise error_of(outcome, f"{about} at {endpoint}", repeatable=repeatable)
+
+    def avoid(self, line: Line) -> None:
+        """Send the next call to the endpoint after that of *line*."""
+        self.candidates.skip(line.channel.endpoint)
+        if self._present is line:
+            self._present = None
 
     async def pause(self, pause_s: float, deadline_s: float) -> None:
         """Wait, but not beyond the deadline; raises Closed as soon as the client is closed."""
@@ -199,25 +214,35 @@ class Caller:
 
     async def connect(self, deadline_s: float, about: str) -> Line:
         """Return a connection to the first endpoint that serves; raises Unavailable, Unauthenticated and Closed."""
-        pause_s = PAUSE_S
+        rounds_count = 0
+        reasons: dict[Endpoint, str] = {}
         while True:
-            reasons: dict[Endpoint, str] = {}
             may_pass = False
-            async with self._connecting:
-                for endpoint in self.candidates.in_order():
+            if not await self._connecting.acquire(timeout=max(deadline_s - now(), CONNECT_S_MIN)):
+                raise TimedOut(f"{about}: no connection to {self.candidates.all[0]} within the time for the call")
+            try:
+                endpoints = self.candidates.in_order()
+                for endpoint in endpoints:
                     if self.closing.count:
                         raise Closed("the client is closed")
-                    if reasons and now() >= deadline_s:
+                    left_s = deadline_s - now()
+                    if reasons and left_s <= 0:
+                        may_pass = True
                         break
+                    share_s = left_s if endpoint is endpoints[-1] else left_s / 2  # leaves time for the others
                     try:
-                        line = await self._line_to(endpoint, deadline_s)
+                        line = await self._line_to(endpoint, share_s, deadline_s)
                     except (WireError, OSError, ValueError) as error:
+                        self.candidates.skip(endpoint)
                         reasons[endpoint] = reason_of(error)
                         may_pass |= not isinstance(error, MismatchError | ValueError)
                     else:
                         self.candidates.prefer(endpoint)
                         self._present = line
                         return line
+            finally:
+                self._connecting.release()
+            pause_s = pause_after(rounds_count)
             if not may_pass or now() + pause_s >= deadline_s:
                 tried = "; ".join(f"{endpoint}: {reason}" for endpoint, reason in reasons.items())
                 unavailable = Unavailable(f"{about}: no endpoint can be reached: {tried}")
@@ -225,20 +250,20 @@ class Caller:
                 unavailable.reasons = {str(endpoint): reason for endpoint, reason in reasons.items()}
                 raise unavailable
             await self.pause(pause_s, deadline_s)
-            pause_s = min(2 * pause_s, PAUSE_S_MAX)
+            rounds_count += 1
 
-    async def _line_to(self, endpoint: Endpoint, deadline_s: float) -> Line:
+    async def _line_to(self, endpoint: Endpoint, connect_s: float, deadline_s: float) -> Line:
         line = self._lines.get(endpoint)
         is_known = not self.settings.user or (line is not None and line.token == self._login.token)
         if line is not None and line.channel.is_usable and is_known:
             return line
         if line is None or not line.channel.is_usable:
             if line is not None:
-                self._retired.append(line.channel)
+                self._retired.append(self._lines.pop(endpoint).channel)
             for retired in [channel for channel in self._retired if channel.is_idle]:
                 self._retired.remove(retired)
                 await retired.close()
-            timeout_s = max(min(self.settings.connect_timeout_s, deadline_s - now()), 0.1)
+            timeout_s = max(min(self.settings.connect_timeout_s, connect_s), CONNECT_S_MIN)
             context = self.settings.context(endpoint)
             channel = await Channel.connect(endpoint, context, self.settings.limits, timeout_s)
         else:
@@ -255,7 +280,11 @@ class Caller:
     async def _log_in(self, channel: Channel, deadline_s: float) -> str:
         request = rpc_pb2.AuthenticateRequest(name=self.settings.user, password=self.settings.password)
         call = await channel.start(self._line(channel).block(AUTHENTICATE), request.SerializeToString())
-        answer = await channel.receive(call, deadline_s)
+        try:
+            answer = await channel.receive(call, deadline_s)
+        except TimeoutError:
+            await channel.cancel(call)
+            raise WireError("no answer to the login within the time for the call") from None
         if answer is not None:
             return str(rpc_pb2.AuthenticateResponse.FromString(answer).token)
         outcome = call.outcome or _LOST
@@ -268,6 +297,6 @@ class Caller:
 
 
 def describe(method: Method, key: bytes = b"", end: bytes = b"", endpoint: Endpoint | None = None) -> str:
-    """Return what messages call a request."""
+    """Describe a request for error messages."""
     text = f"{method.verb} {name_of(key, end)}" if key else method.verb
     return text if endpoint is None else f"{text} at {endpoint}"

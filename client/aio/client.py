@@ -1,4 +1,4 @@
-"""The client itself: what programs call."""
+"""The client's public methods."""
 
 from __future__ import annotations
 
@@ -15,9 +15,10 @@ from actcd.client.aio.queue import AsyncPriorityQueue, AsyncQueue
 from actcd.client.aio.ranges import read_pages
 from actcd.client.aio.transaction import run
 from actcd.client.aio.watch import AsyncWatch
+from actcd.client.aio.workers import Workers
 from actcd.client.cursor import Watched
 from actcd.client.drivers.aio import opened
-from actcd.client.errors import Conflict, EtcdError
+from actcd.client.errors import Conflict, EtcdError, PermissionDenied
 from actcd.client.items import Event, Item, Reload, encode, interval, item_of, name_of
 from actcd.client.members import MemberStatus, status_of
 from actcd.client.methods import COMPACT, DELETE, LOCAL_RANGE, MEMBERS, PUT, RANGE, STATUS, TXN
@@ -75,7 +76,8 @@ class AsyncClient:
         )
         self._login = Login()
         self._caller, beside = Caller(settings, self._login), Caller(settings, self._login)
-        self._connections = Connections(self._caller, beside, Renewer(beside))
+        workers = Workers()
+        self._connections = Connections(self._caller, beside, Renewer(beside, workers), workers)
 
     async def __aenter__(self) -> Self:
         return self
@@ -92,10 +94,12 @@ class AsyncClient:
 
     async def close(self) -> None:
         """End leases, watches and connections.  Calls that are under way fail."""
-        await self._connections.renewer.close()
-        await self._connections.beside.close()
-        await self._connections.renewer.join()
-        await self._caller.close()
+        try:
+            await self._connections.renewer.close()
+        finally:
+            await self._connections.beside.close()
+            await self._caller.close()
+        await self._connections.workers.join()
 
     async def put(
         self,
@@ -131,7 +135,7 @@ class AsyncClient:
         local: bool = False,
         timeout: float | None = None,
     ) -> Item | None:
-        """Return what *key* holds, or held at *revision*; None if it is not there.
+        """Return the item of *key*, now or at *revision*; None if the key does not exist.
 
         A *local* read is answered by one member alone, which may be behind the others.
         """
@@ -275,10 +279,14 @@ class AsyncClient:
     ) -> AsyncWatch[Event] | AsyncWatch[Event | Reload]:
         """Return the changes of a key, a prefix or a range from now on, or from *start_revision* on.
 
-        *previous* adds what keys held before.  If changes are compacted before they could be read, the watch raises
-        Compacted, or gives a Reload with all there is.
+        *previous* adds the previous values.  If changes are compacted before they could be read, the watch raises
+        Compacted, or gives a Reload with the current keys.
         """
         start, stop = interval(key, prefix, end)
+        if only not in {None, "put", "delete"}:
+            raise ValueError(f"only must be 'put' or 'delete', not {only!r}")
+        if on_compaction not in {"raise", "reload"}:
+            raise ValueError(f"on_compaction must be 'raise' or 'reload', not {on_compaction!r}")
         watched = Watched(start, stop, previous, only == "delete", only == "put")
         watch: AsyncWatch[Event] = AsyncWatch(
             self._connections.beside, watched, start_revision, reloads=on_compaction == "reload"
@@ -288,7 +296,7 @@ class AsyncClient:
     def lease(self, ttl: float, *, on_lost: Callable[[], object] | None = None) -> AsyncLease:
         """Return a lease of at least *ttl* seconds that is renewed until it is closed.
 
-        *on_lost* is called when it may have ended all the same, since no member could be reached.
+        *on_lost* is called as soon as the lease may have expired, or is found to be revoked.
         """
         return opened(self._connections.lease(ttl, on_lost))  # type: ignore[no-any-return]
 
@@ -356,13 +364,18 @@ class AsyncClient:
         return AsyncPriorityQueue(self._connections, name)
 
     async def compact(self, revision: int, *, timeout: float | None = None) -> None:
-        """Forget what keys held before *revision*."""
+        """Remove the history before *revision*."""
         await self._caller.call(COMPACT, rpc.CompactionRequest(revision=revision), timeout_s=timeout)
 
     async def revision(self, *, timeout: float | None = None) -> int:
         """Return the store's newest revision."""
         request = rpc.RangeRequest(key=b"\0", limit=1, keys_only=True)
-        return int((await self._caller.call(RANGE, request, timeout_s=timeout)).header.revision)
+        try:
+            answer = await self._caller.call(RANGE, request, timeout_s=timeout)
+        except PermissionDenied:
+            # An empty transaction needs no permission.  Nested, it passes through raft, so its revision is current.
+            answer = await self._caller.call(REPEATABLE_TXN, request_of(Txn(then=[Txn()])), timeout_s=timeout)
+        return int(answer.header.revision)
 
     async def status(self, *, timeout: float = STATUS_TIMEOUT_S) -> list[MemberStatus]:
         """Ask the member at each endpoint for its status; one that does not answer has an `error`."""

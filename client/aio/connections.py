@@ -13,6 +13,7 @@ if TYPE_CHECKING:
 
     from actcd.client.aio.caller import Caller
     from actcd.client.aio.lease import Renewer
+    from actcd.client.aio.workers import Workers
     from actcd.client.cursor import Watched
     from actcd.client.items import Event
     from actcd.proto import rpc_pb2 as rpc
@@ -27,6 +28,7 @@ class Connections(NamedTuple):
     beside: Caller
     """For watches and leases: their reading threads would delay the answers to calls."""
     renewer: Renewer
+    workers: Workers
 
     async def read(self, request: rpc.RangeRequest) -> rpc.RangeResponse:
         """Return the response to a linearizable read."""

@@ -29,7 +29,7 @@ class AsyncElection(AsyncTurn):
         lease = self._held_lease()
         key = self._queue.key(lease.id)
         change = put_if_held(key, self._revision, encode(value), lease.id)
-        if not (await self._connections.txn(change, repeatable=True)).succeeded:
+        if not (await self._connections.txn(change, repeatable=False)).succeeded:
             raise LeaseLost(f"{name_of(key)} no longer leads")
 
     async def resign(self) -> None:

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import math
 import os
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
-from actcd.client.callbacks import notify
-from actcd.client.drivers.aio import Background, Lock, Signal, Startable, note_fork, now
+from actcd.client.aio.callbacks import notify
+from actcd.client.drivers.aio import Background, Cancelled, Lock, Signal, Startable, now
 from actcd.client.errors import Closed, EtcdError, LeaseLost, LeaseNotFound, Unavailable
+from actcd.client.forks import note_fork
 from actcd.client.lease_clock import LeaseClock
 from actcd.client.methods import GRANT, KEEP_ALIVE, REVOKE
 from actcd.proto import rpc_pb2 as rpc
@@ -17,9 +19,12 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from actcd.client.aio.caller import Caller
+    from actcd.client.aio.workers import Workers
 
 REVOKE_TIMEOUT_S: Final = 3.0
 """How long the program waits until a lease is revoked.  After that, the client tries on in the background."""
+ATTEMPT_SHARE: Final = 1 / 3
+"""The share of a lease's remaining time that one member gets to renew it, before the next member is asked."""
 
 
 class AsyncLease(Startable):
@@ -40,6 +45,8 @@ class AsyncLease(Startable):
         self._is_reported = False
 
     def __index__(self) -> int:
+        if not self.id:  # 0 would put a key that never expires
+            raise ValueError("the lease is not granted yet: it has to be awaited or entered first")
         return self.id
 
     @property
@@ -61,8 +68,13 @@ class AsyncLease(Startable):
         """Request the lease; harmless when it was granted."""
         if self.id:
             return
-        sent_s = now()
-        answer = await self._caller.call(GRANT, rpc.LeaseGrantRequest(TTL=max(1, -int(-self.ttl // 1))))
+        deadline_s = self._caller.deadline(None)
+        while True:
+            sent_s = now()
+            answer = await self._caller.call(GRANT, rpc.LeaseGrantRequest(TTL=max(1, math.ceil(self.ttl))))
+            # After a failover, much of the time to live may have passed.  That lease has no keys, and expires.
+            if now() - sent_s < answer.TTL / 2 or now() >= deadline_s:
+                break
         self.id, self.ttl = answer.ID, answer.TTL
         self.clock = LeaseClock(answer.TTL, sent_s)
         self._process_id = os.getpid()
@@ -74,10 +86,13 @@ class AsyncLease(Startable):
             self.abandon()
             try:
                 await self._caller.call(REVOKE, rpc.LeaseRevokeRequest(ID=self.id), timeout_s=REVOKE_TIMEOUT_S)
-            except LeaseNotFound:
+            except (LeaseNotFound, Closed):
                 pass
             except Unavailable:
                 self._renewer.revoke_later(self)
+            except Cancelled:
+                self._renewer.revoke_later(self)
+                raise
 
     def abandon(self) -> None:
         """Renew the lease no longer, and let it expire."""
@@ -86,11 +101,11 @@ class AsyncLease(Startable):
         self.clock.renewed(0.0, now())
         self._process_id = 0
 
-    def report(self) -> None:
-        """Call on_lost, once."""
-        if not self._is_reported:
+    def report(self, workers: Workers) -> None:
+        """Call on_lost, once, in a task of its own: a slow callback must not delay those of other leases."""
+        if not self._is_reported and self._on_lost is not None:
             self._is_reported = True
-            notify(self._on_lost)
+            workers.start(lambda: notify(self._on_lost), "etcd on_lost")
 
 
 class Renewer:
@@ -99,7 +114,8 @@ class Renewer:
     The reports have a task of their own, because a renewal may wait for its answer.
     """
 
-    def __init__(self, caller: Caller) -> None:
+    def __init__(self, caller: Caller, workers: Workers) -> None:
+        self._workers = workers
         self._caller = caller
         self._begin()
         note_fork(self)
@@ -108,8 +124,7 @@ class Renewer:
         self._leases: dict[int, AsyncLease] = {}
         self._changed = Signal()
         self._starting = Lock()
-        self._beside: list[Background] = []
-        self._is_begun = False
+        self._renewing: Background | None = None
         self._is_closed = False
 
     def after_fork(self) -> None:
@@ -123,12 +138,9 @@ class Renewer:
                 raise Closed("the client is closed")
             self._leases[lease.id] = lease
             self._changed.set()
-            if not self._is_begun:
-                self._is_begun = True
-                self._beside += [
-                    Background(self._renew_all, "etcd leases"),
-                    Background(self._report, "etcd lost leases"),
-                ]
+            if self._renewing is None or not self._renewing.is_running:
+                self._renewing = self._workers.start(self._renew_all, "etcd leases")
+                self._workers.start(self._report, "etcd lost leases")
 
     def remove(self, lease: AsyncLease) -> None:
         """Renew it no longer."""
@@ -138,15 +150,11 @@ class Renewer:
     def revoke_later(self, lease: AsyncLease) -> None:
         """Revoke *lease* in the background, so that others need not wait for its end, such as for a lock."""
         if not self._is_closed:
-            self._beside = [each for each in self._beside if each.is_running]
-            self._beside.append(Background(lambda: self._revoke(lease.id, now() + lease.ttl), "etcd ended lease"))
+            self._workers.start(lambda: self._revoke(lease), "etcd ended lease")
 
-    async def _revoke(self, lease_id: int, ends_s: float) -> None:
-        while now() < ends_s:
-            with suppress(Unavailable):
-                with suppress(LeaseNotFound, Closed):
-                    await self._caller.call(REVOKE, rpc.LeaseRevokeRequest(ID=lease_id))
-                return
+    async def _revoke(self, lease: AsyncLease) -> None:
+        with suppress(EtcdError):  # then it expires
+            await self._caller.call(REVOKE, rpc.LeaseRevokeRequest(ID=lease.id), timeout_s=lease.ttl)
 
     async def close(self) -> None:
         """Revoke all leases; those that cannot be revoked in time expire."""
@@ -156,14 +164,10 @@ class Renewer:
         deadline_s = now() + REVOKE_TIMEOUT_S
         for lease in list(self._leases.values()):
             if now() < deadline_s:
-                await lease.close()
+                with suppress(EtcdError):
+                    await lease.close()
             else:
                 lease.abandon()
-
-    async def join(self) -> None:
-        """Wait until the background tasks have ended, after close() of the renewer and of its connections."""
-        for each in self._beside:
-            await each.join()
 
     async def _renew_all(self) -> None:
         while not self._is_closed:
@@ -183,7 +187,7 @@ class Renewer:
             for lease in leases:
                 if lease.clock.is_over(now_s):
                     self.remove(lease)
-                    lease.report()
+                    lease.report(self._workers)
             next_s = min((lease.clock.ends_s for lease in leases if not lease.clock.is_over(now_s)), default=None)
             await self._changed.wait(seen_count, None if next_s is None else next_s - now_s)
 
@@ -191,7 +195,7 @@ class Renewer:
         """Renew *leases* with one call.  Failed renewals are repeated soon, at another member if need be."""
         sent_s = now()
         left_s = min(lease.clock.ends_s for lease in leases) - sent_s
-        deadline_s = sent_s + max(left_s / 3, 0.1)
+        deadline_s = sent_s + max(left_s * ATTEMPT_SHARE, 0.1)
         waiting = {lease.id: lease for lease in leases}
         line = None
         try:
@@ -204,7 +208,7 @@ class Renewer:
                 while waiting and (answer := await exchange.receive(deadline_s)) is not None:
                     response = rpc.LeaseKeepAliveResponse.FromString(answer)
                     renewed = waiting.pop(response.ID, None)
-                    if renewed is not None:
+                    if renewed is not None and not renewed.lost:  # a loss is final
                         renewed.clock.renewed(response.TTL, sent_s)
                         if not response.TTL:
                             self._changed.set()
@@ -216,8 +220,8 @@ class Renewer:
             return
         except TimeoutError:
             if line is not None:
-                self._caller.candidates.skip(line.channel.endpoint)
+                self._caller.avoid(line)
         except EtcdError:
-            pass  # the next attempt may do better, and the clock says when there is none
+            pass  # repeated until the lease's clock runs out
         for lease in waiting.values():
             lease.clock.failed(now())

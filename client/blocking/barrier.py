@@ -38,7 +38,8 @@ class Barrier:
 
     def release(self) -> None:
         """Open the barrier."""
-        delete(self._connections, self._key)
+        # Not repeatable: another client may have closed it again.
+        self._connections.calls.call(DELETE, rpc.DeleteRangeRequest(key=self._key), self._key)
 
     def wait(self, timeout: float | None = None) -> bool:
         """Wait until the barrier is open; return False if it is closed for *timeout* seconds."""
@@ -75,7 +76,12 @@ class DoubleBarrier:
         lease, self._lease = self._lease, None
         if lease is None:
             return
-        mine = self._waiters + b"%x" % lease.id
+        try:
+            self._leave(self._waiters + b"%x" % lease.id)
+        finally:
+            lease.close()
+
+    def _leave(self, mine: bytes) -> None:
         while entered := self._entered():
             oldest, youngest = entered[0].key, entered[-1].key
             if [oldest] == [mine] == [kv.key for kv in entered]:
@@ -84,7 +90,6 @@ class DoubleBarrier:
             if oldest != mine:
                 delete(self._connections, mine)
             wait_for(self._connections, youngest if oldest == mine else oldest, exists=False, timeout_s=None)
-        lease.close()
 
     def __enter__(self) -> Self:
         self.enter()

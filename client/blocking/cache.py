@@ -6,15 +6,16 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 
+from actcd.client.blocking.callbacks import notify
 from actcd.client.blocking.watch import Watch
-from actcd.client.callbacks import notify
 from actcd.client.drivers.blocking import Background, Signal, Startable, now
 from actcd.client.errors import Closed, EtcdError, TimedOut
+from actcd.client.forks import note_fork
 from actcd.client.items import Event, Item, Reload, name_of
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, ItemsView, Iterator, ValuesView
 
     from actcd.client.blocking.connections import Connections
     from actcd.client.cursor import Watched
@@ -24,10 +25,10 @@ CHECK_S: Final = 0.05
 
 
 class Cache(Startable, Mapping[str, Item]):
-    """A mapping from keys to Items: what the store had at `revision`.
+    """A mapping from keys to Items: the store's contents at `revision`.
 
-    Changes of one revision appear one by one.  If the cache cannot go on, since the program may not read these keys
-    any more for instance, `error` says why, and wait_for() raises it.
+    Changes of one revision appear one by one.  If the cache cannot follow the store any more, for example because the
+    user has lost the permission, `error` has the reason, and every read raises it.
     """
 
     def __init__(
@@ -48,19 +49,27 @@ class Cache(Startable, Mapping[str, Item]):
         """Load all keys, and follow their changes from then on."""
         if self._watch is not None:
             return
-        self._watch = Watch(self._connections.beside, self._watched, 1, reloads=True)
-        self._watch.load()
-        first = self._watch.next()
+        watch: Watch[Event | Reload] = Watch(self._connections.beside, self._watched, 1, reloads=True)
+        watch.load()
+        first = watch.next()
         assert first is not None, "load() has added it"
         self._take([first])
-        self._background = Background(self._follow, "etcd cache")
+        self._watch = watch
+        self._background = self._connections.workers.start(self._follow, "etcd cache")
+        note_fork(self)
+
+    def after_fork(self) -> None:
+        """Fail instead of becoming stale unnoticed: only the parent process follows the changes."""
+        if self._background is not None:
+            self.error = Closed("the cache belongs to the parent process: call client.cache() again after the fork")
 
     def close(self) -> None:
         """Follow no further changes; the contents stay."""
         if self._watch is not None:
             self._watch.close()
-        if self._background is not None:
-            self._background.join()
+        background, self._background = self._background, None
+        if background is not None:
+            background.join()
 
     def wait_for(self, revision: int, timeout: float | None = None) -> None:
         """Wait until all changes up to *revision* are in the cache, such as the one that put() returned.
@@ -73,7 +82,7 @@ class Cache(Startable, Mapping[str, Item]):
             seen_count = self._changed.count
             if self.error is not None:
                 raise self.error
-            if self._background is None or not self._background.is_running:
+            if (background := self._background) is None or not background.is_running:
                 raise Closed("the cache is closed")
             left_s = deadline_s - now()
             if left_s <= 0:
@@ -82,14 +91,33 @@ class Cache(Startable, Mapping[str, Item]):
                 self._catch_up()
                 pause_s *= 2
 
+    def copy(self) -> dict[str, Item]:
+        """Return the contents as a dict, which later changes do not affect."""
+        return self._current().copy()
+
+    def items(self) -> ItemsView[str, Item]:
+        """Return a view of a copy, because keys may be deleted during an iteration."""
+        return self.copy().items()
+
+    def values(self) -> ValuesView[Item]:
+        """Return a view of a copy, because keys may be deleted during an iteration."""
+        return self.copy().values()
+
     def __getitem__(self, key: str) -> Item:
-        return self._items[key]
+        return self._current()[key]
 
     def __iter__(self) -> Iterator[str]:
-        return iter(list(self._items))
+        return iter(self.copy())
 
     def __len__(self) -> int:
-        return len(self._items)
+        return len(self._current())
+
+    def _current(self) -> dict[str, Item]:
+        if self.error is not None:
+            raise self.error.with_traceback(None)
+        if not self.revision:
+            raise Closed("the cache is not loaded yet: it has to be awaited or entered first")
+        return self._items
 
     def _follow(self) -> None:
         assert self._watch is not None
@@ -105,7 +133,9 @@ class Cache(Startable, Mapping[str, Item]):
         for change in changes:
             if isinstance(change, Reload):
                 self._items = {item.key: item for item in change.items}
-                self.revision = 0  # the store may have been replaced by an older one
+                self.revision = change.revision  # the store may have been replaced by an older one
+            elif change.revision <= self.revision:
+                pass  # _catch_up() has found that later changes undo it
             elif change.is_delete:
                 self._items.pop(change.key, None)
             else:

@@ -1,5 +1,5 @@
 # Made by tools/genclient.py of client/aio/client.py: change that one.
-"""The client itself: what programs call."""
+"""The client's public methods."""
 
 from __future__ import annotations
 
@@ -16,9 +16,10 @@ from actcd.client.blocking.queue import PriorityQueue, Queue
 from actcd.client.blocking.ranges import read_pages
 from actcd.client.blocking.transaction import run
 from actcd.client.blocking.watch import Watch
+from actcd.client.blocking.workers import Workers
 from actcd.client.cursor import Watched
 from actcd.client.drivers.blocking import opened
-from actcd.client.errors import Conflict, EtcdError
+from actcd.client.errors import Conflict, EtcdError, PermissionDenied
 from actcd.client.items import Event, Item, Reload, encode, interval, item_of, name_of
 from actcd.client.members import MemberStatus, status_of
 from actcd.client.methods import COMPACT, DELETE, LOCAL_RANGE, MEMBERS, PUT, RANGE, STATUS, TXN
@@ -76,7 +77,8 @@ class Client:
         )
         self._login = Login()
         self._caller, beside = Caller(settings, self._login), Caller(settings, self._login)
-        self._connections = Connections(self._caller, beside, Renewer(beside))
+        workers = Workers()
+        self._connections = Connections(self._caller, beside, Renewer(beside, workers), workers)
 
     def __enter__(self) -> Self:
         return self
@@ -93,10 +95,12 @@ class Client:
 
     def close(self) -> None:
         """End leases, watches and connections.  Calls that are under way fail."""
-        self._connections.renewer.close()
-        self._connections.beside.close()
-        self._connections.renewer.join()
-        self._caller.close()
+        try:
+            self._connections.renewer.close()
+        finally:
+            self._connections.beside.close()
+            self._caller.close()
+        self._connections.workers.join()
 
     def put(
         self,
@@ -132,7 +136,7 @@ class Client:
         local: bool = False,
         timeout: float | None = None,
     ) -> Item | None:
-        """Return what *key* holds, or held at *revision*; None if it is not there.
+        """Return the item of *key*, now or at *revision*; None if the key does not exist.
 
         A *local* read is answered by one member alone, which may be behind the others.
         """
@@ -276,10 +280,14 @@ class Client:
     ) -> Watch[Event] | Watch[Event | Reload]:
         """Return the changes of a key, a prefix or a range from now on, or from *start_revision* on.
 
-        *previous* adds what keys held before.  If changes are compacted before they could be read, the watch raises
-        Compacted, or gives a Reload with all there is.
+        *previous* adds the previous values.  If changes are compacted before they could be read, the watch raises
+        Compacted, or gives a Reload with the current keys.
         """
         start, stop = interval(key, prefix, end)
+        if only not in {None, "put", "delete"}:
+            raise ValueError(f"only must be 'put' or 'delete', not {only!r}")
+        if on_compaction not in {"raise", "reload"}:
+            raise ValueError(f"on_compaction must be 'raise' or 'reload', not {on_compaction!r}")
         watched = Watched(start, stop, previous, only == "delete", only == "put")
         watch: Watch[Event] = Watch(
             self._connections.beside, watched, start_revision, reloads=on_compaction == "reload"
@@ -289,7 +297,7 @@ class Client:
     def lease(self, ttl: float, *, on_lost: Callable[[], object] | None = None) -> Lease:
         """Return a lease of at least *ttl* seconds that is renewed until it is closed.
 
-        *on_lost* is called when it may have ended all the same, since no member could be reached.
+        *on_lost* is called as soon as the lease may have expired, or is found to be revoked.
         """
         return opened(self._connections.lease(ttl, on_lost))  # type: ignore[no-any-return]
 
@@ -351,13 +359,18 @@ class Client:
         return PriorityQueue(self._connections, name)
 
     def compact(self, revision: int, *, timeout: float | None = None) -> None:
-        """Forget what keys held before *revision*."""
+        """Remove the history before *revision*."""
         self._caller.call(COMPACT, rpc.CompactionRequest(revision=revision), timeout_s=timeout)
 
     def revision(self, *, timeout: float | None = None) -> int:
         """Return the store's newest revision."""
         request = rpc.RangeRequest(key=b"\0", limit=1, keys_only=True)
-        return int((self._caller.call(RANGE, request, timeout_s=timeout)).header.revision)
+        try:
+            answer = self._caller.call(RANGE, request, timeout_s=timeout)
+        except PermissionDenied:
+            # An empty transaction needs no permission.  Nested, it passes through raft, so its revision is current.
+            answer = self._caller.call(REPEATABLE_TXN, request_of(Txn(then=[Txn()])), timeout_s=timeout)
+        return int(answer.header.revision)
 
     def status(self, *, timeout: float = STATUS_TIMEOUT_S) -> list[MemberStatus]:
         """Ask the member at each endpoint for its status; one that does not answer has an `error`."""

@@ -14,6 +14,7 @@ if TYPE_CHECKING:
 
     from actcd.client.blocking.caller import Caller
     from actcd.client.blocking.lease import Renewer
+    from actcd.client.blocking.workers import Workers
     from actcd.client.cursor import Watched
     from actcd.client.items import Event
     from actcd.proto import rpc_pb2 as rpc
@@ -28,6 +29,7 @@ class Connections(NamedTuple):
     beside: Caller
     """For watches and leases: their reading threads would delay the answers to calls."""
     renewer: Renewer
+    workers: Workers
 
     def read(self, request: rpc.RangeRequest) -> rpc.RangeResponse:
         """Return the response to a linearizable read."""

@@ -30,7 +30,7 @@ class Election(Turn):
         lease = self._held_lease()
         key = self._queue.key(lease.id)
         change = put_if_held(key, self._revision, encode(value), lease.id)
-        if not (self._connections.txn(change, repeatable=True)).succeeded:
+        if not (self._connections.txn(change, repeatable=False)).succeeded:
             raise LeaseLost(f"{name_of(key)} no longer leads")
 
     def resign(self) -> None:

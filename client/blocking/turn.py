@@ -1,5 +1,5 @@
 # Made by tools/genclient.py of client/aio/turn.py: change that one.
-"""A place in a queue of keys, the oldest of which are served.  Locks, semaphores and elections are made of it."""
+"""The base of locks, semaphores and elections: each client adds a key to a queue, and the oldest keys win."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from actcd.client.cursor import Watched
 from actcd.client.drivers.blocking import now
 from actcd.client.errors import Compacted, LeaseLost, NotHeld
 from actcd.client.items import encode, name_of, prefix_end
-from actcd.client.recipes import created_at, revision_of
+from actcd.client.recipes import created_at, is_first, revision_of
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
@@ -75,7 +75,7 @@ class Turn:
             lease.start()
             answer = self._connections.txn(self._queue.enqueue(lease.id, encode(value)), repeatable=True)
             revision = revision_of(answer)
-            is_served = self._wait(lease, revision, deadline_s)
+            is_served = is_first(answer) or self._wait(lease, revision, deadline_s)
             lease.check()
         except BaseException:
             self._end()

@@ -3,7 +3,9 @@
 
 from __future__ import annotations
 
+import math
 from collections import deque
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final, Generic, Self, TypeVar
 
 from actcd.client.blocking.ranges import read_pages
@@ -22,9 +24,10 @@ if TYPE_CHECKING:
 
 E = TypeVar("E", Event, Event | Reload)
 
-ATTEMPT_S: Final = 1.0
-ATTEMPT_S_MAX: Final = 3.0
-"""How long a lost watch looks for a member before it looks whether it was closed."""
+ATTEMPT_S: Final = 3.0
+"""Seconds that a disconnected watch looks for a member before it checks whether it was closed."""
+GRACE_S: Final = 0.05
+"""Minimum seconds for an attempt to resume, so that next(timeout=0) resumes, too.  Doubled while it is too short."""
 
 PERMISSION_DENIED: Final = 7
 EXPIRED_TOKEN: Final = Outcome(16, "etcdserver: invalid auth token")
@@ -47,12 +50,14 @@ class Watch(Startable, Generic[E]):
         self._events: deque[E] = deque()
         self._is_closed = False
         self._is_denied = False
+        self._needs_load = False
+        self._grace_s = GRACE_S
         self._failures_count = 0
         """Since the last event, or other sign that the watch works."""
 
     @property
     def revision(self) -> int:
-        """The revision up to which all changes were returned.  Another watch may start at the next one."""
+        """The last revision whose changes have all been returned.  Another watch may start at the next one."""
         return self._events[0].revision - 1 if self._events else self._cursor.next_revision - 1
 
     def start(self) -> None:
@@ -113,7 +118,7 @@ class Watch(Startable, Generic[E]):
         if self._is_closed:
             return
         if answer is None:
-            self._recover(exchange.outcome, now() + ATTEMPT_S)
+            self._recover(exchange.outcome, math.inf)
             return
         response = rpc.WatchResponse.FromString(answer)
         has_events = bool(response.events)
@@ -122,9 +127,9 @@ class Watch(Startable, Generic[E]):
             self._is_denied = False
             self._failures_count = 0
         if not has_events or response.canceled:
-            self._take(response)
+            self._take(response, math.inf)
 
-    def _take(self, response: rpc.WatchResponse) -> None:
+    def _take(self, response: rpc.WatchResponse, deadline_s: float) -> None:
         """Take what a response says about the watch itself."""
         try:
             if self._cursor.has_gone_back(response):
@@ -135,53 +140,54 @@ class Watch(Startable, Generic[E]):
             if not self._reloads:
                 self._is_closed = True
                 raise
-            self.load()
+            self._needs_load = True
             return
         self._is_denied = self._is_denied and response.canceled
         if response.canceled:
-            self._recover(ended(response), now() + ATTEMPT_S)
+            self._recover(ended(response), deadline_s)
         elif not response.created:
             self._failures_count = 0
 
     def _open(self, deadline_s: float) -> None:
         """Create the watch at a member; raises EtcdError."""
-        while self._exchange is None and not self._is_closed:
-            try:
-                line, exchange = self._caller.open(WATCH, self._cursor.request(), deadline_s, self._about)
-            except Closed:
-                self._is_closed = True
-                return
+        while self._exchange is None and not self._is_closed and not self._needs_load:
+            line, exchange = self._caller.open(WATCH, self._cursor.request(), deadline_s, self._about)
             self._line, self._exchange = line, exchange
             try:
                 if self._is_closed:  # by another thread
                     self._drop()
                 answer = exchange.receive(deadline_s)
+                if answer is None:
+                    self._recover(exchange.outcome, deadline_s)
+                else:
+                    self._take(rpc.WatchResponse.FromString(answer), deadline_s)
             except TimeoutError:
                 self._drop()
-                self._caller.candidates.skip(line.channel.endpoint)
+                self._caller.avoid(line)
                 outcome = Outcome(14, "no answer within the time for the call")
                 raise error_of(outcome, f"{self._about} at {line.channel.endpoint}", repeatable=True) from None
             except BaseException:
                 self._drop()
                 raise
-            if answer is None:
-                self._recover(exchange.outcome, deadline_s)
-            else:
-                self._take(rpc.WatchResponse.FromString(answer))
 
     def _resume(self, deadline_s: float | None) -> None:
-        """Go on at a member that answers, for as long as it takes; raises TimeoutError."""
-        attempt_s = ATTEMPT_S
-        while self._exchange is None and not self._is_closed:
-            until_s = now() + attempt_s
-            try:
-                self._open(until_s if deadline_s is None else min(until_s, deadline_s))
-            except Unavailable as error:
-                if not error.may_pass:
-                    raise
-                if deadline_s is not None and now() >= deadline_s:
-                    raise TimeoutError from error
-            attempt_s = min(2 * attempt_s, ATTEMPT_S_MAX)
+        """Make one attempt to continue at a member; raises TimeoutError if it fails after *deadline_s*."""
+        left_s = ATTEMPT_S if deadline_s is None else deadline_s - now()
+        until_s = now() + min(max(left_s, self._grace_s), ATTEMPT_S)
+        try:
+            if self._needs_load:
+                self.load()
+            else:
+                self._open(until_s)
+        except Closed:
+            self._is_closed = True
+        except Unavailable as error:
+            if not error.may_pass:
+                raise
+            self._grace_s = min(2 * self._grace_s, ATTEMPT_S) if now() >= until_s else GRACE_S
+            if deadline_s is not None and now() >= deadline_s:
+                raise TimeoutError from error
+            self._caller.closing.wait(0, GRACE_S)
 
     def _recover(self, outcome: Outcome, deadline_s: float) -> None:
         """Drop the stream that ended with *outcome*; raises EtcdError if the watch cannot continue."""
@@ -209,7 +215,8 @@ class Watch(Startable, Generic[E]):
 
     def _check_history(self) -> None:
         """Raise HistoryLost if the whole cluster, not only one member, is older than events that were delivered."""
-        answer = self._caller.call(RANGE, rpc.RangeRequest(key=b"\0", limit=1, keys_only=True))
+        key = self._cursor.watched.key  # the user may be allowed to read no other
+        answer = self._caller.call(RANGE, rpc.RangeRequest(key=key, count_only=True), key)
         if answer.header.revision < self._cursor.seen_revision:
             raise HistoryLost(
                 f"{self._about}: revision {self._cursor.seen_revision} was seen, but the store is at "
@@ -219,10 +226,12 @@ class Watch(Startable, Generic[E]):
     def load(self) -> None:
         """Read all keys, as a Reload, and continue with the changes after it."""
         watched = self._cursor.watched
-        items = []
-        revision = 0
-        for page in read_pages(self._caller, watched.key, watched.end):
-            items += page.items
-            revision = page.revision
-        self._cursor = Cursor(watched, revision + 1)
-        self._events.append(Reload(items, revision))  # type: ignore[arg-type]  # reloads says so
+        while True:
+            with suppress(Compacted):  # between two pages
+                pages = [page for page in read_pages(self._caller, watched.key, watched.end)]
+                break
+        reload = Reload([item for page in pages for item in page.items], pages[0].revision)
+        self._cursor = Cursor(watched, reload.revision + 1)
+        self._cursor.seen_revision = reload.revision
+        self._needs_load = False
+        self._events.append(reload)  # type: ignore[arg-type]  # only watches that reload get here

@@ -8,12 +8,13 @@ import time
 from typing import TYPE_CHECKING, Any, Final, Self
 
 from actcd.client.errors import reason_of
+from actcd.client.forks import note_fork
 from actcd.client.outcome import WireError
 from actcd.client.wire import Wire
 
 if TYPE_CHECKING:
     import ssl
-    from collections.abc import Callable, Coroutine, Generator
+    from collections.abc import Awaitable, Callable, Generator
     from contextvars import Context
     from types import TracebackType
 
@@ -23,17 +24,26 @@ if TYPE_CHECKING:
 READ_BYTES: Final = 262_144
 _CLOCK: Final = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 
-Lock = asyncio.Lock
+Cancelled = asyncio.CancelledError
+
+_tasks: Final[set[asyncio.Task[None]]] = set()
+"""Unfinished background tasks.  The loop has only weak references to them."""
 
 
 def now() -> float:
-    """Return seconds that go on while the machine sleeps, as those of leases do."""
+    """Return monotonic seconds that include suspensions of the machine, during which leases expire, too."""
     return time.clock_gettime(_CLOCK)
 
 
 def opened(thing: Startable) -> Any:
     """Return *thing*, which the program awaits or enters."""
     return thing
+
+
+async def complete(result: object) -> None:
+    """Await the result of a callback if it is a coroutine."""
+    if asyncio.iscoroutine(result):
+        await result
 
 
 class Startable:
@@ -92,20 +102,55 @@ class Signal:
         return True
 
 
+class Lock:
+    """A lock with the methods of threading.Lock.  Unlike asyncio's, it can be used in one loop after another."""
+
+    def __init__(self) -> None:
+        self._is_held = False
+        self._released = Signal()
+
+    async def acquire(self, timeout: float | None = None) -> bool:  # noqa: ASYNC109 - as threading.Lock has it
+        """Return False if the lock was not free within *timeout* seconds."""
+        deadline_s = None if timeout is None else now() + timeout
+        while self._is_held:
+            if not await self._released.wait(self._released.count, None if deadline_s is None else deadline_s - now()):
+                return False
+        self._is_held = True
+        return True
+
+    def release(self) -> None:
+        self._is_held = False
+        self._released.set()
+
+    async def __aenter__(self) -> None:
+        await self.acquire()
+
+    async def __aexit__(self, *error: object) -> None:
+        self.release()
+
+
 class Background:
     """A coroutine function that runs as a task."""
 
-    def __init__(self, function: Callable[[], Coroutine[Any, Any, None]], name: str) -> None:
-        self._task = asyncio.get_running_loop().create_task(function(), name=name)
+    def __init__(self, function: Callable[[], Awaitable[None]], name: str) -> None:
+        self._task = asyncio.ensure_future(function())
+        self._task.set_name(name)
+        _tasks.add(self._task)
+        self._task.add_done_callback(_tasks.discard)
 
     @property
     def is_running(self) -> bool:
-        """Whether it has not returned yet."""
-        return not self._task.done() and not self._task.get_loop().is_closed()
+        """Whether it has not returned yet, and belongs to the running loop."""
+        return not self._task.done() and self._task.get_loop() is asyncio.get_running_loop()
+
+    @property
+    def is_current(self) -> bool:
+        """Whether the caller runs in this task."""
+        return self._task is asyncio.current_task()
 
     async def join(self) -> None:
         """Wait until it has returned, unless it is the caller's own."""
-        if self._task is not asyncio.current_task():
+        if self.is_running and not self.is_current:
             await asyncio.wait([self._task])
 
 
@@ -179,6 +224,7 @@ class Channel:
         self._leaving: asyncio.Future[None] = self._loop.create_future()
         self._look: asyncio.TimerHandle | None = None
         self._drain_end: asyncio.TimerHandle | None = None
+        note_fork(self)
 
     @classmethod
     async def connect(
@@ -236,7 +282,7 @@ class Channel:
             self._flush()
 
     def finish(self, call: Call) -> None:
-        """Tell the server that no further message follows."""
+        """End the requests of *call*; responses may still arrive."""
         if call.outcome is None:
             self._http2.finish(call)
             self._flush()
@@ -275,6 +321,11 @@ class Channel:
     async def close(self) -> None:
         """End the connection and all its calls."""
         self._end("the connection was closed by the client")
+
+    def after_fork(self) -> None:
+        """Close the child's copy of the socket.  The loop is not touched: both processes share its selector."""
+        self._http2.close("the process has forked")
+        self._socket.close()
 
     def _read(self) -> None:
         """Process received bytes; called by the loop."""
@@ -399,8 +450,3 @@ async def _connected(family: int, address: Any) -> socket.socket:  # as the fami
         plug.close()
         raise
     return plug
-
-
-def note_fork(thing: object) -> None:
-    """Do nothing: a child has no use for its parent's loop, nor for what belongs to it."""
-    del thing

@@ -6,16 +6,16 @@ another one takes over.  So a program with a single thread needs no second one.
 
 from __future__ import annotations
 
-import os
 import select
 import socket
 import threading
 import time
-import weakref
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Final, Protocol, Self
+from types import CoroutineType
+from typing import TYPE_CHECKING, Any, Final, Self
 
 from actcd.client.errors import reason_of
+from actcd.client.forks import note_fork
 from actcd.client.outcome import WireError
 from actcd.client.wire import Wire
 
@@ -32,10 +32,11 @@ LOOK_S: Final = 1.0
 _CLOCK: Final = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 
 Lock = threading.Lock
+Cancelled = KeyboardInterrupt
 
 
 def now() -> float:
-    """Return seconds that go on while the machine sleeps, as those of leases do."""
+    """Return monotonic seconds that include suspensions of the machine, during which leases expire, too."""
     return time.clock_gettime(_CLOCK)
 
 
@@ -43,6 +44,13 @@ def opened(thing: Startable) -> Any:
     """Return *thing*, started: a blocking program may go on at once."""
     thing.start()
     return thing
+
+
+def complete(result: object) -> None:
+    """Raise TypeError if a callback has returned a coroutine, which would never run."""
+    if isinstance(result, CoroutineType):
+        result.close()
+        raise TypeError("only AsyncClient accepts an async function as a callback")
 
 
 class Startable:
@@ -102,9 +110,14 @@ class Background:
         """Whether the function has not returned yet; after a fork it has, in the child."""
         return self._thread.is_alive()
 
+    @property
+    def is_current(self) -> bool:
+        """Whether the caller runs on this thread."""
+        return self._thread is threading.current_thread()
+
     def join(self) -> None:
         """Wait until it has returned, unless it is the caller's own."""
-        if self._thread is not threading.current_thread():
+        if not self.is_current:
             self._thread.join()
 
 
@@ -118,7 +131,7 @@ class Channel:
         self._wire = wire
         self._http2 = wire.http2
         self._lock = threading.Lock()
-        """Held for what takes no time: not while a thread waits."""
+        """Guards the connection's state.  Released while a thread waits."""
         self._buffer = memoryview(bytearray(READ_BYTES))
         """Used again for each read: new memory of this size takes longer than the rest of the call."""
         self._look_s = LOOK_S
@@ -135,7 +148,7 @@ class Channel:
         self._input.register(plug, select.POLLIN)
         self._input.register(self._woken, select.POLLIN)
         self._input_now.register(plug, select.POLLIN)
-        _forkable.add(self)
+        note_fork(self)
 
     @classmethod
     def connect(cls, endpoint: Endpoint, context: ssl.SSLContext | None, limits: Limits, timeout_s: float) -> Channel:
@@ -190,10 +203,10 @@ class Channel:
                 while not call.messages and call.outcome is None:
                     left_s = None if deadline_s is None else deadline_s - now()
                     if left_s is not None and left_s <= 0:
-                        if is_late or self._is_reading or not self._input_now.poll(0):
+                        if is_late or self._is_reading:
                             raise TimeoutError
-                        is_late = True  # even a timeout of 0 returns a message that has arrived
-                        self._read()
+                        is_late = True  # even a timeout of 0 returns a message that has arrived, and sends PINGs
+                        self._wait_for_input(0.0)
                     elif self._is_reading:
                         self._wait_for_turn(call, left_s)
                     else:
@@ -381,26 +394,3 @@ def _connect(endpoint: Endpoint, timeout_s: float) -> socket.socket:
         plug.close()
         raise
     return plug
-
-
-class Forkable(Protocol):
-    """An object that a child process has to reset."""
-
-    def after_fork(self) -> None:
-        """Reset the state that belongs to the parent process."""
-
-
-_forkable: Final[weakref.WeakSet[Forkable]] = weakref.WeakSet()
-
-
-def note_fork(thing: Forkable) -> None:
-    """Have after_fork() of *thing* called in each child of this process."""
-    _forkable.add(thing)
-
-
-def _after_fork() -> None:
-    for thing in list(_forkable):
-        thing.after_fork()
-
-
-os.register_at_fork(after_in_child=_after_fork)

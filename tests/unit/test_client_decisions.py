@@ -13,6 +13,7 @@ from actcd.client.errors import (
     TimedOut,
     Unavailable,
     error_of,
+    pause_after,
     what_next,
 )
 from actcd.client.items import encode, interval, name_of
@@ -108,6 +109,16 @@ def test_errors_are_classes_by_cause() -> None:
     error = error_of(Outcome(7, "etcdserver: permission denied"), "put a at b:1", repeatable=False)
     assert isinstance(error, PermissionDenied)
     assert (str(error), error.code) == ("put a at b:1: permission denied", 7)
+
+
+@pytest.mark.parametrize("outcome", [Outcome(1, "context canceled"), Outcome(2, "context deadline exceeded")])
+def test_a_call_that_the_server_interrupts_has_an_unknown_outcome(outcome):
+    assert type(error_of(outcome, "put a", repeatable=False)) is OutcomeUnknown
+    assert what_next(outcome, repeatable=True, has_user=False) is Next.ASK_ANOTHER
+
+
+def test_pauses_have_a_limit_however_long_an_outage_is():
+    assert [pause_after(count) for count in (0, 1, 100_000)] == [0.05, 0.1, 1.0]
 
 
 def response(revision: int, *changed: int, **fields: object) -> rpc_pb2.WatchResponse:

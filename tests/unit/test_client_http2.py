@@ -169,6 +169,16 @@ def test_a_silent_server_is_detected() -> None:
         connection.keep_alive(212.0)
 
 
+def test_silence_adds_up_over_calls_that_time_out() -> None:
+    connection = greeted()
+    for now_s in (100.0, 100.5, 101.0):
+        call = connection.start(b"", b"", last=True)
+        connection.keep_alive(now_s)
+        connection.cancel(call)
+    with pytest.raises(WireError, match="silent"):
+        connection.keep_alive(106.0)
+
+
 @pytest.mark.parametrize(
     ("greeting", "text"),
     [

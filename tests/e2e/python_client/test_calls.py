@@ -201,8 +201,7 @@ def test_a_watch_can_be_closed_from_another_thread(client: Any) -> None:
     reader = threading.Thread(target=lambda: seen.extend(watch))
     reader.start()
     client.put("a", "1")
-    while not seen:
-        pass
+    wait_for(lambda: seen, 30, "the event")
     watch.close()
     reader.join(10)
     assert not reader.is_alive()
@@ -233,17 +232,20 @@ def test_the_end_of_the_block_revokes_a_lease(client: Any) -> None:
         client.put("service", "here", lease=lease)
 
 
-def test_a_lease_is_renewed(client: Any) -> None:
-    """The lease is renewed in the background."""
-    with client.lease(ttl=1) as lease, client.watch("service") as watch:
+def test_a_lease_is_renewed(client: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Only the server's response to a renewal moves the end of a lease."""
+    monkeypatch.setattr("actcd.client.lease_clock.RENEWALS", 1000)
+    with client.lease(ttl=60) as lease:
         client.put("service", "here", lease=lease)
-        assert next(iter(watch)).text == "here"
-        assert watch.next(timeout=3.5) is None
+        for _ in range(3):
+            ends_s = lease.clock.ends_s
+            wait_for(lambda ends_s=ends_s: lease.clock.ends_s > ends_s, 30, "the lease is renewed")
+        assert client.get("service").lease == lease.id
         assert not lease.lost
 
 
 def test_errors_name_the_key_and_the_endpoint(client: Any, member: Server) -> None:
-    """The class tells the cause."""
+    """Each cause has its own class."""
     with pytest.raises(
         FutureRevision, match=f"get a at {member.endpoint}: mvcc: required revision is a future revision"
     ):
@@ -259,6 +261,12 @@ def test_invalid_arguments_are_rejected_before_a_request(client: Any) -> None:
             call()
     with pytest.raises(ValueError, match="at least one byte"):
         client.delete("")
+    with pytest.raises(ValueError, match="only must be"):
+        client.watch("a", only="puts")
+    with pytest.raises(ValueError, match="on_compaction must be"):
+        client.watch("a", on_compaction="restart")
+    with pytest.raises(ValueError, match="at least 1"):
+        client.semaphore("a", 0)
     with pytest.raises(TypeError, match="not float"):
         client.put("a", 1.5)
 
@@ -294,6 +302,6 @@ def test_anyio_scopes_end_waits(member: Server) -> None:
             async with client.lock("anyio-lock"):
                 with pytest.raises(TimeoutError), anyio.fail_after(0.05):
                     await client.lock("anyio-lock").acquire()
-            assert await client.count(prefix="anyio-lock") == 0
+            assert await client.lock("anyio-lock").acquire(timeout=30)
 
     anyio.run(main, backend="asyncio")

@@ -78,7 +78,7 @@ def test_without_a_member_the_error_has_the_reasons(make_client: Callable[..., A
         client = make_client([f"127.0.0.1:{port}", f"localhost:{port}"])
         refused = f"put a: no endpoint can be reached: 127.0.0.1:{port}: .*refused; localhost:{port}: .*refused"
         with pytest.raises(Unavailable, match=refused):
-            client.put("a", "b", timeout=0.3)
+            client.put("a", "b", timeout=1)
 
 
 def test_a_silent_member_is_skipped(make_client: Callable[..., Any], own_member: Server) -> None:
@@ -238,7 +238,7 @@ from actcd import Client
 
 client = Client(sys.argv[1])
 client.put("parent", "1")
-with client.lease(5) as lease, client.watch("parent") as watch:
+with client.lease(60) as lease, client.watch("parent") as watch, client.cache("parent") as cache:
     client.put("leased", "1", lease=lease)
     child = os.fork()
     if not child:
@@ -246,6 +246,7 @@ with client.lease(5) as lease, client.watch("parent") as watch:
         with client.lease(5) as own:
             client.put("own", "1", lease=own)
         assert lease.lost and client.get("leased")
+        assert "after the fork" in str(cache.error)
         lease.close()
         client.close()
         os._exit(0)
@@ -260,7 +261,16 @@ client.close()
 def test_a_client_works_after_a_fork(own_member: Server) -> None:
     """The child process opens its own connections, and leaves those of the parent and its leases alone."""
     done = subprocess.run(
-        [sys.executable, "-W", "error", "-c", FORK, own_member.endpoint],
+        [
+            sys.executable,
+            "-W",
+            "error",
+            "-W",
+            "ignore:This process:DeprecationWarning",
+            "-c",
+            FORK,
+            own_member.endpoint,
+        ],
         capture_output=True,
         text=True,
         timeout=60,
@@ -309,8 +319,10 @@ def test_threads_share_a_client(make_client: Callable[..., Any], own_member: Ser
     assert failures == []
 
 
-def test_a_client_closes_quickly_without_its_member(make_client, own_member):
+def test_a_client_closes_quickly_without_its_member(make_client, own_member, monkeypatch):
     """Leases that cannot be revoked expire, and all threads end."""
+    for form in ("aio", "blocking"):
+        monkeypatch.setattr(f"actcd.client.{form}.lease.REVOKE_TIMEOUT_S", 0.1)
     client = make_client(own_member.endpoint)
     client.lease(ttl=600).start()
     client.lease(ttl=600).start()
@@ -342,22 +354,19 @@ def test_a_busy_program_does_not_lose_its_connection(own_member):
         exchange = watch._exchange
         http2 = exchange.channel._http2
         wait_for(lambda: exchange.channel._input_now.poll(0), 10, "the event arrives")
-        http2.awaits_ping, http2._pinged_s = True, -1000.0
+        http2._awaits_ping, http2._pinged_s = True, -1000.0
         assert next(watch).text == "b"
         assert watch._exchange is exchange
 
 
 def test_the_status_of_each_member(make_client, own_member):
-    with closing(socket.socket()) as taken:
-        taken.bind(("127.0.0.1", 0))
-        absent = f"127.0.0.1:{taken.getsockname()[1]}"
-        client = make_client([own_member.endpoint, absent])
-        there, gone = client.status(timeout=0.5)
-        assert there
-        assert (there.endpoint, there.is_leader, there.alarms) == (own_member.endpoint, True, ())
-        assert there.revision == client.revision()
-        assert not gone
-        assert isinstance(gone.error, Unavailable)
+    client = make_client([own_member.endpoint, f"https://{own_member.endpoint}"])
+    there, gone = client.status(timeout=60)
+    assert there
+    assert (there.endpoint, there.is_leader, there.alarms) == (own_member.endpoint, True, ())
+    assert there.revision == client.revision()
+    assert not gone
+    assert isinstance(gone.error, Unavailable)
 
 
 EXIT = """

@@ -55,8 +55,8 @@ def test_workers_continue_while_members_are_killed(tmp_path):
                 for worker in workers:
                     worker.kill()
                     worker.wait()
+                for reader, worker in zip(readers, workers, strict=True):
+                    reader.join()
                     worker.stdout.close()
-                for each in readers:
-                    each.join()
     numbers = [line.split()[4].strip(",") for told in lines.values() for line in told if "has done number" in line]
     assert len(numbers) == len(set(numbers))

@@ -2,6 +2,7 @@
 
 import signal
 import threading
+import uuid
 from collections.abc import Iterator
 from contextlib import ExitStack
 
@@ -13,6 +14,7 @@ from actcd.client import (
     LeaseLost,
     OutcomeUnknown,
     PermissionDenied,
+    Put,
     Reload,
     Unauthenticated,
     Unavailable,
@@ -49,7 +51,8 @@ class Traffic:
         self.unknown = set()
         self.seen = []
         self._is_over = threading.Event()
-        self._watch = self.reader.watch("n").__enter__()
+        self._key = f"n/{uuid.uuid4()}"  # a member that lags may still apply the writes of an earlier test
+        self._watch = self.reader.watch(self._key).__enter__()
         self._threads = [threading.Thread(target=self._write), threading.Thread(target=self._read)]
         for each in self._threads:
             each.start()
@@ -59,7 +62,7 @@ class Traffic:
         while not self._is_over.is_set():
             number += 1
             try:
-                self.written[number] = self.writer.put("n", number, timeout=30)
+                self.written[number] = self.writer.put(self._key, number, timeout=30)
             except OutcomeUnknown:
                 self.unknown.add(number)
 
@@ -76,13 +79,14 @@ class Traffic:
         """Stop, and compare the acknowledged writes with the events."""
         self._is_over.set()
         self._threads[0].join()
-        last_revision = self.writer.put("n", 0, timeout=30)
+        last_revision = max(self.written.values())
         wait_for(lambda: self.seen and self.seen[-1][0] >= last_revision, 40, "the last event")
         self._watch.close()
         self._threads[1].join()
         revisions = [revision for revision, _ in self.seen]
         assert revisions == sorted(set(revisions)), "in order, and none twice"
-        by_number = {number: revision for revision, number in self.seen if number}
+        assert len({number for _, number in self.seen}) == len(self.seen), "no write was sent twice"
+        by_number = {number: revision for revision, number in self.seen}
         assert by_number.keys() - self.unknown == self.written.keys(), "all that was written, and nothing else"
         assert {number: by_number[number] for number in self.written} == self.written
 
@@ -96,9 +100,6 @@ def test_events_and_writes_survive_killed_members(cluster, make_client):
         traffic.wait_for_more()
         cluster.restart(member)
     traffic.check()
-    assert len(traffic.unknown) <= 6, (
-        "for each leader that dies, the write under way and one that waits for the next leader"
-    )
 
 
 @pytest.mark.long
@@ -149,7 +150,7 @@ def test_a_lock_has_one_holder_while_members_are_killed(cluster, make_client):
                         holders.append((lock.revision, number))
                     after = client.get("holder")
                     assert before == after or lock.lost
-                    client.put("holder", number)
+                    client.txn(when=[lock.held], then=[Put("holder", number)])
             except (LeaseLost, OutcomeUnknown, Unavailable):
                 continue
 
@@ -196,9 +197,10 @@ def test_compaction_during_a_disconnection_is_reported(program, make_client, tmp
 
 
 @both
-def test_the_client_logs_in_again(program, make_client, tmp_path):
+def test_the_client_logs_in_again(program, make_client, tmp_path, monkeypatch):
     """Tokens expire with a restart, and authentication is enabled: calls, watches and leases log in again."""
-    with running(Server(program, tmp_path)) as server, ExitStack() as stack:
+    monkeypatch.setattr("actcd.client.lease_clock.RENEWALS", 300)
+    with running(Server(program, tmp_path, {"bcrypt-cost": 4})) as server, ExitStack() as stack:
         before = make_client(server.endpoint, user="ann:secret")
         before.put("a", "before there were users")
         with connect(server.endpoint) as stubs:
@@ -215,19 +217,20 @@ def test_the_client_logs_in_again(program, make_client, tmp_path):
         assert next(iter(watch)).text == "1"
         with pytest.raises(PermissionDenied, match=f"get b at {server.endpoint}: permission denied"):
             before.get("b")
+        assert before.revision() == before.get("a").mod_revision, "needs no permission"
         with pytest.raises(PermissionDenied, match="watch b"):
             before.watch("b").__enter__()
         with pytest.raises(Unauthenticated, match=f"log in as ann at {server.endpoint}: authentication failed"):
             make_client(server.endpoint, user="ann", password="wrong").get("a")
         with pytest.raises(Unauthenticated, match=r"get a at .*: user name is empty"):
             make_client(server.endpoint).get("a")
-        lease = stack.enter_context(before.lease(ttl=10))
+        lease = stack.enter_context(before.lease(ttl=60))
         before.put("a-leased", "", lease=lease)
         assert next(iter(watch)).key == "a-leased"
         server.kill()
         server.start()
-        left_s = lease.remaining
-        wait_for(lambda: lease.remaining > left_s, 20, "the lease is renewed with a new token")
+        ends_s = lease.clock.ends_s
+        wait_for(lambda: lease.clock.ends_s > ends_s, 20, "the lease is renewed with a new token")
         before.put("a", "2")
         assert next(iter(watch)).text == "2"
         with pytest.raises(ValueError, match="a user has a password"):

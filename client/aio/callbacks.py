@@ -4,16 +4,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from actcd.client.drivers.aio import complete
+
 if TYPE_CHECKING:
     from collections.abc import Callable
 
 
-def notify(callback: Callable[..., object] | None, *arguments: object) -> None:
+async def notify(callback: Callable[..., object] | None, *arguments: object) -> None:
     """Call *callback*.  Its exceptions are logged: other leases and watches go on."""
     if callback is None:
         return
     try:
-        callback(*arguments)
+        await complete(callback(*arguments))
     except Exception:
         from logging import getLogger
 

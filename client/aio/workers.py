@@ -1,0 +1,32 @@
+"""The background tasks of one client."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from actcd.client.drivers.aio import Background
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+
+
+class Workers:
+    """Starts background tasks, and keeps them for close() to wait for."""
+
+    def __init__(self) -> None:
+        self._started: set[Background] = set()
+
+    def start(self, function: Callable[[], Awaitable[None]], name: str) -> Background:
+        """Run *function* in the background."""
+        self._started -= {each for each in self._started.copy() if not each.is_running}
+        worker = Background(function, name)
+        self._started.add(worker)
+        return worker
+
+    async def join(self) -> None:
+        """Wait until all have ended.  Callbacks do not wait, because two of them would wait for each other."""
+        while running := [each for each in self._started.copy() if each.is_running]:
+            if any(each.is_current for each in running):
+                return
+            for each in running:
+                await each.join()

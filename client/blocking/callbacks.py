@@ -1,0 +1,23 @@
+# Made by tools/genclient.py of client/aio/callbacks.py: change that one.
+"""Callbacks of the program, called from background threads."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from actcd.client.drivers.blocking import complete
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+
+def notify(callback: Callable[..., object] | None, *arguments: object) -> None:
+    """Call *callback*.  Its exceptions are logged: other leases and watches go on."""
+    if callback is None:
+        return
+    try:
+        complete(callback(*arguments))
+    except Exception:
+        from logging import getLogger
+
+        getLogger("actcd.client").exception("a callback has failed")

@@ -1,0 +1,91 @@
+"""Behaviour that only AsyncClient has: cancellation, coroutines as callbacks, and more than one loop."""
+
+import asyncio
+import subprocess
+import sys
+
+import anyio
+import pytest
+
+from actcd.client import AsyncClient, Closed
+
+pytestmark = pytest.mark.e2e
+
+
+def test_a_cancelled_scope_releases_its_lock(member):
+    """In a cancelled scope of anyio, each further await is cancelled, also that of the release."""
+
+    async def main():
+        async with AsyncClient(member.endpoint) as client:
+            with anyio.CancelScope() as scope:
+                async with client.lock("scope", ttl=1000):
+                    await client._connections.beside._present.channel.close()
+                    scope.cancel()
+                    await anyio.sleep_forever()
+            assert await client.lock("scope").acquire(timeout=40)
+
+    anyio.run(main, backend="asyncio")
+
+
+def test_callbacks_may_be_coroutine_functions(member):
+    async def main():
+        changes = asyncio.Queue()
+        async with AsyncClient(member.endpoint) as client, client.cache("called", on_change=changes.put):
+            revision = await client.put("called", 1)
+            await changes.get()
+            assert (await changes.get()).revision == revision
+
+    asyncio.run(main())
+
+
+def test_a_forgotten_await_is_an_error():
+    """The key would never expire, and the cache would look empty."""
+    client = AsyncClient("unix:///absent")
+    with pytest.raises(ValueError, match="has to be awaited"):
+        asyncio.run(client.put("a", "b", lease=client.lease(ttl=10)))
+    with pytest.raises(Closed, match="has to be awaited"):
+        client.cache(prefix="").get("a")
+
+
+def test_leases_are_renewed_in_one_loop_after_another(member, monkeypatch):
+    monkeypatch.setattr("actcd.client.lease_clock.RENEWALS", 1000)
+    client = AsyncClient(member.endpoint)
+
+    async def main():
+        await asyncio.gather(client.get("a"), client.get("b"))
+        async with asyncio.timeout(40), client.lease(ttl=60) as lease:
+            ends_s = lease.clock.ends_s
+            while lease.clock.ends_s == ends_s:
+                await client.get("a")
+
+    asyncio.run(main())
+    asyncio.run(main())
+    asyncio.run(client.close())
+
+
+FORK = """
+import asyncio, os, sys
+from actcd import AsyncClient
+
+async def in_child(client):
+    async with client, client.lease(60) as own:
+        await client.put("child", "1", lease=own)
+
+async def main():
+    async with AsyncClient(sys.argv[1]) as client, client.lease(60) as lease:
+        await client.put("parent", "1", lease=lease)
+        child = os.fork()
+        if not child:
+            asyncio.run(in_child(client))
+            os._exit(0)
+        assert os.waitpid(child, 0)[1] == 0
+        await client.put("parent", "2", lease=lease)
+
+asyncio.run(main())
+"""
+
+
+def test_a_forked_child_does_not_disturb_its_parent(member):
+    command = [sys.executable, "-c", FORK, member.endpoint]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+    assert (done.returncode, done.stderr) == (0, "")
