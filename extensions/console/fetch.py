@@ -5,28 +5,29 @@ In a module of its own, so that a single member does not load an HTTP client.
 
 from __future__ import annotations
 
-import ssl
 from http.client import HTTPException
 from typing import Final
 from urllib.request import HTTPSHandler, ProxyHandler, build_opener
+
+from actcd.client.tls import TlsFiles, make_context
 
 TIMEOUT_S: Final = 2.0
 
 
 class Fetcher:
-    """Fetches pages of other members.  It can be used from any thread."""
+    """Fetches pages of one member, on one thread.  It accepts the same certificates as the client."""
 
-    def __init__(self, ca: str, cert: str, key: str) -> None:
-        """Create it with files for TLS, each of which can be empty.  Raises OSError if one is unusable."""
-        context = ssl.create_default_context(cafile=ca or None)
-        if cert:
-            context.load_cert_chain(cert, key or None)
+    def __init__(self, url: str, ca: str, cert: str, key: str) -> None:
+        """Read the TLS files, whose paths may be empty.  Raises ValueError if one is unusable."""
+        self._url = url
+        context = make_context(TlsFiles(ca or None, cert or None, key or None))
+        context.set_alpn_protocols(["http/1.1"])
         self._opener = build_opener(ProxyHandler({}), HTTPSHandler(context=context))
 
-    def read(self, url: str, body: bytes | None = None) -> bytes:
-        """Return the page at *url*.  With a *body*, send a POST.  Raises OSError."""
+    def read(self, path: str, body: bytes | None = None) -> bytes:
+        """Return the page at *path*.  With a *body*, send a POST.  Raises OSError."""
         try:
-            with self._opener.open(url, body, TIMEOUT_S) as answer:
+            with self._opener.open(self._url + path, body, TIMEOUT_S) as answer:
                 page: bytes = answer.read()
                 return page
         except HTTPException as error:

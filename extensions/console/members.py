@@ -17,8 +17,6 @@ from actcd.extensions.console.history import SYNCS
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from actcd.extensions.console.fetch import Fetcher
-
 _BUCKET: Final = re.compile(rf'^{SYNCS}_bucket{{le="([^"]+)"}} (\S+)$', re.MULTILINE)
 
 
@@ -38,10 +36,9 @@ class Members:
     """Queries other members, each on its own thread."""
 
     def __init__(self, tell: Callable[[MemberTold], None], *files: str) -> None:
-        """*tell* is called on other threads; *files* are those of a Fetcher."""
+        """*tell* receives each result, on another thread; *files* are the paths of the CA, certificate and key."""
         self._tell = tell
         self._files = files
-        self._fetcher: Fetcher | None = None
         self._asked: set[str] = set()
 
     def ask(self, member: str, urls: Sequence[str]) -> None:
@@ -61,9 +58,9 @@ class Members:
         error = "it has no client URL"
         for url in urls:
             try:
-                fetcher = self._fetcher = self._fetcher or Fetcher(*self._files)
-                status = json.loads(fetcher.read(f"{url}/v3/maintenance/status", b"{}"))
-                syncs = read_syncs(fetcher.read(f"{url}/metrics").decode())
+                fetcher = Fetcher(url, *self._files)
+                status = json.loads(fetcher.read("/v3/maintenance/status", b"{}"))
+                syncs = read_syncs(fetcher.read("/metrics").decode())
             except (OSError, ValueError) as failure:
                 error = f"{url}: {getattr(failure, 'reason', failure)}"
             else:

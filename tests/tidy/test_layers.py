@@ -45,7 +45,7 @@ MAY_IMPORT = {
         "storage",
         "wal",
     },
-    "extensions": {"actors", "archive", "core", "net", "proto", "services", "storage"},
+    "extensions": {"actors", "archive", "client", "core", "net", "proto", "services", "storage"},
     "testing": {"actors", "cli", "client", "config", "core", "daemon", "net", "proto", "proxy", "services", "wal"},
 }
 """Permitted imports between layers. An import in the other direction would tie a decision to a thread or a socket."""
@@ -169,9 +169,7 @@ def test_core_is_pure() -> None:
 def test_the_client_decides_without_io() -> None:
     """What the client sends next is decided apart from sockets and clocks, so that both of its forms behave alike."""
     impure = IMPURE - {"os"}  # an endpoint may stand in the environment
-    decisions = [
-        path for path in (ROOT / "client").glob("*.py") if path.name not in {"forks.py", "tls.py", "wire.py"}
-    ]
+    decisions = [path for path in (ROOT / "client").glob("*.py") if path.name not in {"forks.py", "tls.py", "wire.py"}]
     assert [f"{path.name} imports {name}" for path in decisions for name in imports(path) & impure] == []
     assert decisions
 

@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 import pytest
 
 from actcd.client import Client, OutcomeUnknown, TimedOut, Unavailable
+from actcd.extensions.console.fetch import Fetcher
 from tests.e2e.harness import Server, actcd, reserve_port, running, wait_for
 from tests.pki import Authority, replace
 
@@ -185,6 +186,16 @@ def test_certificates_for_encipherment_are_accepted(make_client: Callable[..., A
     with client.watch("a") as watch:
         client.put("a", "b")
         assert next(iter(watch)).text == "b"
+
+
+def test_the_console_reads_other_members_by_the_same_rules(secured, tmp_path, monkeypatch):
+    monkeypatch.setattr("actcd.extensions.console.fetch.TIMEOUT_S", 30)
+    ours = secured.authority.issue("console")
+    ours.pem.write_bytes(ours.pem.read_bytes().replace(b"\n", b"\n\n"))
+    pair = (str(ours.pem), str(ours.key))
+    assert b"etcdserver" in Fetcher(secured.endpoint, str(secured.authority.pem), *pair).read("/version")
+    with pytest.raises(OSError, match="certificate verify failed"):
+        Fetcher(secured.endpoint, str(Authority(tmp_path).pem), *pair).read("/version")
 
 
 def test_a_certificate_may_have_the_name_of_its_authority(make_client, tmp_path):
