@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.client.errors import Compacted
-from actcd.client.items import events_of, name_of
+from actcd.client.items import name_of
 from actcd.client.outcome import Outcome
 from actcd.core.watch_position import WatchPosition
 from actcd.proto import rpc_pb2 as rpc
@@ -57,12 +57,13 @@ class Cursor:
             create.filters.append(rpc.WatchCreateRequest.NODELETE)
         return rpc.WatchRequest(create_request=create)
 
-    def take_events(self, response: rpc.WatchResponse) -> list[Event]:
-        """Return the events of *response* that were not delivered before, and move the position after them."""
-        events = events_of(response.events, with_previous=self.watched.with_previous)
+    def take_events(self, events: list[Event]) -> list[Event]:
+        """Return those *events* of one response that were not delivered before, and move the position after them."""
         first_revision, last_revision = self.next_revision, events[-1].revision
-        self.next_revision = max(first_revision, last_revision + 1)
-        self.seen_revision = max(self.seen_revision, last_revision)
+        if last_revision >= first_revision:
+            self.next_revision = last_revision + 1
+        if last_revision > self.seen_revision:  # noqa: PLR1730 - faster than max()
+            self.seen_revision = last_revision
         if events[0].revision < first_revision:  # a server that repeats itself
             return [event for event in events if event.revision >= first_revision]
         return events

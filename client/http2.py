@@ -55,6 +55,7 @@ _HEAD: Final = Struct(">IBI")
 """Length (24 bits) and type of a frame, flags, stream id."""
 _PREFIX: Final = Struct(">BI")
 """Compressed flag and length before each gRPC message."""
+_HEAD_AND_PREFIX: Final = Struct(">IBIBI")
 _SETTING: Final = Struct(">HI")
 _UINT32: Final = Struct(">I")
 _RESET: Final = Struct(">IBII")
@@ -87,13 +88,13 @@ class Call:
     __slots__ = (
         "_block",
         "_connection",
-        "_partial",
         "held_bytes",
         "id",
         "is_abandoned",
         "messages",
         "outcome",
         "owed_bytes",
+        "partial",
         "send_window",
         "unsent",
         "unsent_end",
@@ -102,7 +103,7 @@ class Call:
     def __init__(self, connection: Connection, block: bytes) -> None:
         self._connection = connection
         self._block = block
-        self._partial = bytearray()
+        self.partial = bytearray()
         self.id = 0
         """Zero until the server's limit of concurrent calls allows the call to begin."""
         self.messages: deque[bytes] = deque()
@@ -140,14 +141,14 @@ class Call:
     def feed(self, payload: bytes) -> None:
         """Cut messages out of DATA; raises TooLargeError and zlib.error."""
         bytes_max = self._connection.limits.message_bytes_max
-        if not self._partial and len(payload) >= 5:
+        if not self.partial and len(payload) >= 5:
             compressed, size = _PREFIX.unpack_from(payload)
             # One message in one frame, which is nearly always so.
             if size == len(payload) - 5 and not compressed and size <= bytes_max:
                 self.held_bytes += size
                 self.messages.append(payload[5:])
                 return
-        partial = self._partial
+        partial = self.partial
         partial += payload
         position = 0
         while len(partial) - position >= 5:
@@ -290,6 +291,8 @@ class Connection:
         self._awaits_ping = self._awaits_input = False
         if self._rest:
             data = self._rest + data
+        elif 14 <= len(data) <= FRAME_BYTES_MAX and self._take_lone_message(data):
+            return
         position, end = 0, len(data)
         while end - position >= 9:
             head, flags, stream_id = _HEAD.unpack_from(data, position)
@@ -316,6 +319,28 @@ class Connection:
         if self._received_bytes >= WINDOW_BYTES_MAX // 4:
             self.output.append(_RESET.pack(4 << 8 | WINDOW_UPDATE, 0, 0, self._received_bytes))
             self._received_bytes = 0
+
+    def _take_lone_message(self, data: bytes) -> bool:
+        """Take *data* if it is one frame with one plain message, as a live event is, and no window is due."""
+        head, flags, stream_id, compressed, size = _HEAD_AND_PREFIX.unpack_from(data)
+        if size != len(data) - 14 or head != (size + 5) << 8 | DATA or flags or compressed:
+            return False
+        call = self.calls.get(stream_id)
+        if (
+            call is None
+            or call.partial
+            or call.is_abandoned
+            or size > self.limits.message_bytes_max
+            or call.owed_bytes >= CALL_WINDOW_BYTES // 4
+            or self._received_bytes >= WINDOW_BYTES_MAX // 4
+        ):
+            return False
+        self._received_bytes += size + 5
+        call.owed_bytes += size + 5
+        call.held_bytes += size
+        call.messages.append(data[14:])
+        self.progressed.append(call)
+        return True
 
     def _data(self, call: Call, flags: int, payload: bytes) -> None:
         if call.is_abandoned:

@@ -8,10 +8,11 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final, Generic, Self, TypeVar
 
 from actcd.client.aio.ranges import read_pages
+from actcd.client.columns import RESPONSE_BYTES_MIN, uniform_events
 from actcd.client.cursor import Cursor, Watched, ended
 from actcd.client.drivers.aio import Startable, now
 from actcd.client.errors import Closed, Compacted, HistoryLost, Unavailable, error_of
-from actcd.client.items import Event, Reload, name_of
+from actcd.client.items import Event, Reload, events_of, name_of
 from actcd.client.methods import RANGE, WATCH
 from actcd.client.outcome import Outcome
 from actcd.proto import rpc_pb2 as rpc
@@ -30,6 +31,8 @@ GRACE_S: Final = 0.05
 
 PERMISSION_DENIED: Final = 7
 EXPIRED_TOKEN: Final = Outcome(16, "etcdserver: invalid auth token")
+
+_parse: Final = rpc.WatchResponse.FromString
 
 
 class AsyncWatch(Startable, Generic[E]):
@@ -119,13 +122,16 @@ class AsyncWatch(Startable, Generic[E]):
         if answer is None:
             await self._recover(exchange.outcome, math.inf)
             return
-        response = rpc.WatchResponse.FromString(answer)
-        has_events = bool(response.events)
-        if has_events:
-            self._events.extend(self._cursor.take_events(response))
+        with_previous = self._cursor.watched.with_previous
+        response = None
+        if len(answer) < RESPONSE_BYTES_MIN or with_previous or not (events := uniform_events(answer)):
+            response = _parse(answer)
+            events = events_of(response.events[:], with_previous=with_previous)  # a list is iterated faster
+        if events:
+            self._events.extend(self._cursor.take_events(events))
             self._is_denied = False
             self._failures_count = 0
-        if not has_events or response.canceled:
+        if response is not None and (not events or response.canceled):
             await self._take(response, math.inf)
 
     async def _take(self, response: rpc.WatchResponse, deadline_s: float) -> None:
@@ -159,7 +165,7 @@ class AsyncWatch(Startable, Generic[E]):
                 if answer is None:
                     await self._recover(exchange.outcome, deadline_s)
                 else:
-                    await self._take(rpc.WatchResponse.FromString(answer), deadline_s)
+                    await self._take(_parse(answer), deadline_s)
             except TimeoutError:
                 await self._drop()
                 self._caller.avoid(line)

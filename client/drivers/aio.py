@@ -340,7 +340,7 @@ class Channel:
             self._end("the server has closed the connection")
             return
         try:
-            self._wire.receive(bytes(self._buffer[:received_count]))
+            self._wire.receive(self._buffer[:received_count].tobytes())
         except WireError as error:
             self._flush()  # sends the TLS alert with the reason
             self._end(str(error), error)

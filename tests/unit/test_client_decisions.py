@@ -16,7 +16,7 @@ from actcd.client.errors import (
     pause_after,
     what_next,
 )
-from actcd.client.items import encode, interval, name_of
+from actcd.client.items import encode, events_of, interval, name_of
 from actcd.client.lease_clock import LeaseClock
 from actcd.client.outcome import Outcome
 from actcd.proto import kv_pb2, rpc_pb2
@@ -129,13 +129,17 @@ def response(revision: int, *changed: int, **fields: object) -> rpc_pb2.WatchRes
     return made
 
 
+def events(*revisions):
+    return events_of(response(9, *revisions).events, with_previous=False)
+
+
 def test_a_watch_resumes_after_the_last_event() -> None:
     """A watch resumes after its creation, the last event, or the last progress notification."""
     cursor = Cursor(Watched(b"a"))
     assert cursor.request().create_request.start_revision == 0
     cursor.take(response(7, created=True))
     assert cursor.request().create_request.start_revision == 8
-    assert [event.revision for event in cursor.take_events(response(9, 8, 9))] == [8, 9]
+    assert [event.revision for event in cursor.take_events(events(8, 9))] == [8, 9]
     assert cursor.request().create_request.start_revision == 10
     cursor.take(response(20))
     assert cursor.request().create_request.start_revision == 21
@@ -146,7 +150,7 @@ def test_a_resumed_watch_repeats_and_skips_nothing() -> None:
     cursor = Cursor(Watched(b"a"), next_revision=5)
     cursor.take(response(9, created=True))
     assert cursor.next_revision == 5
-    assert [event.revision for event in cursor.take_events(response(9, 4, 5))] == [5], "and nothing comes twice"
+    assert [event.revision for event in cursor.take_events(events(4, 5))] == [5], "and nothing comes twice"
     cursor.take(response(30, watch_id=-1))
     assert cursor.next_revision == 6, "some servers answer so while events are still on their way"
 

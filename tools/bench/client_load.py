@@ -13,8 +13,8 @@ from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, I
 from typing import Any
 
 Figures = dict[str, float]
-EVENTS_COUNT = 20_000
-LIVE_COUNT = 1_000
+EVENTS_COUNT = 100_000
+LIVE_COUNT = 3_000
 VALUE = "v" * 256
 
 
@@ -62,10 +62,20 @@ async def async_read_events(events: AsyncIterable[Any], wanted_count: int = EVEN
     raise SystemExit("the history ended early")
 
 
-def ready() -> str:
-    """Have events written; return their prefix."""
+def read_live(watch: Callable[[str], Iterator[Any]]) -> float:
+    """Return the same for events that are written once the watch has caught up, which its first event shows."""
+    events = watch(f"live/{sys.argv[1]}/")
+    next(events)
     print("ready", flush=True)
-    return f"live/{sys.argv[1]}/"
+    return read_events(events, LIVE_COUNT)
+
+
+async def async_read_live(watch: Callable[[str], AsyncIterator[Any]]) -> float:
+    """Return the same for an asynchronous iterator."""
+    events = watch(f"live/{sys.argv[1]}/")
+    await anext(events)
+    print("ready", flush=True)
+    return await async_read_events(events, LIVE_COUNT)
 
 
 def actcd_blocking(endpoint: str, seconds: float, revision: int) -> Figures:
@@ -83,7 +93,7 @@ def actcd_blocking(endpoint: str, seconds: float, revision: int) -> Figures:
             **rates("put", lambda: client.put("bench", VALUE), seconds),
             **rates("get", lambda: client.get("bench"), seconds),
             "history": read_events(watch("history/")),
-            "live": read_events(watch(ready()), LIVE_COUNT),
+            "live": read_live(watch),
         }
 
 
@@ -102,7 +112,7 @@ async def actcd_asyncio(endpoint: str, seconds: float, revision: int) -> Figures
             **await async_rates("put", lambda: client.put("bench", VALUE), seconds),
             **await async_rates("get", lambda: client.get("bench"), seconds),
             "history": await async_read_events(watch("history/")),
-            "live": await async_read_events(watch(ready()), LIVE_COUNT),
+            "live": await async_read_live(watch),
         }
 
 
@@ -125,7 +135,7 @@ def etcd3gw(endpoint: str, seconds: float, revision: int) -> Figures:
         **rates("put", lambda: client.put("bench", VALUE), seconds),
         **rates("get", lambda: client.get("bench"), seconds),
         "history": read_events(watch("history/")),
-        "live": read_events(watch(ready()), LIVE_COUNT),
+        "live": read_live(watch),
     }
 
 
@@ -144,7 +154,7 @@ async def aetcd(endpoint: str, seconds: float, revision: int) -> Figures:
             **await async_rates("put", lambda: client.put(b"bench", VALUE.encode()), seconds),
             **await async_rates("get", lambda: client.get(b"bench"), seconds),
             "history": await async_read_events(watch("history/")),
-            "live": await async_read_events(watch(ready()), LIVE_COUNT),
+            "live": await async_read_live(watch),
         }
 
 
@@ -163,7 +173,7 @@ async def etcd3aio(endpoint: str, seconds: float, revision: int) -> Figures:
             **await async_rates("put", lambda: client.kv.put("bench", VALUE), seconds),
             **await async_rates("get", lambda: client.kv.get("bench"), seconds),
             "history": await async_read_events(watch("history/")),
-            "live": await async_read_events(watch(ready()), LIVE_COUNT),
+            "live": await async_read_live(watch),
         }
 
 

@@ -52,6 +52,7 @@ def run_client(
     """Return what one client can do, while *writer* makes the events."""
     program = str(Path(__file__).with_name("client_load.py"))
     command = [interpreter, program, name, endpoint, str(seconds), str(first_revision)]
+    writer.put(f"live/{name}/first", 0)
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as client:
         assert client.stdout is not None
         if client.stdout.readline() == "ready\n":

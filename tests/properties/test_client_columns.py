@@ -1,0 +1,36 @@
+"""Events that are decoded by columns equal those that are decoded one by one."""
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from actcd.client.columns import uniform_events
+from actcd.client.items import events_of
+from actcd.proto import kv_pb2, rpc_pb2
+
+KEYS = st.sampled_from([b"", b"a", b"a\0", "é".encode(), b"\xff", b"\xed\xa0\x80"])
+REVISIONS = st.integers(1, 2**62)
+PUTS = st.builds(
+    kv_pb2.KeyValue,
+    key=KEYS,
+    value=st.binary(max_size=2),
+    mod_revision=REVISIONS,
+    create_revision=REVISIONS,
+    version=REVISIONS,
+    lease=st.integers(-1, 1),
+).map(lambda kv: kv_pb2.Event(kv=kv))
+DELETES = st.builds(kv_pb2.KeyValue, key=KEYS, mod_revision=REVISIONS).map(lambda kv: kv_pb2.Event(type=1, kv=kv))
+
+
+@given(st.lists(PUTS | DELETES, max_size=4))
+def test_columns_give_the_same_events_or_none(events):
+    response = rpc_pb2.WatchResponse(events=events).SerializeToString()
+    assert uniform_events(response) in ([], events_of(events, with_previous=False))
+
+
+@given(PUTS | DELETES)
+def test_events_of_one_shape_are_decoded_by_columns(event):
+    event.kv.key = b"a"
+    response = rpc_pb2.WatchResponse(events=[event] * 3)
+    assert uniform_events(response.SerializeToString()) == events_of(response.events, with_previous=False)
+    response.canceled = True
+    assert uniform_events(response.SerializeToString()) == []
