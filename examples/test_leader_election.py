@@ -6,7 +6,7 @@ from etcd3gw.exceptions import Etcd3Exception
 
 
 class Candidate:
-    """Your program: one of several candidates, of which one leads."""
+    """Your program: a candidate in a leader election."""
 
     def __init__(self, name, etcd):
         self.name = name
@@ -35,7 +35,7 @@ def test_one_leads(candidates):
     assert [each.campaign() for each in candidates] == [True, False, False]
 
 
-def test_who_is_cut_off_does_not_lead(etcd_cluster, candidates):
+def test_a_partitioned_candidate_does_not_lead(etcd_cluster, candidates):
     old, new, _ = candidates
     assert old.campaign()
     with etcd_cluster.partition(etcd_cluster.nodes[0]):

@@ -1,4 +1,4 @@
-"""A service of which several run: each is registered, one leads, and all do work that is counted.
+"""A service with several instances: each registers itself, one leads, and all count their work under a lock.
 
 Start a member (make run) and, in several terminals, .venv/bin/python examples/worker.py ann, bob, ...
 """
@@ -16,7 +16,7 @@ with (
     client.cache(prefix="/config/") as config,
     client.election("/leader") as election,
 ):
-    client.create(f"/services/{name}", "10.0.0.9:80", lease=lease)  # is gone when this program is
+    client.create(f"/services/{name}", "10.0.0.9:80", lease=lease)  # deleted when this program ends
     while not lease.lost:
         if election.lost:
             election.resign()

@@ -143,7 +143,7 @@ class Client:
         """Send a further *request* on the open stream, if there is one.  Can be called on any thread."""
         exchange = self._exchange
         if exchange is not None:
-            with suppress(EtcdError):  # the stream has ended meanwhile, which its reader notices
+            with suppress(EtcdError):  # the reader of the stream reports its end
                 exchange.send(request)
 
     def switch_endpoint(self) -> None:

@@ -50,7 +50,7 @@ class TlsFiles(NamedTuple):
     common_names: Sequence[str] = ()
     """Common names that are accepted from the other side; empty for any."""
     host_names: Sequence[str] = ()
-    """Host names of which the other side's certificate must contain one; empty for any."""
+    """The other side's certificate must contain one of these host names; empty for any."""
     anonymous: bool = False
     """Whether to accept servers with unverified certificates, such as those generated at their start."""
     server_name: str = ""
@@ -85,7 +85,7 @@ class Handshake(Session):
         except (ssl.SSLWantReadError, ssl.SSLWantWriteError):
             raise
         except ssl.SSLError:
-            # asyncio closes the connection without sending the alert, which tells the other side the reason.
+            # asyncio closes the connection without sending the alert, which has the reason for the other side.
             if self.send is not None and (alert := self.outgoing.read()):
                 self.send(alert)
             raise
@@ -164,7 +164,7 @@ class ClientTls:
         """Read the files; raises TlsConfigurationError."""
         self._files = files
         self._log = log
-        # Most clients without files never use TLS, for which a large library would have to be loaded.
+        # TLS needs a large library, and most clients without files never use it.
         self._current = None if files == TlsFiles() else self._read()
 
     @property

@@ -61,7 +61,7 @@ class Decision:
         self._accepted: dict[tuple[bytes, ...], tuple[Chain, ssl.SSLContext]] = {}
 
     def apply_to(self, context: ssl.SSLContext) -> None:
-        """Decide about the certificates in the handshakes of *context*, which must trust nobody."""
+        """Decide about the certificates in the handshakes of *context*, which must have no authorities."""
         context.verify_mode = ssl.CERT_REQUIRED
         context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
         # Private, but present since Python 3.8.  No other hook runs before a certificate is verified.
@@ -91,7 +91,7 @@ class Decision:
             connection.context = context
         except Rejected as error:
             connection.rejection = str(error)
-            if error.fault != "unknown":  # for which OpenSSL, too, finds no authority
+            if error.fault != "unknown":  # OpenSSL rejects an unknown authority by itself
                 # OpenSSL finds by itself that a certificate has expired, and says so in the alert.
                 connection.context = anchored(self._make(), shown[0], is_accepted=error.fault == "expired")
 
