@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from actcd.archive.errors import ArchiveError
-from actcd.archive.segment import SegmentWriter
+from actcd.archive.segment_writer import SegmentWriter
 from actcd.storage.bbolt.pages import BoltError
 from actcd.storage.bbolt.reader import BoltFile
 from actcd.storage.bbolt.status import check_trailer
@@ -14,7 +14,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from pathlib import Path
 
-    from actcd.archive.segment import Checkpoint, Finished
+    from actcd.archive.layout import Checkpoint
+    from actcd.archive.segment_writer import Finished
 
 KEY_BUCKET: Final = b"key"
 META_BUCKET: Final = b"meta"

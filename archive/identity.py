@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.archive.catalog import IDENTITY
 from actcd.archive.errors import ArchiveError, NoSuchObject, ObjectExists
-from actcd.archive.segment import FORMAT
+from actcd.archive.layout import FORMAT
 
 if TYPE_CHECKING:
     from actcd.archive.objects import Objects

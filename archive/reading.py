@@ -22,7 +22,8 @@ from actcd.core.mvcc.record import decode_kv
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
-    from actcd.archive.segment import Row, Segment
+    from actcd.archive.layout import Row
+    from actcd.archive.segment import Segment
 
 T = TypeVar("T")
 

@@ -13,14 +13,15 @@ from itertools import takewhile
 from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.archive.errors import ArchiveError
-from actcd.archive.segment import ClockJump, Late, Row, SegmentWriter
+from actcd.archive.layout import ClockJump, Late, Row
+from actcd.archive.segment_writer import SegmentWriter
 from actcd.core.mvcc.record import encode_key_only
 from actcd.proto.kv_pb2 import Event
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from actcd.archive.segment import Lease
+    from actcd.archive.layout import Lease
 
 BUFFER_SIZE_BYTES_MAX = 64 << 20
 """Memory for changes that are not in the archive yet."""

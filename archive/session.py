@@ -39,10 +39,10 @@ if TYPE_CHECKING:
 
     import structlog
 
+    from actcd.archive.layout import Lease
     from actcd.archive.objects import Objects
     from actcd.archive.options import Options
     from actcd.archive.recorder import Now
-    from actcd.archive.segment import Lease
     from actcd.archive.source import Source, Stream
     from actcd.archive.writer_lock import WriterLock
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
-from actcd.archive.segment import Checkpoint, Lease
+from actcd.archive.layout import Checkpoint, Lease
 from actcd.client.blocking.caller import Caller, Login
 from actcd.client.errors import EtcdError, LeaseNotFound, error_of
 from actcd.client.methods import RANGE, TIME_TO_LIVE, WATCH, Method

@@ -19,7 +19,8 @@ from actcd.core.mvcc.varint import varint
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
 
-    from actcd.archive.segment import Row, Segment
+    from actcd.archive.layout import Row
+    from actcd.archive.segment import Segment
 
     Items = Iterable[tuple[bytes, bytes]]
 

@@ -8,13 +8,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from actcd.archive.segment import SegmentWriter
+from actcd.archive.segment_writer import SegmentWriter
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
     from actcd.archive.catalog import Entry, Timeline
-    from actcd.archive.segment import Finished, Segment
+    from actcd.archive.segment import Segment
+    from actcd.archive.segment_writer import Finished
 
 MINUTE_MS: Final = 60_000
 HOUR_MS: Final = 60 * MINUTE_MS

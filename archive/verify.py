@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
     from actcd.archive.catalog import Entry
     from actcd.archive.copies import Copies
-    from actcd.archive.segment import Checkpoint
+    from actcd.archive.layout import Checkpoint
 
     Progress = Callable[[str, int], None]
 

@@ -8,7 +8,8 @@ import google_crc32c
 
 from actcd.archive.catalog import BASE, CHANGES, Entry
 from actcd.archive.identity import claim
-from actcd.archive.segment import Checkpoint, Lease, SegmentWriter
+from actcd.archive.layout import Checkpoint, Lease
+from actcd.archive.segment_writer import SegmentWriter
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.hashing import hash_kv
 from actcd.core.mvcc.key_encoding import Bucket, record_revision

@@ -5,8 +5,9 @@ import random
 import pytest
 
 from actcd.archive import recorder as module
+from actcd.archive.layout import ClockJump, Late, Lease
 from actcd.archive.recorder import Now, OtherHistory, Recorder, SteadyClock
-from actcd.archive.segment import ClockJump, Late, Lease, Segment
+from actcd.archive.segment import Segment
 from actcd.proto.kv_pb2 import Event, KeyValue
 
 

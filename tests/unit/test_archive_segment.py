@@ -8,7 +8,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from actcd.archive.errors import DamagedSegment
-from actcd.archive.segment import Checkpoint, ClockJump, Late, Lease, Row, Segment, SegmentWriter
+from actcd.archive.layout import Checkpoint, ClockJump, Late, Lease, Row
+from actcd.archive.segment import Segment
+from actcd.archive.segment_writer import SegmentWriter
 from actcd.core.mvcc.record import encode_key_only, encode_kv
 from actcd.core.mvcc.varint import varint
 

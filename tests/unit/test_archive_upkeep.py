@@ -10,8 +10,10 @@ from obstore.store import MemoryStore
 from actcd.archive.catalog import BASE, CHANGES, Entry, Timeline
 from actcd.archive.errors import NoSuchObject
 from actcd.archive.identity import Refused, claim, read_identity
+from actcd.archive.layout import ClockJump, Late, Lease
 from actcd.archive.objects import Bucket
-from actcd.archive.segment import ClockJump, Late, Lease, Segment, SegmentWriter
+from actcd.archive.segment import Segment
+from actcd.archive.segment_writer import SegmentWriter
 from actcd.archive.upkeep import (
     GROWTH_BYTES_MIN,
     HOUR_MS,

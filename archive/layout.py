@@ -1,0 +1,162 @@
+"""The layout of segments, the files of an archive: their records, and the encoding of their blocks.
+
+Bases and changes have the same layout (docs/internals/archive-format.md):
+
+    "actcdseg"          magic
+    blocks              compressed with zstd, each listed in the directory with its offset, size and checksum
+    directory           JSON, compressed
+    trailer             offset of the directory (8), its size (4), its CRC-32C (4), SHA-256 of everything before (32)
+"""
+
+from __future__ import annotations
+
+from array import array
+from itertools import accumulate, pairwise
+from struct import Struct
+from sys import byteorder
+from typing import TYPE_CHECKING, NamedTuple
+
+from actcd.archive.errors import MissingPackages
+from actcd.core.mvcc.record import key_of
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator, Sequence
+
+FORMAT = 1
+"""Version of this layout. Readers reject newer ones."""
+MAGIC = b"actcdseg"
+BLOCK_SIZE_BYTES = 1 << 20
+"""A block of rows ends when its keys and values have this size."""
+TRAILER = Struct("<QII")
+_COUNT = Struct("<I")
+
+
+class Row(NamedTuple):
+    """A row of etcd's `key` bucket."""
+
+    revision: int
+    sub: int
+    """Position among the changes of this revision."""
+    tombstone: bool
+    kv: bytes
+    """The serialized KeyValue, exactly as etcd stores it. That of a tombstone has only a key."""
+
+    @property
+    def key(self) -> bytes:
+        """The user's key."""
+        return key_of(self.kv)
+
+
+class Checkpoint(NamedTuple):
+    """HashKV of the source at a revision, to compare restored stores with."""
+
+    revision: int
+    compact_revision: int
+    hash: int
+
+
+class ClockJump(NamedTuple):
+    """The recorder's clock was set back or ahead. Times never go backwards: they stand still until it has caught up."""
+
+    revision: int
+    """The first revision after the jump."""
+    jump_ms: int
+
+
+class Late(NamedTuple):
+    """Changes that were received after an interruption. They were made between *since_ms* and their recorded time."""
+
+    first_revision: int
+    last_revision: int
+    since_ms: int
+
+
+class Lease(NamedTuple):
+    """A lease that was granted during the time of a segment of changes."""
+
+    id: int
+    ttl_s: int
+
+
+class Block(NamedTuple):
+    """An entry of the directory."""
+
+    offset: int
+    size_bytes: int
+    crc: int
+    first: int | str = 0
+    """First revision of a block of rows; first key of a block of the index, as Latin-1."""
+    last: int | str = 0
+
+
+def codecs() -> tuple[Callable[[bytes], bytes], Callable[[bytes], bytes]]:
+    """Return the functions that decompress, on any thread, and compress, on one. Raises MissingPackages."""
+    try:
+        import zstandard
+    except ImportError:
+        raise MissingPackages("an archive needs the package zstandard: pip install 'actcd[archive]'") from None
+    return zstandard.decompress, zstandard.ZstdCompressor(level=3).compress
+
+
+# -- the content of blocks: columns, which are quick to read and compress well ----------------------------------------
+
+
+def encode_rows(rows: Sequence[Row]) -> bytes:
+    """Count (4), revisions (8 each), sub revisions shifted left by one, plus 1 for tombstones (4 each), KeyValues."""
+    return b"".join(
+        (
+            _COUNT.pack(len(rows)),
+            encode_array(array("Q", [row.revision for row in rows])),
+            encode_array(array("I", [row.sub << 1 | row.tombstone for row in rows])),
+            encode_list([row.kv for row in rows]),
+        )
+    )
+
+
+def decode_rows(content: bytes) -> Iterator[Row]:
+    """Reverse `encode_rows`."""
+    (count,) = _COUNT.unpack_from(content)
+    middle, end = 4 + 8 * count, 4 + 12 * count
+    revisions, places = decode_array("Q", content[4:middle]), decode_array("I", content[middle:end])
+    return (
+        Row(revision, place >> 1, bool(place & 1), kv)
+        for revision, place, kv in zip(revisions, places, decode_list(content[end:]), strict=True)
+    )
+
+
+def encode_list(pieces: Sequence[bytes]) -> bytes:
+    """Count (4), size of each piece (4 each), the pieces."""
+    return b"".join((_COUNT.pack(len(pieces)), encode_array(array("I", map(len, pieces))), *pieces))
+
+
+def decode_list(content: bytes) -> list[bytes]:
+    """Reverse `encode_list`."""
+    (count,) = _COUNT.unpack_from(content)
+    start = 4 + 4 * count
+    ends = accumulate(decode_array("I", content[4:start]), initial=start)
+    return [content[begin:end] for begin, end in pairwise(ends)]
+
+
+def encode_pairs(pairs: Iterable[tuple[int, int]]) -> bytes:
+    """All first numbers, then all second ones (8 each), each as the difference to the one before, modulo 2^64."""
+    columns = zip(*pairs, strict=True)
+    return b"".join(
+        encode_array(array("Q", [(after - before) % (1 << 64) for before, after in pairwise((0, *column))]))
+        for column in columns
+    )
+
+
+def encode_array(numbers: array[int]) -> bytes:
+    """Return *numbers* in little-endian order. The array may be changed."""
+    if byteorder != "little":
+        numbers.byteswap()
+    return numbers.tobytes()
+
+
+def decode_array(kind: str, data: bytes) -> array[int]:
+    """Reverse `encode_array`. *kind* is the type code."""
+    numbers = array(kind)
+    numbers.frombytes(data)
+    if byteorder != "little":
+        numbers.byteswap()
+    return numbers
