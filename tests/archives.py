@@ -15,7 +15,7 @@ from actcd.core.mvcc.hashing import hash_kv
 from actcd.core.mvcc.key_encoding import Bucket, record_revision
 from actcd.core.mvcc.store import Store
 
-BEGAN_MS = 1_798_000_000_000
+BEGAN_MS = 1_734_928_000_000
 STEP_MS = 1000
 """Each revision is made a second after the one before."""
 
@@ -34,7 +34,7 @@ class Source:
         self.archived = 0
         self._leases = []
         if objects is not None:
-            claim(objects, cluster_id, "2026-12-23T04:26:40+00:00")
+            claim(objects, cluster_id, "2024-12-23T04:26:40+00:00")
 
     @property
     def revision(self):

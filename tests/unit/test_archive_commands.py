@@ -50,7 +50,7 @@ def opened(data_dir: Path) -> Store:
     [
         ([], 8),
         (["--revision=5"], 5),
-        (["--at=2026-12-23T04:26:44Z"], 4),
+        (["--at=2024-12-23T04:26:44Z"], 4),
         (["--before-delete=b"], 7),
     ],
 )
@@ -65,7 +65,7 @@ def test_any_moment_is_restored(source, tmp_path, flags, revision, capsys):
     assert leases == ([77] if revision > 5 else [])
     store.close()
     out = capsys.readouterr().out
-    assert f"restoring revision {revision} of 2026-12-2" in out
+    assert f"restoring revision {revision} of 2024-12-2" in out
     assert {path.name for path in tmp_path.iterdir()} == {"archive", "new"}
 
 
