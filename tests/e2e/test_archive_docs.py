@@ -38,16 +38,20 @@ def test_the_page(make_server, tmp_path, monkeypatch, capsys):
 
     shell = [line for block in blocks("archive.md", "sh") for line in block.splitlines()]
     session = re.findall(r"^\$ (.*)$", "".join(blocks("archive.md", "console")), re.MULTILINE)
-    recorder = subprocess.Popen([*actcd().command, *shlex.split(here(shell[0]))[1:]], cwd=ROOT)
+    recorder = subprocess.Popen([*actcd().command, *shlex.split(here(shell[0]))[1:], "--every=50ms"], cwd=ROOT)
     try:
         with Client(server.endpoint) as client:
             client.put("/config/color", "blue")
             kept = client.put("/config/size", "3")
             wait_for(lambda: Catalog.of(Folder(folder).list()).latest() >= kept, 20.0, "the keys are in the archive")
-            moment = datetime.now(UTC).isoformat()
+            now = datetime.now(UTC)
+            moment = now.isoformat()
+            wait_for(lambda: (datetime.now(UTC) - now).total_seconds() > 0.001, 20.0, "the next millisecond begins")
             client.delete("/config/color")
             last = client.put("/config/last", "x")
             wait_for(lambda: Catalog.of(Folder(folder).list()).latest() >= last, 20.0, "the deletion, too")
+            recorder.terminate()  # otherwise the output depends on whether the restored key is archived yet
+            assert recorder.wait(20.0) == 0
             printed = {command: run(command) for command in session}
             assert client.get("/config/color").text == "blue"
     finally:

@@ -41,7 +41,7 @@ def record(source, folder, seed=1, count=40):
     objects, chance, hashes = Folder(folder), random.Random(seed), {}
     with connect(source.endpoint) as stubs, Client(source.endpoint) as client:
         fill(stubs)
-        with recording(source, objects), client.lease(5000) as lease:
+        with client.lease(5000) as lease, recording(source, objects):  # the revocation must not be recorded
             for _ in range(count):
                 random_change(client, chance, lease)
                 found = stubs.maintenance.HashKV(HashKVRequest())
