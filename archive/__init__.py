@@ -21,7 +21,7 @@ _HOMES: Final = {"ArchiveError": "archive.errors", "Item": "client.items", "NotC
 
 
 def __getattr__(name: str) -> object:
-    """Load what is asked for: a writer does without the reader."""
+    """Import names on first use, so that a writer does not load the reader."""
     if name in __all__:
         return getattr(import_module(f"actcd.{_HOMES.get(name, 'archive.reading')}"), name)
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -67,7 +67,7 @@ class _Responses:
             return self._found.popleft()
 
     def close(self) -> None:
-        """Let nobody wait any more."""
+        """Wake the waiting threads, and discard further responses."""
         with self._changed:
             self._closed = True
             self._changed.notify_all()
@@ -89,7 +89,7 @@ class MemberSource:
             self._line.send(message)
 
     def receive(self) -> None:
-        """Pass on what the extension sends, until it ends."""
+        """Dispatch the extension's messages, until it ends."""
         with suppress(EOFError, OSError):
             while True:
                 message = self._line.recv()
@@ -134,8 +134,9 @@ class MemberSource:
         return _MemberStream(self, token, waiting, method.verb)
 
     def close(self) -> None:
-        """End all calls."""
-        self._line.close()
+        """End all calls. The line stays open, because the reason of a failure is sent afterwards."""
+        for token in list(self._waiting):
+            self.forget(token)
 
 
 class _MemberStream:
@@ -182,8 +183,8 @@ def record(line: Connection) -> None:
 
     def report() -> None:
         while True:
+            time.sleep(STATUS_S)  # first, so that a refused archive reports no lag of 0
             source.tell(recording.status())
-            time.sleep(STATUS_S)
 
     def receive() -> None:
         source.receive()

@@ -3,6 +3,7 @@
     archive.json                                  format, cluster, date
     0001/base/FIRST-LAST-TIME.seg                 timeline 1: the whole state, at any revision from FIRST to LAST
     0001/changes/FIRST-LAST-TIME.seg              all changes of these revisions
+    0001/auth/LAST-LAST-TIME.seg                  users and roles after a change
     0002/...                                      the cluster after it was restored to an earlier state
 
 TIME is that of LAST. Segments may overlap: small ones remain for a while after a merged one has replaced them.
@@ -17,7 +18,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from actcd.archive.errors import ArchiveError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
+    from collections.abc import Callable, Container, Iterable, Sequence
 
     Times = Callable[[str], Sequence[tuple[int, int]]]
     """Returns the times of the segment with this path: `Segment.times`."""
@@ -25,12 +26,13 @@ if TYPE_CHECKING:
 IDENTITY = "archive.json"
 BASE = "base"
 CHANGES = "changes"
-_NAME = re.compile(r"(\d{4,})/(base|changes)/(\d{20})-(\d{20})-(\d{8}T\d{6})(\d{3})Z\.seg")
+AUTH = "auth"
+_NAME = re.compile(r"(\d{4,})/(base|changes|auth)/(\d{20})-(\d{20})-(\d{8}T\d{6})(\d{3})Z\.seg")
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 class NotCovered(ArchiveError):
-    """The archive does not contain the state at this revision or time. The text says what it contains instead."""
+    """The archive does not contain the state at this revision or time. The text lists the available ones."""
 
 
 class Entry(NamedTuple):
@@ -42,7 +44,7 @@ class Entry(NamedTuple):
     """Time of the last revision, in ms since 1970."""
     timeline: int
     kind: str
-    """BASE or CHANGES."""
+    """BASE, CHANGES or AUTH."""
     size_bytes: int = 0
 
     @property
@@ -80,6 +82,7 @@ class Timeline:
         ordered = sorted(entries)
         self.bases = tuple(each for each in ordered if each.kind == BASE)
         self.changes = tuple(each for each in ordered if each.kind == CHANGES)
+        self.auth = tuple(each for each in ordered if each.kind == AUTH)
         self.spans = self._spans()
         """First and last revision of each unbroken range of states that can be restored, in order."""
 
@@ -116,7 +119,9 @@ class Timeline:
         if not found:
             first_ms = min((each.time_ms for each in entries), default=0)
             raise NotCovered(f"the archive begins at {time_text(first_ms)}" if entries else "the archive is empty")
-        if found == self.latest() or any(each[1:3] == (found, time_ms) for each in entries):
+        if found == max(each.last_revision for each in entries) or any(
+            each[1:3] == (found, time_ms) for each in entries
+        ):
             return found
         for entry in self.changes:
             if entry.first_revision <= found + 1 <= entry.last_revision:
@@ -124,10 +129,23 @@ class Timeline:
                 return max(found, next(later, entry.last_revision + 1) - 1)
         after = min(each.time_ms for each in entries if each.last_revision > found)
         raise NotCovered(
-            f"the archive does not tell the state at {time_text(time_ms)}: choose a time until "
+            f"the archive does not contain the state at {time_text(time_ms)}: choose a time until "
             f"{time_text(max(each.time_ms for each in entries if each.last_revision == found))} or from "
             f"{time_text(after)}, or a revision: it holds {self._spans_text()}"
         )
+
+    def auth_at(self, revision: int, until_ms: int = 0) -> Entry | None:
+        """Return the newest segment with users and roles up to *revision*, and up to the time *until_ms* unless 0."""
+        found = [
+            each
+            for each in (*self.auth, *self.bases)
+            if each.last_revision <= revision and (not until_ms or each.time_ms <= until_ms)
+        ]
+        return max(found, key=lambda each: (each.last_revision, each.time_ms), default=None)
+
+    def without(self, entries: Container[Entry]) -> Timeline:
+        """Return this timeline without some of its segments."""
+        return Timeline(self.number, (each for each in (*self.bases, *self.changes, *self.auth) if each not in entries))
 
     def _chain(self, after: int, until: int) -> tuple[Entry, ...] | None:
         """Return the changes after *after* up to *until*, as few as possible; None if any is missing."""
@@ -181,7 +199,7 @@ class Catalog:
 
     @property
     def gaps(self) -> tuple[Gap, ...]:
-        """The ranges of revisions of which the archive has no detail."""
+        """The ranges of revisions that cannot be restored."""
         return self.newest.gaps
 
     def latest(self) -> int:
@@ -212,7 +230,7 @@ def _joined(ranges: Iterable[tuple[int, int]]) -> tuple[tuple[int, int], ...]:
 
 
 def parse(path: str, size_bytes: int = 0) -> Entry | None:
-    """Return what the name of a segment says; None for other objects."""
+    """Parse the name of a segment; None for other objects."""
     found = _NAME.fullmatch(path)
     if found is None:
         return None

@@ -1,4 +1,4 @@
-"""Errors of an archive. Their texts name the object and the cause, and tell the user what to do."""
+"""Errors of an archive. Their texts name the object, the cause and the remedy."""
 
 from __future__ import annotations
 

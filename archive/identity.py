@@ -52,7 +52,9 @@ def claim(objects: Objects, cluster_id: int, created: str, *, may_create: bool =
         found = read_identity(objects)
     except NoSuchObject:
         if not may_create:
-            raise
+            raise NoSuchObject(
+                f"{objects.url} has lost its {IDENTITY}: bring it back, or restart the writer for a new archive"
+            ) from None
         try:
             objects.put_new(IDENTITY, json.dumps(new._asdict(), indent=1).encode())
         except ObjectExists:  # another writer was faster

@@ -1,6 +1,6 @@
 """The layout of segments, the files of an archive: their records, and the encoding of their blocks.
 
-Bases and changes have the same layout (docs/internals/archive-format.md):
+All segments have the same layout (docs/internals/archive-format.md):
 
     "actcdseg"          magic
     blocks              compressed with zstd, each listed in the directory with its offset, size and checksum
@@ -27,6 +27,7 @@ FORMAT = 1
 MAGIC = b"actcdseg"
 BLOCK_SIZE_BYTES = 1 << 20
 """A block of rows ends when its keys and values have this size."""
+AUTH_BUCKETS = ("auth", "authRoles", "authUsers")
 TRAILER = Struct("<QII")
 _COUNT = Struct("<I")
 
@@ -53,6 +54,13 @@ class Checkpoint(NamedTuple):
     revision: int
     compact_revision: int
     hash: int
+
+
+class Compaction(NamedTuple):
+    """The source was found to be compacted at *compact_revision* when it was at *revision*."""
+
+    revision: int
+    compact_revision: int
 
 
 class ClockJump(NamedTuple):

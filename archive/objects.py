@@ -1,7 +1,7 @@
 """Objects of an archive: files in a folder, or objects in a bucket of S3, Google Cloud Storage or Azure.
 
 Buckets are accessed by the library obstore, with the settings of the clouds' own tools: AWS_ACCESS_KEY_ID, AWS_REGION,
-AWS_ENDPOINT and so on. Its files are not synced, and readable for everybody, so files are written here.
+AWS_ENDPOINT and so on. Folders do not use obstore, because its files are world-readable and not synced.
 """
 
 from __future__ import annotations
@@ -194,10 +194,10 @@ class Folder(Objects):
     def list(self, folder: str = "") -> list[tuple[str, int]]:
         found = []
         with self._errors():
-            for place, _, names in os.walk(self._folder / folder):
+            for place, _, names in os.walk(self._folder / folder, onerror=_raise_unless_missing):
                 for name in names:
                     path = Path(place, name)
-                    with suppress(FileNotFoundError):  # deleted meanwhile
+                    with suppress(FileNotFoundError):  # deleted since the listing
                         if not name.endswith(PART):
                             found.append((path.relative_to(self._folder).as_posix(), path.stat().st_size))
         return found
@@ -239,9 +239,9 @@ class Folder(Objects):
 
     @contextmanager
     def _written(self, path: str, data: bytes | Path) -> Iterator[Path]:
-        """Write a temporary file durably, which is renamed meanwhile."""
+        """Write a temporary file durably. The block gives it its final name."""
         target = self._folder / path
-        target.parent.mkdir(parents=True, exist_ok=True)
+        _make_folder(target.parent)
         part = target.with_name(f"{target.name}.{os.getpid()}{PART}")
         try:
             with os.fdopen(os.open(part, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600), "wb") as file:
@@ -253,11 +253,7 @@ class Folder(Objects):
                 file.flush()
                 os.fsync(file.fileno())
             yield part
-            descriptor = os.open(target.parent, os.O_RDONLY)
-            try:
-                os.fsync(descriptor)
-            finally:
-                os.close(descriptor)
+            _sync_folder(target.parent)
         finally:
             part.unlink(missing_ok=True)
 
@@ -270,6 +266,28 @@ class Folder(Objects):
             raise NoSuchObject(f"{where} does not exist") from error
         except OSError as error:
             raise ObjectsError(f"{where}: {error.strerror}") from error
+
+
+def _raise_unless_missing(error: OSError) -> None:
+    """Fail a listing at an unreadable folder: without its segments, an older state would appear to be the last one."""
+    if not isinstance(error, FileNotFoundError):
+        raise error
+
+
+def _make_folder(folder: Path) -> None:
+    """Create *folder* and its parents durably."""
+    if not folder.is_dir():
+        _make_folder(folder.parent)
+        folder.mkdir(exist_ok=True)
+        _sync_folder(folder.parent)
+
+
+def _sync_folder(folder: Path) -> None:
+    descriptor = os.open(folder, os.O_RDONLY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
 
 
 def _summary(error: Exception) -> str:

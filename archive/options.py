@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 EVERY_S: Final = 1.0
-BASE_EVERY_S: Final = 86_400.0
+BASE_EVERY_S: Final = 3600.0
+"""An hour, the shortest period of which retention keeps a base."""
 
 
 class Options(NamedTuple):

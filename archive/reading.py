@@ -7,12 +7,13 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from functools import lru_cache
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias, TypeVar
 
 from actcd.archive.catalog import BASE, Catalog, Entry, NotCovered, Timeline
-from actcd.archive.errors import ArchiveError
+from actcd.archive.errors import ArchiveError, DamagedSegment
 from actcd.archive.moments import milliseconds, read_moment, show_moment
 from actcd.archive.objects import Objects, open_objects
 from actcd.archive.state import State
@@ -68,10 +69,14 @@ class Point(NamedTuple):
     """When the revision was made, in ms since 1970; 0 if the archive began later."""
     unsure_until: int = 0
     """If the archive was interrupted at the requested time: the last revision that may have been made by then."""
+    requested_ms: int = 0
+    """The requested time, if users or roles were archived again after it at the same revision; otherwise 0."""
+    clock_jump_ms: int = 0
+    """If the writer's clock jumped right after this state, which was found by its time: by how much."""
 
 
 class Span(NamedTuple):
-    """A range of revisions, each of which can be restored."""
+    """A range of restorable revisions without a gap."""
 
     timeline: int
     first_revision: int
@@ -110,7 +115,7 @@ class Archive:
     # -- keys --------------------------------------------------------------------------------------------------------
 
     def get(self, key: Text, at: Moment | None = None) -> Item | None:
-        """Return what *key* held at a moment (by default, the last one); None if it did not exist."""
+        """Return *key* at a moment (by default, the last one); None if it did not exist."""
         point = self.point(at)
         cover = self.timeline(point.timeline).cover(point.revision)
         for entry in (*reversed(cover.changes), cover.base):
@@ -138,6 +143,21 @@ class Archive:
                     yield change_of(row, time_in(times, row.revision))
             after = entry.last_revision
 
+    def history_before(self, key: Text, revision: int = 0) -> Iterator[Change]:
+        """Yield the changes of *key* before *revision* (0: all), newest first. Segments are read only when needed."""
+        covering = unbroken(self.timelines[-1])
+        for number in reversed(range(len(covering))):
+            after = covering[number - 1].last_revision if number else 0
+            if 0 < revision <= after + 1:
+                continue
+            segment = self._open(covering[number])
+            rows = [
+                row for row in segment.rows_of(encode(key)) if after < row.revision and not 0 < revision <= row.revision
+            ]
+            times = segment.times if rows else ()
+            for row in reversed(rows):
+                yield change_of(row, time_in(times, row.revision))
+
     def diff(self, start: Moment, end: Moment | None = None, prefix: Text = "") -> list[Difference]:
         """Return the keys below *prefix* that differ between two moments, in their order."""
         first, last, name = self.point(start), self.point(end), encode(prefix)
@@ -149,7 +169,7 @@ class Archive:
                 item_of(after[key]) if key in after else None,
             )
             for key in sorted(before.keys() | after.keys())
-            if _position(before.get(key)) != _position(after.get(key))
+            if before.get(key) != after.get(key)
         ]
 
     def _live(self, point: Point, prefix: bytes) -> dict[bytes, Row]:
@@ -190,7 +210,9 @@ class Archive:
             revision = timeline.latest()
             if any(each.last_revision > revision for each in timeline.changes):
                 *_, fault = missing(timeline)
-                raise NotCovered(f"{fault}. The last state before them is that of revision {revision}")
+                raise NotCovered(
+                    f"{fault}. The last state before them is revision {revision}: use --revision {revision}"
+                )
             return self._point(timeline, revision)
         if isinstance(at, int):
             holding = [each for each in self.timelines if any(first <= at <= last for first, last in each.spans)]
@@ -204,15 +226,31 @@ class Archive:
             raise NotCovered(f"{show_moment(time_ms)} is before the first archived moment, {began}")
         if time_ms > milliseconds(now):
             raise NotCovered(f"{show_moment(time_ms)} is in the future")
-        revision = begun[-1].at(time_ms, lambda path: self.objects.segment(path).times)
-        return self._point(begun[-1], revision)._replace(unsure_until=self._unsure_until(begun[-1], revision, time_ms))
+        return self._point_at(begun[-1], time_ms)
 
-    def _unsure_until(self, timeline: Timeline, revision: int, time_ms: int) -> int:
+    def _point_at(self, timeline: Timeline, time_ms: int) -> Point:
+        try:
+            revision = timeline.at(time_ms, lambda path: self.objects.segment(path).times)
+        except DamagedSegment as error:
+            last = max(each.last_revision for each in (*timeline.bases, *timeline.changes) if each.time_ms <= time_ms)
+            raise DamagedSegment(
+                f"{error}; the last state before that is revision {last}: use --revision {last}"
+            ) from error
+        point = self._point(timeline, revision)
+        if timeline.auth_at(revision, time_ms) != timeline.auth_at(revision):
+            point = point._replace(requested_ms=time_ms)
         following = [each for each in timeline.changes if each.first_revision <= revision + 1 <= each.last_revision]
-        for late in self._open(following[0]).late if following else ():
-            if late.first_revision <= revision + 1 <= late.last_revision and late.since_ms <= time_ms:
-                return late.last_revision
-        return 0
+        if not following:
+            return point
+        try:
+            segment = self._open(following[0])
+        except DamagedSegment:  # it would only add notes
+            return point
+        late = [
+            each.last_revision for each in segment.late if each.last_revision > revision and each.since_ms <= time_ms
+        ]
+        jump_ms = sum(each.jump_ms for each in segment.clock_jumps if each.revision == revision + 1)
+        return point._replace(unsure_until=max(late, default=0), clock_jump_ms=jump_ms)
 
     def spans(self) -> list[Span]:
         """Return the ranges of revisions without gaps, the oldest first."""
@@ -241,7 +279,8 @@ class Archive:
                 return entry.time_ms
         for entry in timeline.changes:
             if entry.first_revision <= revision <= entry.last_revision:
-                return time_in(self._open(entry).times, revision) or 0
+                with suppress(DamagedSegment):  # reported when its rows are read
+                    return time_in(self._open(entry).times, revision) or 0
         return 0
 
     def state(self, point: Point) -> State:
@@ -312,7 +351,3 @@ def time_in(times: Sequence[tuple[int, int]], revision: int) -> int | None:
     """Return the time of *revision* in the table of its segment; None if it begins later."""
     number = bisect_right(times, revision, key=lambda pair: pair[0])
     return times[number - 1][1] if number else None
-
-
-def _position(row: Row | None) -> tuple[int, int] | None:
-    return None if row is None else row[:2]

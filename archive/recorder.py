@@ -1,4 +1,4 @@
-"""What of a store's changes is in the archive, and what comes next. Pure: without clock, store and archive.
+"""The buffer of changes between a watch and an archive. Pure: without clock, store and archive.
 
 Changes arrive from a watch. They are cut into segments of whole revisions, which wait in compressed form until they are
 in the archive. When there are too many of them, the watch has to end, and is resumed later from `next_revision`. So
@@ -13,7 +13,7 @@ from itertools import takewhile
 from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.archive.errors import ArchiveError
-from actcd.archive.layout import ClockJump, Late, Row
+from actcd.archive.layout import ClockJump, Compaction, Late, Row
 from actcd.archive.segment_writer import SegmentWriter
 from actcd.core.mvcc.record import encode_key_only
 from actcd.proto.kv_pb2 import Event
@@ -36,11 +36,11 @@ _LEASES_MAX = 100_000
 
 
 class OtherHistory(ArchiveError):
-    """The store is no continuation of what the archive holds: an older state was restored, or it is another store."""
+    """The store does not continue the timeline, for example because an older state was restored."""
 
 
 class Now(NamedTuple):
-    """The time by two clocks. The first may be changed, the second only goes on."""
+    """The wall clock, which may jump, and the monotonic clock."""
 
     wall_ms: int
     monotonic_ms: int
@@ -54,8 +54,6 @@ class SteadyClock:
         self.last_ms = last_ms
         self.jump_ms = 0
         """By how much the clock was changed since this was last set to 0."""
-        self.behind_ms = 0
-        """How far the clock is behind the last time. Until it has caught up, all changes have that time."""
         self._offset_ms: int | None = None
 
     def read(self, now: Now) -> int:
@@ -66,7 +64,6 @@ class SteadyClock:
         self._offset_ms = offset_ms
         if abs(jump_ms) >= JUMP_MS:
             self.jump_ms += jump_ms
-        self.behind_ms = max(0, self.last_ms - now.wall_ms)
         self.last_ms = max(self.last_ms, now.wall_ms)
         return self.last_ms
 
@@ -82,6 +79,7 @@ class Cut(NamedTuple):
     times: Sequence[tuple[int, int]]
     jumps: Sequence[ClockJump]
     late: Sequence[Late]
+    compactions: Sequence[Compaction]
 
     def encode(self, leases: Iterable[Lease]) -> bytes:
         """Return the segment."""
@@ -95,6 +93,8 @@ class Cut(NamedTuple):
             writer.add_clock_jump(jump)
         for late in self.late:
             writer.add_late(late)
+        for compaction in self.compactions:
+            writer.add_compaction(compaction)
         for lease in leases:
             writer.add_lease(lease)
         writer.finish(self.last_revision)
@@ -106,7 +106,7 @@ class _Segment(NamedTuple):
 
     last_revision: int
     since_ms: int
-    """The archive will have all changes until this time without it."""
+    """Earlier segments contain all changes until this time."""
     size_bytes: int
 
 
@@ -154,6 +154,7 @@ class Recorder:
         self._buffered_bytes = 0
         self._parts_bytes = 0
         self._segments: deque[_Segment] = deque()
+        self._compactions: list[Compaction] = []
         self._leases: set[int] = set()
         self._missed_revision = 0
         """Changes up to this revision were made before the watch began."""
@@ -173,7 +174,7 @@ class Recorder:
 
     @property
     def needs_base(self) -> bool:
-        """Whether the archive lacks a state to which the latest changes could be applied."""
+        """Whether the archive lacks a base for the latest changes."""
         return self._baseless_ms is not None
 
     @property
@@ -185,6 +186,10 @@ class Recorder:
     def has_room(self) -> bool:
         """Whether the watch can be resumed. Half of the buffer is free then, so that it does not end at once."""
         return self._buffered_bytes <= BUFFER_SIZE_BYTES_MAX // 2
+
+    def has_confirmed(self, revision: int) -> bool:
+        """Return whether the watch is open, and has reached *revision*."""
+        return self._connected and self.received_revision >= revision
 
     def connect(self, store_revision: int, now: Now) -> None:
         """Note that a watch has begun from `next_revision`, and the store is at *store_revision*."""
@@ -209,6 +214,10 @@ class Recorder:
         self._gap_revision = self.received_revision
         if self._baseless_ms is None:
             self._baseless_ms = self._complete_ms
+
+    def compacted(self, revision: int, compact_revision: int) -> None:
+        """Note a compaction that was noticed at the store's *revision*. It goes into the next segment."""
+        self._compactions.append(Compaction(max(revision, compact_revision), compact_revision))
 
     def take(self, events: Iterable[Event], store_revision: int, now: Now) -> None:
         """Take the events of a response, which are whole revisions. Raises OtherHistory."""
@@ -273,6 +282,11 @@ class Recorder:
         """Whether these fill a whole segment."""
         return self._parts_bytes >= SEGMENT_SIZE_BYTES_MAX
 
+    @property
+    def is_flushed(self) -> bool:
+        """Whether all received changes are in the archive."""
+        return not self._parts and not self._segments
+
     def cut(self) -> Cut:
         """Return the changes of the next segment."""
         parts = [self._parts.popleft()]
@@ -286,6 +300,7 @@ class Recorder:
             size_bytes += parts[-1].size_bytes
         self._parts_bytes -= size_bytes
         self._segments.append(_Segment(parts[-1].last_revision, parts[0].since_ms, size_bytes))
+        compactions, self._compactions = self._compactions, []
         return Cut(
             parts[0].first_revision,
             parts[-1].last_revision,
@@ -294,6 +309,7 @@ class Recorder:
             [(part.first_revision, part.time_ms) for part in parts],
             [part.jump for part in parts if part.jump is not None],
             [part.late for part in parts if part.late is not None],
+            compactions,
         )
 
     def packed(self, size_bytes: int) -> None:
@@ -315,7 +331,7 @@ class Recorder:
             self._baseless_ms = None
 
     def time_ms(self, now: Now) -> int:
-        """Return the time as it is recorded."""
+        """Return the archive's time in ms since 1970, which never goes backwards."""
         return self._clock.read(now)
 
     def lag_s(self, now: Now) -> float:

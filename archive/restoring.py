@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, BinaryIO, Final, NamedTuple
 from actcd.archive.catalog import NotCovered, Timeline
 from actcd.archive.copies import Copies
 from actcd.archive.errors import ArchiveError, DamagedSegment, NoSuchObject
+from actcd.archive.layout import AUTH_BUCKETS
 from actcd.archive.moments import show_moment
 from actcd.archive.state import Size, State, measure
 from actcd.storage.bbolt.writer import BoltWriter
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
     from actcd.archive.catalog import Entry
     from actcd.archive.reading import Archive, Point
     from actcd.archive.segment import Segment
+    from actcd.archive.state import Items
 
     Progress = Callable[[str, int], None]
 
@@ -37,7 +39,7 @@ class Plan(NamedTuple):
     point: Point
     state: State
     size: Size
-    avoided: tuple[str, ...]
+    warnings: tuple[str, ...]
     """Descriptions of damaged segments that others could replace."""
 
 
@@ -51,7 +53,7 @@ def prepare(archive: Archive, point: Point, folder: Path, progress: Progress) ->
     copies = Copies(archive.objects, folder)
     damage: dict[Entry, str] = {}
     while True:
-        sound = Timeline(timeline.number, (each for each in (*timeline.bases, *timeline.changes) if each not in damage))
+        sound = timeline.without(damage)
         try:
             cover = sound.cover(point.revision)
         except NotCovered as error:
@@ -63,6 +65,10 @@ def prepare(archive: Archive, point: Point, folder: Path, progress: Progress) ->
         for entry in (cover.base, *cover.changes):
             try:
                 segment = copies.segment(entry)
+                segment.check()
+                if (segment.first_revision, segment.last_revision) != entry[:2]:
+                    damage[entry] = f"{segment.name} contains other revisions than its name says"
+                    break
                 after = segments[-1].last_revision if segments else 0
                 size = measure(segment, after + 1, point.revision, size, progress)
             except (DamagedSegment, NoSuchObject) as error:
@@ -70,7 +76,21 @@ def prepare(archive: Archive, point: Point, folder: Path, progress: Progress) ->
                 break
             segments.append(segment)
         else:
-            return Plan(point, State(point.revision, segments[0], segments[1:]), size, tuple(damage.values()))
+            warnings = [f"{each}; other segments contain the same revisions" for each in damage.values()]
+            auth = _auth(archive, sound, point, warnings)
+            return Plan(point, State(point.revision, segments[0], segments[1:], auth), size, tuple(warnings))
+
+
+def _auth(archive: Archive, timeline: Timeline, point: Point, warnings: list[str]) -> dict[str, Items]:
+    """Return the buckets of users and roles at *point*. A damaged segment adds to *warnings*."""
+    while entry := timeline.auth_at(point.revision, point.requested_ms):
+        try:
+            segment = archive.objects.segment(entry.path, entry.size_bytes)
+            return {name: list(segment.bucket(name)) for name in AUTH_BUCKETS}
+        except (DamagedSegment, NoSuchObject) as error:
+            warnings.append(f"{error}; users, roles and whether authentication is on are those of an earlier moment")
+            timeline = timeline.without({entry})
+    return {}
 
 
 def _last_before(archive: Archive, sound: Timeline, point: Point) -> str:
@@ -97,6 +117,7 @@ def write_snapshot(state: State, path: Path, progress: Progress) -> int:
             for _ in writer.finish():
                 pass
             size_bytes = _add_digest(file)
+            file.flush()
             os.fsync(descriptor)
             return size_bytes
     except BaseException:

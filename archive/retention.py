@@ -1,4 +1,4 @@
-"""Which segments of an archive can be removed: first every change is kept, then fewer and fewer bases. Pure."""
+"""Select the segments to remove: first every change is kept, then fewer and fewer bases. Pure."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _MONDAY_MS: Final = 4 * DAY_MS
 
 
 class Policy(NamedTuple):
-    """For how long to keep what, in days of age. 0: without limit."""
+    """Retention periods in days. 0: without limit."""
 
     detail: float = 7.0
     """Every change, so that any moment can be restored."""
@@ -44,6 +44,7 @@ def _expendable(timeline: Timeline, now_ms: int, policy: Policy) -> Iterator[Ent
         return
     first = max(old, key=lambda base: base.last_revision)  # later moments are restored from it
     yield from (entry for entry in timeline.changes if entry.last_revision <= first.last_revision)
+    yield from (entry for entry in timeline.auth if entry.last_revision < first.last_revision)
     kept = {first}
     for days, slot_ms in ((policy.hourly, HOUR_MS), (policy.daily, DAY_MS), (policy.weekly, WEEK_MS)):
         # The last base of a day is also the last one of its hour, so longer slots choose among those that remain.

@@ -18,6 +18,7 @@ from actcd.archive.layout import (
     Block,
     Checkpoint,
     ClockJump,
+    Compaction,
     Late,
     Lease,
     Row,
@@ -75,6 +76,7 @@ class Segment:
             self.row_count: int = directory["row_count"]
             self.checkpoints = tuple(Checkpoint(*each) for each in directory["checkpoints"])
             self.clock_jumps = tuple(ClockJump(*each) for each in directory["clock_jumps"])
+            self.compactions = tuple(Compaction(*each) for each in directory.get("compactions", ()))
             self.late = tuple(Late(*each) for each in directory["late"])
             self._row_blocks = _blocks(directory["rows"])
             self._key_blocks = _blocks(directory["keys"])

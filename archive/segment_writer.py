@@ -20,6 +20,7 @@ from actcd.archive.layout import (
     Block,
     Checkpoint,
     ClockJump,
+    Compaction,
     Late,
     Lease,
     Row,
@@ -87,6 +88,7 @@ class SegmentWriter:
         self._leases: dict[int, int] = {}
         self._checkpoints: list[Checkpoint] = []
         self._jumps: list[ClockJump] = []
+        self._compactions: list[Compaction] = []
         self._late: list[Late] = []
         self._put(MAGIC)
 
@@ -126,12 +128,16 @@ class SegmentWriter:
         """Record that the clock was changed."""
         self._jumps.append(jump)
 
+    def add_compaction(self, compaction: Compaction) -> None:
+        """Record a compaction of the source."""
+        self._compactions.append(compaction)
+
     def add_late(self, late: Late) -> None:
         """Record that the times of these revisions are too late."""
         self._late.append(late)
 
     def add_lease(self, lease: Lease) -> None:
-        """Record a lease to which keys in this segment are attached."""
+        """Record the TTL of a lease that has keys."""
         self._leases[lease.id] = lease.ttl_s
 
     def add_checkpoint(self, checkpoint: Checkpoint) -> None:
@@ -156,6 +162,7 @@ class SegmentWriter:
             "row_count": self._row_count,
             "checkpoints": self._checkpoints,
             "clock_jumps": self._jumps,
+            "compactions": self._compactions,
             "late": self._late,
             "rows": self._row_blocks,
             "keys": self._key_blocks,

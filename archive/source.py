@@ -1,15 +1,15 @@
-"""The store that is recorded: what the archive asks of it, by etcd's API.
+"""The requests of a recording to its store, by etcd's API.
 
 The API is called over a connection (`ClientSource`), or by an extension inside a member (archive/beside.py).
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from actcd.archive.layout import Checkpoint, Lease
 from actcd.client.blocking.caller import Caller, Login
-from actcd.client.errors import EtcdError, LeaseNotFound, error_of
+from actcd.client.errors import Compacted, EtcdError, LeaseNotFound, error_of
 from actcd.client.methods import RANGE, TIME_TO_LIVE, WATCH, Method
 from actcd.proto import rpc_pb2 as rpc
 
@@ -37,6 +37,15 @@ CALLS: Final[Mapping[str, tuple[type[Message], type[Message]]]] = {
 ALL_KEYS: Final = b"\0"
 """As the start and the end of a range."""
 HASH_TIMEOUT_S: Final = 600.0
+_LEASE_TIMEOUT_S: Final = 2.0
+"""Short, because a segment waits for the response."""
+
+
+class AuthVersion(NamedTuple):
+    """Identifies a state of users and roles. Enabling authentication does not raise the revision."""
+
+    revision: int
+    is_enabled: bool
 
 
 class Stream(Protocol):
@@ -107,7 +116,7 @@ class _ClientStream:
         self._exchange.cancel()
 
 
-# -- what the archive asks ---------------------------------------------------------------------------------------------
+# -- requests ----------------------------------------------------------------------------------------------------------
 
 
 def cluster_and_revision(source: Source) -> tuple[int, int]:
@@ -128,7 +137,7 @@ def save_snapshot(stream: Stream, file: BinaryIO) -> None:
 
 
 def checkpoint(source: Source, revision: int) -> Checkpoint | None:
-    """Return the hash at *revision*; None if it is compacted meanwhile, or the user may not ask for it."""
+    """Return the hash at *revision*; None if the request fails, for example after a compaction."""
     try:
         found = source.call(HASH_KV, rpc.HashKVRequest(revision=revision), HASH_TIMEOUT_S)
     except EtcdError:
@@ -139,12 +148,22 @@ def checkpoint(source: Source, revision: int) -> Checkpoint | None:
 def granted(source: Source, lease: int) -> Lease | None:
     """Return a lease with the TTL that it was granted; None if it has ended."""
     try:
-        found = source.call(TIME_TO_LIVE, rpc.LeaseTimeToLiveRequest(ID=lease))
+        found = source.call(TIME_TO_LIVE, rpc.LeaseTimeToLiveRequest(ID=lease), _LEASE_TIMEOUT_S)
     except LeaseNotFound:
         return None
     return Lease(lease, found.grantedTTL) if found.grantedTTL > 0 else None
 
 
-def auth_revision(source: Source) -> int:
-    """Return the revision of users and roles."""
-    return int(source.call(AUTH_STATUS, rpc.AuthStatusRequest()).authRevision)
+def is_compacted(source: Source, revision: int) -> bool:
+    """Return whether *revision* is compacted. The read is linearizable, so it fails without a quorum."""
+    try:
+        source.call(RANGE, rpc.RangeRequest(key=ALL_KEYS, revision=revision, count_only=True))
+    except Compacted:
+        return True
+    return False
+
+
+def auth_version(source: Source) -> AuthVersion:
+    """Return the current version of users and roles."""
+    found = source.call(AUTH_STATUS, rpc.AuthStatusRequest())
+    return AuthVersion(max(found.authRevision, 1), found.enabled)

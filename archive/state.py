@@ -1,6 +1,6 @@
 """The store at one revision, put together from a base and the changes after it.
 
-The rows are streamed, so the size of the store does not matter. What a compaction removes can only be decided with the
+The rows are streamed, so the size of the store does not matter. Whether a compaction removes a row depends on the
 later rows of the same key, so the keys that changed since the base's own compaction are kept in memory, KEYS_MAX at
 most. Pure: segments are passed in.
 """
@@ -15,9 +15,10 @@ from actcd.core.mvcc.compaction import NEVER
 from actcd.core.mvcc.hashing import HashKv
 from actcd.core.mvcc.record import key_of, succession
 from actcd.core.mvcc.varint import varint
+from actcd.proto.kv_pb2 import KeyValue
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Sequence
+    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
     from actcd.archive.layout import Row
     from actcd.archive.segment import Segment
@@ -25,7 +26,9 @@ if TYPE_CHECKING:
     Items = Iterable[tuple[bytes, bytes]]
 
 KEYS_MAX: Final = 1_000_000
-"""Maximum number of changed keys in memory, some 200 MB. What they do not cover is removed by the restored server."""
+"""Maximum number of changed keys in memory, some 200 MB. The restored server compacts the others."""
+UNKNOWN_TTL_S: Final = 60
+"""TTL of a lease that ended before it could be recorded. Without a lease, its keys would never expire."""
 SCHEDULED: Final = b"scheduledCompactRev"
 FINISHED: Final = b"finishedCompactRev"
 """etcd's marks of a compaction in the bucket `meta`, before and after the removal."""
@@ -39,7 +42,7 @@ _ROWS_PER_REPORT: Final = 10_000
 
 
 class Size(NamedTuple):
-    """What a state consists of."""
+    """The size of a state."""
 
     key_count: int
     row_count: int
@@ -50,7 +53,13 @@ class Size(NamedTuple):
 class State:
     """The state at *revision*: all rows of *base* up to it, and those of *changes*, which follow each other."""
 
-    def __init__(self, revision: int, base: Segment, changes: Sequence[Segment] = ()) -> None:
+    def __init__(
+        self, revision: int, base: Segment, changes: Sequence[Segment] = (), auth: Mapping[str, Items] | None = None
+    ) -> None:
+        """*auth* contains the buckets of users and roles, if they are not those of the base."""
+        self._auth = auth or {}
+        self.unknown_leases: dict[bytes, int] = {}
+        """The lease of each key whose lease has no TTL in the archive. Complete after `buckets` was read."""
         self.revision = revision
         self._base = base
         self._changes = tuple(changes)
@@ -65,6 +74,7 @@ class State:
             if segment.last_revision <= self.revision:
                 known.append(segment.compact_revision)
             known += [each.compact_revision for each in segment.checkpoints if each.revision <= self.revision]
+            known += [each.compact_revision for each in segment.compactions if each.revision <= self.revision]
         found = max(each for each in known if each <= self.revision)
         return found if found > 0 else NEVER
 
@@ -78,22 +88,24 @@ class State:
             after = segment.last_revision
 
     def buckets(self, keys_max: int = KEYS_MAX) -> Iterator[tuple[str, Items]]:
-        """Yield the name and the items of each bucket of etcd's database, in order.
+        """Yield the name and the items of each bucket of etcd's database. Read them in this order.
 
         The rows are those that the source's last compaction has left. If more than *keys_max* keys were changed, some
         more remain, and the marks in the bucket `meta` make the server that opens the database remove them.
         """
         last, is_complete = self._last_changes(self.compact_revision, keys_max)
-        names = {*self._base.buckets, KEY, _LEASE, _META}
+        leases = self._leases()
+        names = {*self._base.buckets, *self._auth, KEY, _LEASE, _META}
         for name in sorted(names):
             if name == KEY:
-                yield name, map(_item, self._kept(last))
+                yield name, self._items(self._kept(last), leases)
             elif name == _LEASE:
-                yield name, sorted(self._leases().items())
+                leases |= {each: _lease(each, UNKNOWN_TTL_S) for each in self.unknown_leases.values()}
+                yield name, sorted((each.to_bytes(8, signed=True), value) for each, value in leases.items())
             elif name == _META:
                 yield name, sorted(self._marked(is_complete=is_complete).items())
             else:
-                yield name, self._base.bucket(name)
+                yield name, self._auth.get(name, self._base.bucket(name))
 
     def hash(self, compact_revision: int | None = None) -> HashKv:
         """Return the source's HashKV at this revision, if it was compacted at *compact_revision* then."""
@@ -143,13 +155,22 @@ class State:
             self.rows(compacted + 1),
         )
 
-    def _leases(self) -> dict[bytes, bytes]:
-        """Return the leases of the base, and those of keys since. The server ends those that nobody renews."""
-        leases = dict(self._base.bucket(_LEASE))
+    def _items(self, rows: Iterable[Row], leases: Mapping[int, bytes]) -> Items:
+        """Yield *rows* as items, and collect the keys whose lease is not among *leases*."""
+        unknown = self.unknown_leases
+        for row in rows:
+            kv = KeyValue.FromString(row.kv)
+            if kv.lease and kv.lease not in leases:
+                unknown[kv.key] = kv.lease
+            elif unknown:
+                unknown.pop(kv.key, None)
+            yield _item(row)
+
+    def _leases(self) -> dict[int, bytes]:
+        """Return the leases of the base, and those of keys since. Revoked ones among them have no keys, and expire."""
+        leases = {int.from_bytes(key, signed=True): value for key, value in self._base.bucket(_LEASE)}
         for segment in self._changes:
-            for lease in segment.leases:
-                id_bytes = lease.id.to_bytes(8, signed=True)
-                leases.setdefault(id_bytes, b"\x08%b\x10%b" % (varint(lease.id), varint(lease.ttl_s)))
+            leases |= {lease.id: _lease(*lease) for lease in segment.leases}
         return leases
 
     def _marked(self, *, is_complete: bool) -> dict[bytes, bytes]:
@@ -187,6 +208,11 @@ def measure(
 def _item(row: Row) -> tuple[bytes, bytes]:
     """Return a row as in etcd's bucket `key`."""
     return _REVISION.pack(row.revision, b"_", row.sub) + (b"t" if row.tombstone else b""), row.kv
+
+
+def _lease(lease: int, ttl_s: int) -> bytes:
+    """Return a lease as in etcd's bucket `lease`."""
+    return b"\x08%b\x10%b" % (varint(lease), varint(ttl_s))
 
 
 def _position(row: Row) -> int:

@@ -1,4 +1,4 @@
-"""Which keys of an archived state to write back into a running cluster, and the transactions that do it. Pure.
+"""Select the archived keys to write back into a running cluster, and build the transactions. Pure.
 
 Nothing is deleted. Each transaction compares the revisions that the plan was made from, so a write in the meantime is
 never lost.
@@ -27,7 +27,7 @@ class Write(NamedTuple):
 
     archived: Item
     present: Item | None
-    """What it would replace."""
+    """The current key that it would replace."""
 
 
 class Plan(NamedTuple):

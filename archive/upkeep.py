@@ -1,4 +1,4 @@
-"""What an archive needs besides new changes: merged segments, and new bases. Pure decisions from the catalog.
+"""Decide from the catalog which segments to merge, and when to add a base. Pure.
 
 Each second may add a segment. Those of a past minute are merged into one, and later those of a past hour. The original
 segments are deleted a while after that, because readers may still use an earlier catalog.
@@ -65,16 +65,19 @@ def superseded(timeline: Timeline) -> list[Entry]:
 def merge(segments: Iterable[Segment], write: Callable[[bytes], object]) -> Finished:
     """Write the contents of consecutive *segments* of changes as one."""
     writer: SegmentWriter | None = None
-    last_revision = 0
+    last_revision = last_ms = 0
     for segment in segments:
         if writer is None:
             writer = SegmentWriter(write, compact_revision=0, first_revision=segment.first_revision)
         for row in segment.rows():
             writer.add(*row)
         for revision, time_ms in segment.times:
-            writer.add_time(revision, time_ms)
+            last_ms = max(last_ms, time_ms)  # the clocks of two writers may differ
+            writer.add_time(revision, last_ms)
         for jump in segment.clock_jumps:
             writer.add_clock_jump(jump)
+        for compaction in segment.compactions:
+            writer.add_compaction(compaction)
         for late in segment.late:
             writer.add_late(late)
         for lease in segment.leases:

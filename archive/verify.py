@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 def verify(timeline: Timeline, copies: Copies, progress: Progress) -> Iterator[str]:
     """Yield a description of each fault of *timeline*."""
     sound: list[Entry] = []
-    for count, entry in enumerate((*timeline.changes, *timeline.bases), 1):
+    for count, entry in enumerate((*timeline.changes, *timeline.auth, *timeline.bases), 1):
         faults = list(_faults(entry, copies))
         yield from faults
         if not faults:

@@ -1,11 +1,11 @@
 """Only one writer at a time: the object `writer.json` names it.
 
-The writer renews the object. Another one takes over when the object has stayed the same for a while by its own clock,
+The writer renews the object. Another one takes over when the object has stayed the same for STALE_S by its own clock,
 or at once if it replaces a process of the same name. The lock is in the archive, not in the cluster: it needs no writes
-to the source, and is lost only together with what it protects.
+to the source, and is available whenever the archive is.
 
 It saves requests and space, but no data depends on it. Two writers at once, as after a pause of one of them, write
-segments that overlap and say the same.
+segments that overlap and contain the same changes.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ import json
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
-from actcd.archive.errors import NoSuchObject
+from actcd.archive.errors import NoSuchObject, ObjectExists
 
 if TYPE_CHECKING:
     from actcd.archive.objects import Objects
@@ -33,7 +33,7 @@ class WriterLock:
         self._name = name
         self._nonce = nonce
         self._count = 0
-        self._seen = b""
+        self._seen: bytes | None = None
         self._seen_s = 0.0
         self._renewed_s = float("-inf")
         self._is_first = True
@@ -44,27 +44,30 @@ class WriterLock:
     def update(self, now_s: float) -> bool:
         """Renew or try to take the lock, and return whether it is held. Raises ObjectsError.
 
-        *now_s* is by a clock that only goes on. Most calls need no request.
+        *now_s* is monotonic. The holder makes requests only every RENEW_S.
         """
-        if now_s - self._renewed_s < RENEW_S:
-            return self.held
-        self._renewed_s = now_s
+        if self.held and now_s - self._renewed_s < RENEW_S:
+            return True
         try:
             found = self._objects.get(LOCK)
         except NoSuchObject:
-            found = b""
-        name, nonce = _read(found)
+            found = None
+        name, nonce = _read(found or b"")
         if found != self._seen:
             self._seen, self._seen_s = found, now_s
         replaces = self._is_first and name == self._name
-        self._is_first = False
-        self.held = not found or nonce == self._nonce or replaces or now_s - self._seen_s >= STALE_S
-        self.holder = self._name if self.held else name
-        if self.held:
+        if found is None or nonce == self._nonce or replaces or now_s - self._seen_s >= STALE_S:
             self._count += 1
-            self._seen = json.dumps({"name": self._name, "process": self._nonce, "count": self._count}).encode()
-            self._seen_s = now_s
-            self._objects.put(LOCK, self._seen)
+            data = json.dumps({"name": self._name, "process": self._nonce, "count": self._count}).encode()
+            try:
+                (self._objects.put_new if found is None else self._objects.put)(LOCK, data)
+            except ObjectExists:  # another writer was faster
+                self.held, self.holder = False, _read(self._objects.get(LOCK))[0]
+            else:
+                self.held, self.holder, self._renewed_s = True, self._name, now_s
+        else:
+            self.held, self.holder = False, name
+        self._is_first = False
         return self.held
 
     def release(self) -> None:

@@ -4,7 +4,7 @@
     - actor: "actcd.extensions.archive:ArchiveActor"
       options: {to: "s3://backups/etcd", every-s: 1}
 
-The recording runs in a process of its own (archive/beside.py), for which this actor calls the member. If several
+The recording runs in a process of its own (archive/beside.py), whose calls this actor forwards. If several
 members have this extension, one of them writes, and another one takes over when it ends.
 """
 
@@ -18,6 +18,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from multiprocessing.connection import Connection
 from typing import TYPE_CHECKING, Final, NamedTuple, final
+
+from pykka import ActorDeadError
 
 from actcd.archive.messages import Answer, Call, Close, Ended, Failed, Log, Open, Start
 from actcd.archive.options import BASE_EVERY_S, EVERY_S, Options, Status
@@ -39,7 +41,7 @@ class Begin:
     """Sent to itself: start the process."""
 
 
-class Heard(NamedTuple):
+class FromProcess(NamedTuple):
     """A message of the process; None: it has ended."""
 
     message: object
@@ -100,8 +102,8 @@ class ArchiveActor(ExtensionActor):
                     self._send(Ended(answered, status.code, status.message))
                 else:
                     self._send(Answer(answered, message.response.SerializeToString()))
-            case Heard():
-                self._hear(message.message)
+            case FromProcess() if self._process is not None:
+                self._serve(message.message)
             case Begin():
                 self._begin()
             case _:
@@ -143,7 +145,7 @@ class ArchiveActor(ExtensionActor):
             with suppress(OSError):  # the process has ended, which _listen notices
                 self._line.send(message)
 
-    def _hear(self, message: object) -> None:
+    def _serve(self, message: object) -> None:
         match message:
             case Call():
                 request, response = CALLS[message.method]
@@ -167,15 +169,16 @@ class ArchiveActor(ExtensionActor):
             case Failed():
                 self.node.logger.error("the archive cannot be written", error=message.reason, wait_s=AGAIN_S)
                 self._end()
+                self.node.publish([])  # the last lag would hide the failure
                 self.node.later(AGAIN_S, Begin())
             case None:
-                if self._process is not None:
-                    raise RuntimeError("the process that writes the archive has ended")
+                raise RuntimeError("the process that writes the archive has ended")
 
 
-def _listen(line: Connection, tell: Callable[[Heard], None]) -> None:
+def _listen(line: Connection, tell: Callable[[FromProcess], None]) -> None:
     """Pass on the messages of the process, until it ends."""
-    with suppress(EOFError, OSError):
-        while True:
-            tell(Heard(line.recv()))
-    tell(Heard(None))
+    with suppress(ActorDeadError):
+        with suppress(EOFError, OSError):
+            while True:
+                tell(FromProcess(line.recv()))
+        tell(FromProcess(None))

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from actcd.archive.moments import milliseconds, show_moment
+from actcd.archive.reading import missing
 from actcd.cli.archive.common import (
     AT,
     REVISION,
@@ -52,7 +53,8 @@ _TO = text_option("to", "The later moment; by default, the last one in the archi
 def _list(given: Given) -> None:
     url, _ = place(given)
     with reported():
-        spans = opened(url, given).spans()
+        archive = opened(url, given)
+        spans = archive.spans()
     if given[_TABLE_OR_JSON] == "json":
         put_json([span._asdict() for span in spans])
         return
@@ -66,6 +68,11 @@ def _list(given: Given) -> None:
         for span in spans
     ]
     put_line(table(_HEAD, rows))
+    for timeline in archive.timelines:
+        for first, last in timeline.gaps:
+            put_line(f"timeline {timeline.number}: revisions {first} to {last} cannot be restored")
+        for fault in missing(timeline):
+            put_line(f"timeline {timeline.number}: {fault}")
 
 
 def _get(given: Given) -> None:
@@ -123,7 +130,7 @@ def _diff(given: Given) -> None:
 
 
 def _moment(text: str) -> Moment | None:
-    """Return a moment of which it is not said whether it is a revision or a time."""
+    """Return a revision if *text* is a number, and otherwise a time."""
     return int(text) if text.isascii() and text.isdigit() else text or None
 
 

@@ -1,4 +1,4 @@
-"""What all commands for archives have in common: the archive's place, moments, and errors as the client prints them."""
+"""Shared parts of the commands for archives: the archive's place, moments, and errors as the client prints them."""
 
 from __future__ import annotations
 
@@ -63,6 +63,11 @@ def described(point: Point) -> str:
 
 def warn(point: Point) -> None:
     """Print a note if it is not certain that a time belongs to this revision."""
+    if point.clock_jump_ms:
+        sys.stderr.write(
+            f"note: the writer's clock jumped by {point.clock_jump_ms / 1000:+.0f} s after revision {point.revision}, "
+            "so times around it are inexact: prefer --revision\n"
+        )
     if point.unsure_until:
         sys.stderr.write(
             f"note: the archive was interrupted at that time: revisions {point.revision + 1} to {point.unsure_until} "

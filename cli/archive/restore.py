@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from actcd.archive.restoring import prepare, write_snapshot
+from actcd.archive.state import UNKNOWN_TTL_S
 from actcd.cli.archive.common import (
     AT,
     REVISION,
@@ -63,10 +64,12 @@ def _restore(given: Given) -> None:
 def _to_file(given: Given, url: str, path: Path, progress: Progress) -> None:
     if path.exists():
         raise RestoreError(f"{path} exists: choose another name, or remove it")
+    if not path.parent.is_dir():
+        raise RestoreError(f"the folder {path.parent} does not exist")
     with tempfile.TemporaryDirectory(prefix=f".{path.name}-", dir=path.parent) as folder:
         plan = _prepared(given, url, Path(folder), path, progress)
-        size_bytes = write_snapshot(plan.state, Path(folder) / "snapshot", progress)
-        path.hardlink_to(Path(folder) / "snapshot")  # fails if the name was taken meanwhile
+        size_bytes = _write(plan, Path(folder) / "snapshot", progress)
+        path.hardlink_to(Path(folder) / "snapshot")  # unlike a rename, this never replaces a file
     put_line(f"saved {described(plan.point)} as {path}: {human_size(size_bytes)}")
 
 
@@ -77,7 +80,7 @@ def _to_directory(given: Given, url: str, progress: Progress) -> None:
     with tempfile.TemporaryDirectory(prefix=f".{options.data_dir.name}-", dir=existing) as folder:
         options = replace(options, snapshot=Path(folder) / "snapshot")
         plan = _prepared(given, url, Path(folder), options.data_dir, progress)
-        write_snapshot(plan.state, options.snapshot, progress)
+        _write(plan, options.snapshot, progress)
         restored = restore(options, PosixFileSystem(), progress)
     put_restored(described(plan.point), options, restored)
     if "," in given[INITIAL_CLUSTER]:
@@ -90,8 +93,8 @@ def _prepared(given: Given, url: str, folder: Path, target: Path, progress: Prog
     point = _before_delete(archive, given) if given[_BEFORE_DELETE] else archive.point(moment(given))
     warn(point)
     plan = prepare(archive, point, folder, progress)
-    for damage in plan.avoided:
-        sys.stderr.write(f"warning: {damage}; other segments contain the same revisions\n")
+    for warning in plan.warnings:
+        sys.stderr.write(f"warning: {warning}\n")
     size = plan.size
     put_line(
         f"restoring {described(point)} to {target}: {size.key_count} keys, {size.row_count} revisions of keys, "
@@ -101,14 +104,21 @@ def _prepared(given: Given, url: str, folder: Path, target: Path, progress: Prog
     return plan
 
 
+def _write(plan: Plan, path: Path, progress: Progress) -> int:
+    size_bytes = write_snapshot(plan.state, path, progress)
+    if count := len(plan.state.unknown_leases):
+        sys.stderr.write(f"note: the archive has no TTL for the leases of {count} keys: they get {UNKNOWN_TTL_S} s\n")
+    return size_bytes
+
+
 def _before_delete(archive: Archive, given: Given) -> Point:
     if moment(given) is not None:
         raise CommandError("--before-delete excludes --at and --revision", EXIT_BAD_ARGUMENTS)
     key = given[_BEFORE_DELETE]
-    deletes = [change.revision for change in archive.history(key) if change.is_delete]
-    if not deletes:
+    deleted = next((change.revision for change in archive.history_before(key) if change.is_delete), 0)
+    if not deleted:
         raise RestoreError(f"the archive contains no deletion of {key!r}")
-    return archive.point(deletes[-1] - 1)
+    return archive.point(deleted - 1)
 
 
 RESTORE = Command(

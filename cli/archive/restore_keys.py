@@ -46,7 +46,7 @@ def _restore_keys(given: Given) -> None:
         warn(point)
         archived = archive.range(given[_PREFIX], point)
         if given[_DETACH]:
-            archived = [item._replace(lease=0) for item in archived]
+            archived = [item if item.lease in leases else item._replace(lease=0) for item in archived]
         found = plan(archived, _present(client, encode(given[_PREFIX])), leases, overwrite=given[_OVERWRITE])
         put_line(f"{len(archived)} keys at {described(point)}, of which {found.same_count} are the same now")
         _show(found)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import signal
 import socket
+import threading
+from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from actcd.archive.errors import ArchiveError
@@ -52,6 +54,8 @@ def _run(given: Given) -> None:
     url = given[TO] or place(given)[0]
     if given[EVERY] <= 0 or given[BASE_EVERY] <= 0:
         raise CommandError("--every and --base-every must be longer than 0")
+    if given[WORK_DIR] and not Path(given[WORK_DIR]).is_dir():
+        raise CommandError(f"--work-dir {given[WORK_DIR]} is not a folder")
     settings = client_settings(settings_of(given))
     options = Options(given[NAME] or socket.gethostname(), given[EVERY], given[BASE_EVERY], given[WORK_DIR])
     try:
@@ -62,7 +66,7 @@ def _run(given: Given) -> None:
             serve_metrics(given[METRICS], recording)
 
         def stop(_number: int, _frame: FrameType | None) -> None:
-            recording.stop()
+            threading.Thread(target=recording.stop).start()  # the interrupted code may hold its locks
 
         for number in (signal.SIGINT, signal.SIGTERM):
             signal.signal(number, stop)

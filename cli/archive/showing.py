@@ -23,7 +23,7 @@ _VALUE_LENGTH_MAX: Final = 100
 
 
 def key_text(key: str) -> str:
-    """Return *key* as it is, or in quotes if it is not a single printable word."""
+    """Return *key* in quotes, unless it is a single printable word."""
     plain = key.isprintable() and " " not in key and not key.startswith('"')
     return key if plain else quote(encode(key))
 

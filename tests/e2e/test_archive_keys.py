@@ -24,7 +24,7 @@ def test_keys_are_written_back(
     server: Server, client: Stubs, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """Deleted keys come back. Newer values stay without --overwrite, and keys of ended leases are left out."""
-    from actcd.proto.rpc_pb2 import StatusRequest
+    from actcd.proto.rpc_pb2 import LeaseGrantRequest, StatusRequest
 
     cluster_id = client.maintenance.Status(StatusRequest()).header.cluster_id
     source = Source(Folder(tmp_path), cluster_id=cluster_id)
@@ -58,6 +58,11 @@ def test_keys_are_written_back(
         assert "wrote 3 keys" in run("--revision=4", "--yes", "--overwrite", "--without-lease").out
         assert {item.text for item in etcd.range(prefix="/app/")} == {"old", "same"}
         assert "there is nothing to write" in run("--revision=4", "--yes", "--without-lease").out
+
+        client.lease.LeaseGrant(LeaseGrantRequest(ID=99, TTL=3600))
+        etcd.delete("/app/session")
+        run("--revision=4", "--yes", "--without-lease")
+        assert etcd.get("/app/session").lease == 99, "a lease that exists keeps its keys"
     assert "--at or --revision is needed" in run(code=128).err
 
 
@@ -74,10 +79,12 @@ def test_an_archive_of_another_cluster_is_refused(
     with Client(server.endpoint) as etcd:
         assert etcd.get("/wrong") is None
     assert program.run([*command, "--other-cluster"], {}) == 0
-    for _ in range(2):
-        assert program.run(["archive", "verify", str(tmp_path), f"--endpoints={server.endpoint}"], {}) == 1
-        message = capsys.readouterr().err
-        assert "differs from the archive at revision 2" in message or "cannot be compared at revision" in message
-        for _ in range(3):
-            source.write((b"/wrong", b"x" * 100))
+    with Client(server.endpoint) as etcd:
+        revision = etcd.put("/right", "x")
+    verify = ["archive", "verify", str(tmp_path), f"--endpoints={server.endpoint}"]
+    for last, message in ((revision, "differs from the archive at"), (revision + 1, "cannot be compared at")):
+        while source.revision < last:
+            source.write((b"/wrong", b"x"))
         source.save()
+        assert program.run(verify, {}) == 1
+        assert f"{message} revision {last}" in capsys.readouterr().err

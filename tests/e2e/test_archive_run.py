@@ -4,24 +4,27 @@ import json
 import random
 import threading
 from contextlib import closing, contextmanager
+from datetime import UTC, datetime
 
 import pytest
 import structlog
 from obstore.store import MemoryStore
 
 from actcd import Client
-from actcd.archive import session, writer_lock
 from actcd.archive.catalog import Catalog, Gap
 from actcd.archive.errors import ObjectsError
 from actcd.archive.identity import Refused
+from actcd.archive.jobs import maintain
 from actcd.archive.objects import Bucket
 from actcd.archive.options import Options
 from actcd.archive.reading import Archive
-from actcd.archive.recording import Recording
+from actcd.archive.recording import Recording, read_clocks
+from actcd.archive.restoring import prepare
 from actcd.archive.source import ClientSource, cluster_and_revision
 from actcd.client import Delete, Put
 from actcd.client.settings import read_settings
 from actcd.proto import rpc_pb2 as rpc
+from tests.archives import BEGAN_MS
 from tests.e2e.client import connect
 from tests.e2e.harness import actcd, real_etcd, run_etcdctl, wait_for
 
@@ -51,11 +54,11 @@ class Shelf(Bucket):
 
 
 @contextmanager
-def recording(server, objects, name="one", **options):
+def recording(server, objects, name="one", clocks=read_clocks, timeout_s=5.0, **options):
     """Record *server* during the block. Gives the recording and its log."""
     log = []
     logger = structlog.stdlib.BoundLogger(None, [lambda _, level, event: log.append((level, event)) or drop()], {})
-    made = Recording(source_of(server), objects, Options(name, every_s=0.02, **options), logger)
+    made = Recording(source_of(server, timeout_s), objects, Options(name, every_s=0.02, **options), logger, clocks)
     thread = threading.Thread(target=made.run)
     thread.start()
     try:
@@ -66,8 +69,10 @@ def recording(server, objects, name="one", **options):
         assert not thread.is_alive()
 
 
-def source_of(server):
-    return ClientSource(read_settings(server.endpoint, None, None, 5.0, 2.0, None, None, None, "", verify=True))
+def source_of(server, timeout_s=5.0):
+    return ClientSource(
+        read_settings(server.endpoint, None, None, timeout_s, timeout_s, None, None, None, "", verify=True)
+    )
 
 
 def drop():
@@ -126,8 +131,7 @@ def test_all_changes_reach_the_archive(source):
             objects.is_down = False
             revision = client.revision()
             reaches(objects, revision)
-            wait_for(lambda: made.status().lag_s == 0, WAIT_S, "there is no lag")
-            assert made.status() == (True, 0, 0, revision, "")
+            wait_for(lambda: made.status() == (True, 0, 0, revision, ""), WAIT_S, "there is no lag")
         for _ in range(50):
             random_change(client, chance, lease)
         with recording(source, objects):
@@ -190,14 +194,13 @@ def test_a_restored_store_begins_a_timeline(make_server, tmp_path):
     assert_equal(after, objects)
 
 
-def test_one_writer_at_a_time(make_server, monkeypatch):
+def test_one_writer_at_a_time(make_server):
     """Another one takes over when the first one is stopped."""
-    monkeypatch.setattr(writer_lock, "RENEW_S", 0.05)
     objects, server = Shelf(), make_server()
     with Client(server.endpoint) as client, recording(server, objects, "two") as (second, log):
         reaches(objects, client.put("a", 1))
-        with recording(server, objects, "three") as (third, _):
-            wait_for(lambda: third.status().writing or second.status().writing, WAIT_S, "one of them writes")
+        with recording(server, objects, "three") as (third, waits):
+            wait_for(lambda: said(waits, "another writer"), WAIT_S, "the second one waits")
             assert not third.status().writing
             second.stop()
             wait_for(lambda: third.status().writing, WAIT_S, "the other one writes")
@@ -205,19 +208,70 @@ def test_one_writer_at_a_time(make_server, monkeypatch):
     assert not said(log, "another writer")
 
 
-def test_changed_users_lead_to_a_base(make_server, monkeypatch):
-    """Their passwords are only in snapshots."""
-    monkeypatch.setattr(session, "_AUTH_CHECK_S", 0.05)
-    monkeypatch.setattr(session, "_AUTH_BASE_S", 0.05)
-    objects, server = Shelf(), make_server(settings={"bcrypt-cost": 4})
-    with recording(server, objects), connect(server.endpoint) as stubs:
-        wait_for(lambda: objects.catalog.newest.bases, WAIT_S, "the first base")
-        stubs.auth.UserAdd(rpc.AuthUserAddRequest(name="ann", password="secret"))
-        wait_for(
-            lambda: any(
-                dict(objects.segment(each.path).bucket("authUsers")).get(b"ann")
-                for each in objects.catalog.newest.bases
-            ),
-            WAIT_S,
-            "a base with the user",
-        )
+def test_users_and_compactions_are_archived_without_a_base(source, tmp_path):
+    """No watch reports them. Users change without a new revision, so only the time selects them."""
+    objects = Shelf()
+
+    def state(at=None):
+        archive = Archive(objects)
+        return prepare(archive, archive.point(at), tmp_path, lambda *_: None).state
+
+    def users(at=None):
+        return [name for name, _ in dict(state(at).buckets())["authUsers"]]
+
+    with recording(source, objects), connect(source.endpoint) as stubs, Client(source.endpoint) as client:
+        reaches(objects, client.put("a", 1))
+        stubs.auth.UserAdd(rpc.AuthUserAddRequest(name="ann", options={"no_password": True}))
+        wait_for(lambda: users() == [b"ann"], WAIT_S, "the user is archived")
+        before = datetime.now(UTC)
+        wait_for(lambda: (datetime.now(UTC) - before).total_seconds() > 0.001, WAIT_S, "the next millisecond begins")
+        stubs.auth.UserDelete(rpc.AuthUserDeleteRequest(name="ann"))
+        wait_for(lambda: users() == [], WAIT_S, "the deletion is archived")
+        assert users(before) == [b"ann"]
+
+        reaches(objects, revision := client.put("a", 2))
+        client.compact(revision)
+        wait_for(lambda: client.put("a", 3) and state().compact_revision == revision, WAIT_S, "it is archived")
+        last = state()
+        assert last.hash().hash == stubs.maintenance.HashKV(rpc.HashKVRequest(revision=last.revision)).hash
+    assert (len(objects.catalog.newest.bases), len(objects.catalog.newest.auth)) == (1, 2)
+
+
+def test_a_running_writer_notices_damage_and_a_wrong_clock(make_server, monkeypatch):
+    """Each time, the archive becomes restorable again; or the writer reports that the archive is gone."""
+    monkeypatch.setattr(maintain, "ROUND_S", 0.0)
+    objects, server, ahead_ms = Shelf(), make_server(), 0
+
+    def clocks():
+        """The wall clock stands still, so that no minute ends by itself."""
+        return read_clocks()._replace(wall_ms=BEGAN_MS + ahead_ms)
+
+    with Client(server.endpoint) as client, recording(server, objects, clocks=clocks) as (made, log):
+        reaches(objects, revision := client.put("a", 0))
+        objects.delete(each.path for each in objects.catalog.newest.bases)
+        reaches(objects, revision)
+
+        for number in range(2):
+            reaches(objects, revision := client.put("a", number))
+        objects.put(objects.catalog.newest.changes[-1].path, b"damaged")
+        ahead_ms = 120_000
+        wait_for(lambda: objects.catalog.newest.bases[-1].last_revision == revision, WAIT_S, "a new base")
+        assert said(log, "a segment is damaged")
+
+        ahead_ms = -7_200_000
+        wait_for(lambda: objects.catalog.newest.number == 2, WAIT_S, "a new timeline")
+        assert Archive(objects).point().time_ms == BEGAN_MS + ahead_ms
+
+        objects.delete(["archive.json"])
+        wait_for(lambda: "has lost its archive.json" in made.status().error, WAIT_S, "the loss is reported")
+        assert not made.status().writing
+
+
+def test_a_writer_without_its_cluster_releases_the_lock(make_server):
+    """Another writer may still reach the cluster."""
+    objects, server = Shelf(), make_server()
+    with recording(server, objects, timeout_s=1.0) as (made, _):
+        reaches(objects, 1)
+        server.kill()
+        wait_for(lambda: "writer.json" not in dict(objects.list()), WAIT_S, "the lock is free")
+        assert made.status().lag_s > 0

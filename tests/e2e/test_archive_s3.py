@@ -22,6 +22,7 @@ from tests.e2e import releases
 from tests.e2e.client import connect
 from tests.e2e.harness import ACTCD, ROOT, Server, actcd, reserve_port, running, wait_for
 from tests.e2e.s3 import S3Server, needs_s3
+from tests.e2e.test_archive_restore import restore
 
 pytestmark = [pytest.mark.e2e, pytest.mark.long, needs_s3]
 
@@ -153,7 +154,7 @@ def children_of(pid):
 
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("kind", [InMember, pytest.param(Beside, marks=pytest.mark.reference)])
-def test_no_write_is_lost_when_all_disks_fail(kind, bucket, tmp_path):
+def test_no_write_is_lost_when_all_disks_fail(kind, bucket, tmp_path, monkeypatch):
     """Except for those of the last second; also if the member, the recorder and the bucket were killed before."""
     chance = random.Random(7)
     with ExitStack() as stack:
@@ -175,24 +176,20 @@ def test_no_write_is_lost_when_all_disks_fail(kind, bucket, tmp_path):
                 hashes += hashes_of(recorded.server, chance, 5)
             wait_for(lambda: lag_s(recorded.metrics_port) < LOSS_S, WAIT_S, "the archive has caught up")
             time.sleep(2 * LOSS_S)
+            end_s = time.monotonic()
             recorded.kill_recorder()
             recorded.server.kill()
-            end_s = time.monotonic()
         shutil.rmtree(recorded.server.data_dir)
-        restored = tmp_path / "restored"
-        ran = subprocess.run(
-            [*ACTCD, "archive", "restore", URL, "--data-dir", str(restored)],
-            cwd=ROOT,
-            env={**os.environ, **bucket.environment},
-            capture_output=True,
-            text=True,
-            check=False,
-        )
-        assert ran.returncode == 0, ran.stderr
-        with running(Server(actcd(), tmp_path / "again", {"data-dir": str(restored)})) as server:
+        for name, value in bucket.environment.items():
+            monkeypatch.setenv(name, value)
+        with running(restore(URL, (tmp_path / "again", recorded.server.program))) as server:
             with Client(server.endpoint) as client:
                 found = {item.key for item in client.range(prefix="w/", keys_only=True)}
             expected = {f"w/{number}" for number, at_s in writes.acknowledged if at_s < end_s - LOSS_S}
+            lost_s = max(
+                (end_s - at_s for number, at_s in writes.acknowledged if f"w/{number}" not in found), default=0
+            )
+            print(f"{len(writes.acknowledged)} writes; those of the last {lost_s:.2f} s are lost")
             assert expected - found == set()
             assert len(expected) > 3000
             with connect(server.endpoint) as stubs:

@@ -69,6 +69,19 @@ def test_any_moment_is_restored(source, tmp_path, flags, revision, capsys):
     assert {path.name for path in tmp_path.iterdir()} == {"archive", "new"}
 
 
+def test_a_key_whose_lease_was_not_recorded_still_expires(source, tmp_path, capsys):
+    """A lock without its lease would be held for ever."""
+    source.write((b"released", b""), lease=87)
+    source.write((b"lock", b""), deletes=[b"released"], lease=88)
+    source.save_changes()
+    run("restore", tmp_path / "archive", f"--data-dir={tmp_path / 'new'}")
+    store = opened(tmp_path / "new")
+    leases = [int.from_bytes(key) for key, _ in store.bucket_items(Bucket.LEASE)]
+    store.close()
+    assert leases == [77, 88]
+    assert "no TTL for the leases of 1 keys" in capsys.readouterr().err
+
+
 def segments(tmp_path, kind):
     return sorted((tmp_path / "archive" / "0001" / kind).iterdir())
 
@@ -99,6 +112,10 @@ def test_damage_is_named_and_an_earlier_state_offered(source, tmp_path, damage, 
         message = capsys.readouterr().err
         assert named.name in message
         assert "revisions 1 to 3" in message or "revision 3" in message
+    for inside in ("--revision=4", "--at=2024-12-23T04:26:44Z"):
+        run("restore", tmp_path / "archive", f"--data-dir={tmp_path / 'new'}", inside, code=1)
+        message = capsys.readouterr().err
+        assert "revisions 1 to 3" in message or "--revision 3" in message
     assert {path.name for path in tmp_path.iterdir()} == {"archive"}
     run("restore", tmp_path / "archive", f"--data-dir={tmp_path / 'new'}", "--revision=3")
 

@@ -54,6 +54,8 @@ def test_a_folder_that_cannot_be_written_is_an_error(tmp_path):
     (tmp_path / "file").write_text("")
     with pytest.raises(ObjectsError, match=r"file: x: File exists"):
         Folder(tmp_path / "file").put("x", b"")
+    with pytest.raises(ObjectsError, match="Not a directory"):
+        Folder(tmp_path / "file").list()
 
 
 @pytest.mark.parametrize("url", ["", "ftp://host/x", "s3:", "http://host/x"])

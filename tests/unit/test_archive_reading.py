@@ -69,6 +69,9 @@ def test_the_history_is_complete(tmp_path):
         ]
         history = list(archive.history(key))
         assert [(each.revision, each.value) for each in history] == expected
+        assert list(archive.history_before(key)) == history[::-1]
+        for number, change in enumerate(history):
+            assert list(archive.history_before(key, change.revision)) == history[:number][::-1]
         assert [each.is_delete for each in history] == [not value for _, value in expected]
         assert all(each.time == datetime.fromtimestamp(time_of(each.revision) / 1000, UTC) for each in history)
 
@@ -122,6 +125,7 @@ def test_a_restored_cluster_has_a_timeline_of_its_own(tmp_path):
     assert archive.get("a").text == "second"
     assert archive.get("a", at=datetime.fromtimestamp(time_of(5) / 1000, UTC)).text == "lost"
     assert [change.text for change in Archive(str(tmp_path), timeline=1).history("a")] == ["first", "lost"]
+    assert [each.key for each in archive.diff(Point(1, 3, 0), Point(2, 3, 0))] == ["a"]
     with pytest.raises(ArchiveError, match="no timeline 3"):
         Archive(str(tmp_path), timeline=3)
 

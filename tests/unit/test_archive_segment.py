@@ -1,4 +1,4 @@
-"""Segments of an archive: what is written is read back, with few requests, and damage is found."""
+"""Segments of an archive: their content is read back with few requests, and damage is found."""
 
 import io
 import random

@@ -1,0 +1,44 @@
+"""The current errors of a recording, each logged once a minute however often its job retries."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    import structlog
+
+    from actcd.archive.recorder import Now
+
+_REPEATED_MS: Final = 60_000
+
+
+class ErrorLog:
+    """The last error of each job. Used by all threads."""
+
+    def __init__(self, logger: structlog.stdlib.BoundLogger, clocks: Callable[[], Now]) -> None:
+        self._logger = logger
+        self._clocks = clocks
+        self._errors: dict[str, tuple[str, int]] = {}
+        """The text and the time at which it was logged, by job."""
+
+    @property
+    def current(self) -> str:
+        """The error of the job that has failed for the longest time; empty if all jobs work."""
+        return next((text for text, _ in self._errors.copy().values()), "")
+
+    def note(self, job: str, error: Exception) -> None:
+        """Record that *job* has failed."""
+        text, now_ms = str(error), self._clocks().monotonic_ms
+        before, logged_ms = self._errors.get(job, ("", 0))
+        if text != before or now_ms - logged_ms >= _REPEATED_MS:
+            self._errors[job] = text, now_ms
+            self._logger.error("the archive is interrupted", error=text)
+
+    def clear(self, job: str | None = None) -> None:
+        """Record that *job* works; by default, that all do."""
+        jobs = list(self._errors) if job is None else [job]
+        cleared = [each for each in jobs if self._errors.pop(each, None)]
+        if cleared and not self._errors:
+            self._logger.info("the archive continues")
