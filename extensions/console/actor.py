@@ -19,6 +19,7 @@ from dataclasses import dataclass
 from functools import cache
 from inspect import cleandoc
 from pathlib import Path
+from threading import Thread
 from types import coroutine
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar, cast, final
 
@@ -39,6 +40,7 @@ from actcd.extension import (
 )
 from actcd.extensions.console.access import Denied, Sessions, check_origin
 from actcd.extensions.console.advice import notices
+from actcd.extensions.console.archived_history import ArchivedHistory, read_history
 from actcd.extensions.console.archives import archives_in
 from actcd.extensions.console.calls import as_json, filled, find_call
 from actcd.extensions.console.history import ROUND_TRIPS, SYNCS, LastMinute, MetricsHistory, Snapshot
@@ -66,6 +68,9 @@ CALLS_MAX: Final = 500
 
 TAIL_S: Final = 20.0
 """How long a request for changes waits for one."""
+
+ARCHIVE_TOKENS: Final = (-1, -2)
+"""One for each concurrent read of the archive.  The node's tokens are positive."""
 
 LEASES_MAX: Final = 100
 KEYS_MAX: Final = 10
@@ -199,6 +204,8 @@ class ConsoleActor(ExtensionActor):
         self._answers: dict[str, Callable[[Visitor, Question], Coroutine[int, Any, Answer]]] = {
             "overview": self._overview,
             "actors": self._actors,
+            "archives": self._archives,
+            "archived": self._archived,
             "leases": self._leases,
             "login": self._login,
             "logout": self._logout,
@@ -211,7 +218,7 @@ class ConsoleActor(ExtensionActor):
     def handle(self, message: object) -> None:
         """Continue the request that waits for *message*."""
         match message:
-            case CallResult() | Metrics() | Actors() | WatchUpdate() | StreamEnded() | Patience():
+            case CallResult() | Metrics() | Actors() | WatchUpdate() | StreamEnded() | Patience() | ArchivedHistory():
                 waiting = self._waiting.pop(message.token, None)
                 if waiting is not None:  # else the request has ended already
                     self._go_on(waiting, message)
@@ -408,6 +415,37 @@ class ConsoleActor(ExtensionActor):
                     }
                 )
         return {"count": len(found.leases), "leases": sorted(leases, key=lambda each: each["ttl"])}
+
+    async def _archives(self, _visitor: Visitor, _question: Question) -> Answer:
+        """Return the number of archives that this member is configured to write."""
+        await self._look(WATCHED_S)
+        return {"count": len(archives_in(self._numbers))}
+
+    async def _archived(self, visitor: Visitor, question: Question) -> Answer:
+        """Return archived changes of *key* before the revision *before*, if the user can read the key."""
+        key, before = binary(question, "key"), whole(question, "before")
+        request = pb.RangeRequest(key=key, count_only=True, serializable=True)
+        header = (await self._call("/etcdserverpb.KV/Range", request, pb.RangeResponse, visitor.caller)).header
+        await self._look(WATCHED_S)
+        archives = archives_in(self._numbers)
+        if not archives:
+            raise Denied(404, "This member has no archive.")
+        token = next((each for each in ARCHIVE_TOKENS if each not in self._waiting), 0)
+        if not token:
+            raise Denied(429, "The archive is busy. Please try again.")
+
+        def read() -> None:
+            result = ArchivedHistory(token, error="The archive cannot be read.")
+            try:
+                result = read_history(token, archives[0].url, header.cluster_id, key, before)
+            finally:
+                self.actor_ref.tell(result)
+
+        Thread(target=read, name="Console", daemon=True).start()
+        found = cast("ArchivedHistory", await reply_to(token))
+        if found.error:
+            raise Denied(503, found.error)
+        return {"changes": found.changes, "more": found.has_more}
 
     async def _tail(self, visitor: Visitor, question: Question) -> Answer:
         """Return the changes in a range from *revision* on (0: now), once there are any or TAIL_S have passed."""

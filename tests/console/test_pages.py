@@ -17,10 +17,12 @@ from typing import TYPE_CHECKING, Any, Final
 
 import pytest
 
+from actcd.archive.catalog import Catalog
+from actcd.archive.objects import Folder
 from actcd.proto import rpc_pb2 as pb
 from tests.e2e.client import connect
 from tests.e2e.cluster import cluster_of
-from tests.e2e.harness import Server, actcd, running
+from tests.e2e.harness import Server, actcd, running, wait_for
 
 playwright: Any = pytest.importorskip("playwright.sync_api")
 expect = playwright.expect
@@ -165,6 +167,25 @@ def test_a_value_its_history_and_an_earlier_revision(open_page: Callable[[str], 
     page.get_by_label("As of revision").fill("3")
     page.get_by_role("button", name="Show", exact=True).click()
     expect(page.locator("pre").first).to_contain_text("web:2")
+
+
+def test_the_archive_shows_a_deleted_key_after_a_compaction(browser: Any, tmp_path: Path) -> None:
+    """Ten changes at a time, the newest first."""
+    archive = {"actor": "actcd.extensions.archive:ArchiveActor", "options": {"to": str(tmp_path / "archive")}}
+    with running(Server(actcd(), tmp_path / "member", {"extensions": [{"actor": CONSOLE}, archive]})) as member:
+        with connect(member.endpoint) as client:
+            for number in range(12):
+                client.kv.Put(pb.PutRequest(key=b"gone", value=b"value %d" % number))
+            client.kv.DeleteRange(pb.DeleteRangeRequest(key=b"gone"))
+            wait_for(lambda: Catalog.of(Folder(tmp_path / "archive").list()).latest() == 14, 20, "it is archived")
+            client.kv.Compact(pb.CompactionRequest(revision=14))
+        with visiting(browser, f"http://{member.endpoint}/console#overview") as page:
+            expect(page.get_by_text(str(tmp_path / "archive"))).to_be_visible()
+            page.goto(f"http://{member.endpoint}/console/#keys//gone/")
+            page.get_by_role("button", name="History in the archive").click()
+            expect(page.get_by_text("Deleted at revision 14")).to_be_visible()
+            page.get_by_role("button", name="Show older changes").click()
+            expect(page.locator(".archived pre")).to_have_text([f"value {number}" for number in reversed(range(12))])
 
 
 def test_changes_are_followed_live(server: Server, open_page: Callable[[str], Any]) -> None:

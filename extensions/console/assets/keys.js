@@ -1,6 +1,7 @@
 // The keys as a tree by prefix. Each request reads only a few keys, however many there are.
 
 import { ask } from "./api.js";
+import { archived } from "./archived.js";
 import { after, below, fromText, name, quote, toText, unquote } from "./binary.js";
 import { changing } from "./changes.js";
 import { bytes, fill, h, whole } from "./dom.js";
@@ -146,7 +147,7 @@ export default {
     async function select() {
       const { kvs: [kv] = [] } = await range({ key: btoa(key), revision });
       if (!kv) {
-        fill(shown, h("h2", {}, name(key)), h("p", {}, `The key does not exist${revision ? ` at revision ${revision}` : ""}.`));
+        fill(shown, h("h2", {}, name(key)), h("p", {}, `The key does not exist${revision ? ` at revision ${revision}` : ""}.`), archived(page, key));
         return;
       }
       const { kind, text } = read(atob(kv.value ?? ""));
@@ -160,7 +161,7 @@ export default {
         page.session.changes && !revision && h("p", {},
           plain !== null && [h("button", { onclick: () => changing.edit(page, key, kv, plain) }, "Edit"), " "],
           h("button", { onclick: () => changing.remove(page, key, kv) }, "Delete")),
-        h("pre", { tabindex: 0 }, text), versions, kv.version > 1 && older);
+        h("pre", { tabindex: 0 }, text), versions, kv.version > 1 && older, archived(page, key));
     }
 
     /** Shows the differences between versions, VERSIONS at a time. */

@@ -1,0 +1,47 @@
+"""The history of a key in the member's archive, which compactions do not shorten."""
+
+from __future__ import annotations
+
+from base64 import b64encode
+from itertools import islice
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from actcd.archive.errors import ArchiveError
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+CHANGES_MAX: Final = 10
+"""Number of changes in one response."""
+
+
+class ArchivedHistory(NamedTuple):
+    """A page of changes, newest first, or the reason why the archive cannot be read."""
+
+    token: int
+    changes: Sequence[dict[str, str]] = ()
+    has_more: bool = False
+    error: str = ""
+
+
+def read_history(token: int, url: str, cluster_id: int, key: bytes, before: int) -> ArchivedHistory:
+    """Return the changes of *key* before a revision (0: the latest ones). Blocks on the folder or bucket."""
+    from actcd.archive.identity import claim  # most members have no archive
+    from actcd.archive.reading import Archive
+
+    try:
+        archive = Archive(url)
+        claim(archive.objects, cluster_id, "", may_create=False)  # this cluster's roles do not apply to another's keys
+        found = list(islice(archive.history_before(key, before), CHANGES_MAX + 1))
+    except ArchiveError as error:
+        return ArchivedHistory(token, error=str(error))
+    changes = [
+        {
+            "type": "DELETE" if each.is_delete else "PUT",
+            "revision": str(each.revision),
+            "time": each.time.isoformat() if each.time else "",
+            "value": b64encode(each.value).decode(),
+        }
+        for each in found[:CHANGES_MAX]
+    ]
+    return ArchivedHistory(token, changes, len(found) > CHANGES_MAX)
