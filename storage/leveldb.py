@@ -8,7 +8,8 @@ deleted value to two different tables. If a later compaction drops only the dele
 also shows the database at one point in time, and keeps files instead of old versions.
 
 LevelDB's iterators skip unreadable blocks, and report the error only with the next key that they find. The last row of
-the database follows all others, so that there is always a next key.
+the database follows all others, so that there is always a next key. Iterators also step over each deleted row until a
+merge drops it. So another row ends the live rows, and the history is merged when a compaction has deleted much of it.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from itertools import islice
 from threading import Lock
 from typing import TYPE_CHECKING, Any, Final
 
-from actcd.core.mvcc.key_encoding import DEAD, LAYOUT, RECORDS, after, record_start
+from actcd.core.mvcc.key_encoding import CURRENT, DEAD, HISTORY, LAYOUT, RECORDS, after, record_start
 from actcd.core.mvcc.open_snapshots import OpenSnapshots
 from actcd.core.mvcc.record import POINTER_TAG
 from actcd.core.mvcc.revived_rows import needs_check
@@ -32,7 +33,7 @@ from actcd.storage.listing import Listing
 from actcd.storage.records.cleaning import GARBAGE_SHARE_MIN, choose, rewrite
 from actcd.storage.records.log import RecordLog
 from actcd.storage.records.manifest import MANIFEST, MANIFEST_END, decode_row
-from actcd.storage.records.places import as_place
+from actcd.storage.records.places import place_of_key
 from actcd.storage.records.segment import DamagedRecord
 from actcd.storage.schema import StorageError, check_layout
 from actcd.storage.split_keys import delete_split_keys
@@ -61,8 +62,14 @@ _MERGED_MAX_BYTES: Final = 26 << 20
 _FIRST_KEY: Final = b""
 _LAST_KEY: Final = b"\xff"
 """Key of the row that ends every scan."""
+_LIVE_END_KEY: Final = after(CURRENT)
+"""Key of the row that ends scans of live rows."""
 _BEHIND_LAST_KEY: Final = b"\xff" * 8
 _REMOVED_PER_BATCH: Final = 10_000
+_UNMERGED_MIN: Final = 50_000
+"""Fewer deleted history rows never cause a merge. An iterator steps over this many in 8 ms."""
+_MERGED_BYTES_PER_ROW: Final = 200
+"""Maximum work of such a merge for each deleted row."""
 _ROLL_TIMEOUT_S: Final = 2.0
 """Maximum time for which a defragmentation waits for the batches of the last record file. They take 0.1 s."""
 
@@ -92,9 +99,9 @@ class LevelDbBatch:
 
     def delete(self, key: bytes) -> None:
         """Delete *key*."""
-        if key[0] == RECORDS_PREFIX and as_place(key)[0] >= self._backend.log_start:
+        if key[0] == RECORDS_PREFIX and place_of_key(key)[0] >= self._backend.log_start:
             self._put_row(DEAD + key[1:], b"")
-            self._removed.append(as_place(key)[0])
+            self._removed.append(place_of_key(key)[0])
         else:
             self._rows.delete(key)
 
@@ -118,6 +125,8 @@ class LevelDbBackend(LevelDbReader):
         self._second_names = HardLinks(directory)
         self._second_names.clear()
         self.open_snapshots = OpenSnapshots()
+        self._unmerged_count = 0
+        """Number of history rows that were deleted since the history was last merged."""
         self._writing = Lock()
         """Held during each write, so that the files of the record log and their manifest change together."""
         self._cleaning = Lock()
@@ -161,6 +170,7 @@ class LevelDbBackend(LevelDbReader):
                 if segment is not None:
                     segment.dead_count += 1
                     changed.add(segment)
+            self._unmerged_count += len(removed)
             for segment in changed:
                 rows.put(segment.row.key, segment.row.value)
             self._write_rows(rows)
@@ -201,7 +211,7 @@ class LevelDbBackend(LevelDbReader):
 
     def live_row(self, at: bytes) -> bytes:
         """Return the live row that refers to the record *at*."""
-        return POINTER_TAG + at if as_place(at)[0] < self.log_start else self.log.reader.live_row(at)
+        return POINTER_TAG + at if place_of_key(at)[0] < self.log_start else self.log.reader.live_row(at)
 
     def clear(self) -> None:
         """Delete everything except for the description of the store."""
@@ -212,7 +222,8 @@ class LevelDbBackend(LevelDbReader):
             self.log.delete_obsolete()
             self._has_old_records = False
             self._delete_rows(self._row_keys(_FIRST_KEY, LAYOUT))
-            self._delete_rows(self._row_keys(after(LAYOUT), _LAST_KEY))
+            self._delete_rows(self._row_keys(after(LAYOUT), _LIVE_END_KEY))
+            self._delete_rows(self._row_keys(_LIVE_END_KEY + b"\x00", _LAST_KEY))
 
     def size_bytes(self) -> int:
         """Return the total size of all files, without those that have only second names."""
@@ -273,7 +284,7 @@ class LevelDbBackend(LevelDbReader):
             marks, used_marks = self._row_keys(start, stop), self._row_keys(start, stop)
             marks_count = sum([segment.dead_count for segment in run])
         try:
-            made = rewrite(self.log, run, map(as_place, marks))
+            made = rewrite(self.log, run, map(place_of_key, marks))
         except OSError as error:
             if error.errno not in DISK_FULL_ERRNOS:
                 raise
@@ -296,9 +307,13 @@ class LevelDbBackend(LevelDbReader):
         self._source.compact_range(start=_BEHIND_LAST_KEY, stop=_BEHIND_LAST_KEY)
 
     def purge_obsolete_files(self) -> None:
-        """Free the blocks of files that LevelDB has deleted, and clean the record log."""
+        """Free the blocks of files that LevelDB has deleted, clean the record log, and drop deleted history rows."""
         self._second_names.update()
         self._clean(GARBAGE_SHARE_MIN)
+        history_bytes = self._source.approximate_size(HISTORY, after(HISTORY))
+        if self._unmerged_count >= max(_UNMERGED_MIN, history_bytes // _MERGED_BYTES_PER_ROW):
+            self._unmerged_count = 0
+            self.compact(HISTORY, after(HISTORY))
 
     def close(self) -> None:
         """Close the database, which releases its lock, and delete the second names of its files."""
@@ -365,7 +380,7 @@ def open_leveldb(
         backend.open_log()
         backend.sync()  # the name of the record log's folder
         if backend.get(_LAST_KEY) is None:
-            backend.write([(_LAST_KEY, b"")])
+            backend.write([(_LIVE_END_KEY, b""), (_LAST_KEY, b"")])
     except StorageError:
         backend.close()
         raise

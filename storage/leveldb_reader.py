@@ -6,7 +6,7 @@ older records in LevelDB, too.
 
 from __future__ import annotations
 
-from itertools import islice
+from itertools import chain, islice
 from threading import Lock
 from typing import TYPE_CHECKING, Any, Final
 
@@ -220,23 +220,30 @@ def scan_records(
     *,
     reverse: bool,
 ) -> Iterator[tuple[bytes, bytes]]:
-    """Yield keys and KeyValues: first those before *first*, which are rows of LevelDB, then those in the log."""
+    """Return keys and KeyValues: first those before *first*, which are rows of LevelDB, then those in the log."""
     if reverse:  # rare, and only for a few records
-        for key in scan_record_keys(rows, first, start, stop, reverse=True):
-            kv = rows.get(key)
-            if kv is not None:
-                yield key, kv
-        return
-    if as_place(start)[0] < first:
-        yield from rows.scan_rows(start, stop)
-    removed = rows.scan_rows(DEAD + start[1:], _dead_stop(stop))
-    next_removed = next(removed, None)
-    for item in rows.records.scan(as_place(start), as_place(stop)):
-        key = item[0]
-        while next_removed is not None and next_removed[0][1:] < key[1:]:
-            next_removed = next(removed, None)
-        if next_removed is None or next_removed[0][1:] != key[1:]:
-            yield item
+        return _with_values(rows, scan_record_keys(rows, first, start, stop, reverse=True))
+    logged = chain.from_iterable(_scan_log(rows, start, stop))
+    return chain(rows.scan_rows(start, stop), logged) if as_place(start)[0] < first else logged
+
+
+def _with_values(rows: LevelDbReader | LevelDbSnapshot, keys: Iterator[bytes]) -> Iterator[tuple[bytes, bytes]]:
+    for key in keys:
+        kv = rows.get(key)
+        if kv is not None:
+            yield key, kv
+
+
+def _scan_log(rows: LevelDbReader | LevelDbSnapshot, start: bytes, stop: bytes) -> Iterator[list[tuple[bytes, bytes]]]:
+    """Yield lists of the log's records that are not marked as deleted."""
+    marks = rows.scan_rows(DEAD + start[1:], _dead_stop(stop))
+    mark = next(marks, None)
+    for items in rows.records.scan(as_place(start), as_place(stop)):
+        last, dead = DEAD + items[-1][0][1:], set[bytes]()
+        while mark is not None and mark[0] <= last:
+            dead.add(RECORDS + mark[0][1:])
+            mark = next(marks, None)
+        yield [item for item in items if item[0] not in dead] if dead else items
 
 
 def scan_record_keys(

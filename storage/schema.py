@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from actcd.core.mvcc.key_encoding import APPLIED_INDEX, LAYOUT, RECORDS, after
+from actcd.core.mvcc.key_encoding import APPLIED_INDEX, CURRENT, LAYOUT, RECORDS, after
 from actcd.core.mvcc.revived_rows import mark_for_check
 
 if TYPE_CHECKING:
@@ -49,5 +49,5 @@ def is_unfinished(reader: Reader) -> bool:
     """Return whether the process ended while the store was being filled from a snapshot."""
     if int.from_bytes(reader.get(APPLIED_INDEX) or b""):
         return False
-    spaces = ((after(LAYOUT), b"\xff"), (RECORDS, after(RECORDS)))
+    spaces = ((after(LAYOUT), after(CURRENT)), (RECORDS, after(RECORDS)))
     return any(next(reader.scan_keys(start, stop), None) is not None for start, stop in spaces)

@@ -79,7 +79,8 @@ class Batch(Protocol):
 class Backend(Reader, Protocol):
     """A map that one thread changes.
 
-    Keys with the prefix of records are written only once, in ascending order.
+    Keys with the prefix of records are written only once, in ascending order. A backend may have rows of its own
+    outside of the prefixes that the store uses.
     """
 
     open_snapshots: OpenSnapshots

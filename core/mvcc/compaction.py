@@ -12,7 +12,7 @@ in bucket meta are etcd's: scheduledCompactRev before the removal, finishedCompa
 from __future__ import annotations
 
 from collections import deque
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from actcd.core.errors import Compacted, FutureRevision
 from actcd.core.mvcc.key_encoding import (
@@ -38,9 +38,9 @@ NEVER = -1
 """The compact revision of a store that was never compacted."""
 SCHEDULED = Bucket.META.prefix + b"scheduledCompactRev"
 FINISHED = Bucket.META.prefix + b"finishedCompactRev"
-_WALKED_PER_LOOK = 32
-"""Revisions read between two checks of the time, which takes half a millisecond. Each step makes at least this much
-progress, even if other threads use the processor most of the time."""
+_WALKED_PER_LOOK: Final = 8
+"""Revisions read between two checks of the time. Each step makes at least this much progress, even if other threads use
+the processor most of the time."""
 
 
 class Compaction:

@@ -8,13 +8,12 @@ The CRC function is passed in: crc32c(crc so far, data) -> crc.
 from __future__ import annotations
 
 from collections import deque
-from itertools import islice
-from typing import TYPE_CHECKING, NamedTuple
+from itertools import chain, islice
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.core.mvcc.compaction import NEVER, finished_revision
 from actcd.core.mvcc.key_encoding import (
     FROM_KEY,
-    RECORDS,
     TOMBSTONE,
     Bucket,
     history_key,
@@ -26,14 +25,15 @@ from actcd.core.mvcc.key_encoding import (
 from actcd.core.mvcc.record import key_of, revision_of_row
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Iterable, Iterator
+    from collections.abc import Callable, Generator, Iterator
 
     from actcd.core.mvcc.view import View
 
     Crc32c = Callable[[int, bytes], int]
 
 COMPACTION_HASHES_MAX = 10
-_RECORDS_PER_STEP = 500
+_RECORDS_PER_STEP: Final = 500
+_STEP_SIZE_BYTES: Final = 1 << 20
 _KEY_BUCKET = "key"
 _CHANGES_MAX = 100_000
 """Maximum number of changed keys that are kept in memory, some 10 MiB, to avoid a lookup for each key. Reading them
@@ -81,8 +81,8 @@ def hash_at_zero(crc32c: Crc32c) -> HashKv:
 
 def hash_kv_steps(view: View, revision: int, crc32c: Crc32c) -> Generator[None, None, HashKv]:
     """Like hash_kv(), but pause after every few hundred records. The generator returns the hash."""
-    at = view.revision if view.is_current(revision) else revision
-    return _hash(view, HashKv(0, at, view.compact_revision), crc32c, also_kept=())
+    at = view.revision if view.is_current(revision) or revision <= 0 else revision
+    return _hash(view, HashKv(0, at, view.compact_revision), crc32c, keeps_more=False)
 
 
 def hash_compaction_steps(view: View, at: int, previous: int, crc32c: Crc32c) -> Generator[None, None, HashKv]:
@@ -90,8 +90,8 @@ def hash_compaction_steps(view: View, at: int, previous: int, crc32c: Crc32c) ->
 
     Create the view after Store.begin_compaction() and before the first compaction_step().
     """
-    tombstones = (key for key in view.reader.scan_keys(record_start(at), record_start(at + 1)) if key.endswith(b"t"))
-    return _hash(view, HashKv(0, at, previous), crc32c, also_kept=tombstones)
+    changes = view.reader.scan_keys(record_start(at), record_start(at + 1))
+    return _hash(view, HashKv(0, at, previous), crc32c, keeps_more=any(key.endswith(TOMBSTONE) for key in changes))
 
 
 def hash_all(view: View, crc32c: Crc32c) -> int:
@@ -109,7 +109,7 @@ def hash_all(view: View, crc32c: Crc32c) -> int:
 
 
 def _without(items: Iterator[tuple[bytes, bytes]], skipped: frozenset[bytes]) -> Iterator[tuple[bytes, bytes]]:
-    return (item for item in items if item[0] not in skipped)
+    return filter(lambda item: item[0] not in skipped, items)
 
 
 def finish_hash(steps: Generator[None, None, HashKv]) -> HashKv:
@@ -122,39 +122,47 @@ def finish_hash(steps: Generator[None, None, HashKv]) -> HashKv:
             return made
 
 
-def _hash(view: View, made: HashKv, crc32c: Crc32c, also_kept: Iterable[bytes]) -> Generator[None, None, HashKv]:
+def _hash(view: View, made: HashKv, crc32c: Crc32c, *, keeps_more: bool) -> Generator[None, None, HashKv]:
     """Hash the stored revisions up to made.revision, by etcd's rule for HashKV.
 
     Revisions at or below the compact revision count only if a compaction at made.revision would keep them, so that the
     progress of the removal in the background makes no difference. If it would keep none of them, etcd counts all that
     are stored, which after its removal are those that the last compaction kept. A tombstone at the compact revision
-    never counts. *also_kept* is not empty if the compaction keeps more than the live revisions.
+    never counts. *keeps_more* is set if the compaction keeps more than the live revisions.
     """
     crc = crc32c(0, _KEY_BUCKET.encode())
+    newer = view.reader.scan(record_start(made.compact_revision + 1), record_start(made.revision + 1))
+    records = chain(_kept(view, made, keeps_more=keeps_more), newer) if made.compact_revision >= 0 else newer
     parts: list[bytes] = []
-    keeps_any = made.compact_revision < 0 or _keeps_any(view, made.revision, also_kept)
-    kept_at = made.revision if keeps_any else made.compact_revision
-    changed = _changed_since(view, made.compact_revision, kept_at)
-    for at, kv in view.reader.scan(record_start(0), record_start(made.revision + 1)):
-        main, sub, tombstone = record_revision(at)
-        if main <= made.compact_revision:
-            if tombstone:
-                continue
-            key = key_of(kv)
-            if changed is not None and kv:  # older versions never removed the mark of a raised revision
-                if key in changed:
-                    continue
-            elif view.last_change(key, kept_at) != (main, sub, False):
-                continue
-            if keeps_any and _follows_tombstone(view, key, main, sub, made.revision):
-                continue
-        parts.append(at[len(RECORDS) :])
+    size_bytes = 0
+    for at, kv in records:
+        parts.append(at[1:])
         parts.append(kv)
-        if len(parts) >= 2 * _RECORDS_PER_STEP:
+        size_bytes += len(kv)
+        if len(parts) >= 2 * _RECORDS_PER_STEP or size_bytes >= _STEP_SIZE_BYTES:
             crc = crc32c(crc, b"".join(parts))
-            parts.clear()
+            parts, size_bytes = [], 0
             yield
     return made._replace(hash=crc32c(crc, b"".join(parts)))
+
+
+def _kept(view: View, made: HashKv, *, keeps_more: bool) -> Iterator[tuple[bytes, bytes]]:
+    """Yield the records at or below the compact revision that count for the hash."""
+    keeps_any = keeps_more or _keeps_any(view, made.revision)
+    kept_at = made.revision if keeps_any else made.compact_revision
+    changed = _changed_since(view, made.compact_revision, kept_at)
+    for at, kv in view.reader.scan(record_start(0), record_start(min(made.compact_revision, made.revision) + 1)):
+        main, sub, tombstone = record_revision(at)
+        if tombstone:
+            continue
+        key = key_of(kv)
+        if changed is not None and kv:  # older versions never removed the mark of a raised revision
+            if key in changed:
+                continue
+        elif view.last_change(key, kept_at) != (main, sub, False):
+            continue
+        if not (keeps_any and _follows_tombstone(view, key, main, sub, made.revision)):
+            yield at, kv
 
 
 def _changed_since(view: View, compact_revision: int, revision: int) -> set[bytes] | None:
@@ -170,7 +178,7 @@ def _changed_since(view: View, compact_revision: int, revision: int) -> set[byte
     return changed if next(changes, None) is None else None
 
 
-def _keeps_any(view: View, revision: int, also_kept: Iterable[bytes]) -> bool:
+def _keeps_any(view: View, revision: int) -> bool:
     for key, row in view.versions_at(b"", FROM_KEY, revision):
         main, sub = revision_of_row(row)
         if sub < 0:  # from the first layout, which has the sub revision only in the history
@@ -178,7 +186,7 @@ def _keeps_any(view: View, revision: int, also_kept: Iterable[bytes]) -> bool:
             sub = 0 if change is None else change[1]
         if not _follows_tombstone(view, key, main, sub, revision):
             return True
-    return any(True for _ in also_kept)
+    return False
 
 
 def _follows_tombstone(view: View, key: bytes, main: int, sub: int, revision: int) -> bool:

@@ -4,7 +4,7 @@
     r       revision: main (8 bytes) _ sub (8 bytes) [t]    KeyValue; the same keys and values as etcd's bucket "key"
     c       user key                                        a pointer to the live record, see core/mvcc/record.py
     k       escaped user key, main (8 bytes), sub (4)       empty for a replaced put, "t" for a tombstone
-    d       an r key without its prefix                     empty: the record was removed, but still uses space
+    1       an r key without its prefix                     empty: the record was removed, but still uses space
     a       lease id (8 bytes), user key                    empty; the live keys attached to a lease
     others  as in etcd's bucket of that name                as in etcd's bucket
 
@@ -22,7 +22,7 @@ RECORDS: Final = b"r"
 CURRENT: Final = b"c"
 HISTORY: Final = b"k"
 ATTACHED: Final = b"a"
-DEAD: Final = b"d"
+DEAD: Final = b"1"
 """Used only inside storage/leveldb.py. For all other modules, a removed record does not exist."""
 LAYOUT: Final = b"0"
 """Prefix of the description of the store itself; see storage/schema.py."""
@@ -31,7 +31,9 @@ TOMBSTONE: Final = b"t"
 FROM_KEY: Final = b"\x00"
 """As range_end: all keys from the first one on."""
 
-_RECORD: Final = Struct(">cQcQ")
+_pack_record_key: Final = Struct(">cQcQ").pack
+_unpack_record_key: Final = Struct(">xQxQ").unpack_from
+_RECORD_KEY_SIZE_BYTES: Final = 18
 _REVISION: Final = Struct(">QI")
 _MAIN: Final = Struct(">Q")
 REVISION_SIZE_BYTES: Final = 12
@@ -77,7 +79,7 @@ def after(prefix: bytes) -> bytes:
 
 def record_key(main: int, sub: int) -> bytes:
     """Return the key of a put's record."""
-    return _RECORD.pack(RECORDS, main, b"_", sub)
+    return _pack_record_key(RECORDS, main, b"_", sub)
 
 
 def record_start(main: int) -> bytes:
@@ -87,8 +89,8 @@ def record_start(main: int) -> bytes:
 
 def record_revision(key: bytes) -> tuple[int, int, bool]:
     """Return main revision, sub revision and whether it is a tombstone, given the key of a record."""
-    _, main, _, sub = _RECORD.unpack_from(key)
-    return main, sub, len(key) > _RECORD.size
+    main, sub = _unpack_record_key(key)
+    return main, sub, len(key) > _RECORD_KEY_SIZE_BYTES
 
 
 def escape(key: bytes) -> bytes:

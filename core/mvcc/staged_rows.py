@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from itertools import islice
+from typing import Final
 
-from sortedcontainers import SortedList
+from actcd.core.mvcc.sorted_keys import SortedKeys
 
 
 class StagedRows:
@@ -14,18 +15,20 @@ class StagedRows:
 
     def __init__(self, rows: dict[bytes, bytes | None]) -> None:
         self.rows = rows
-        self._order: SortedList[bytes] = SortedList()
+        self._order = SortedKeys()
         """The sorted keys. Recent ones are added when the order is needed."""
 
     def between(self, start: bytes, stop: bytes, *, reverse: bool = False) -> list[tuple[bytes, bytes | None]]:
         """Return the rows of [start, stop) in order."""
         rows, order = self.rows, self._order
         new_count = len(rows) - len(order)
-        if new_count:  # a dictionary has its newest keys at the end
-            order.update(islice(reversed(rows), new_count))
-        if start >= stop:
-            return []
-        return [(key, rows[key]) for key in order.irange(start, stop, (True, False), reverse)]
+        if new_count == len(rows):
+            order.extend(sorted(rows))
+        elif new_count:  # a dictionary has its newest keys at the end
+            for key in islice(reversed(rows), new_count):
+                order.add(key)
+        found = [(key, rows[key]) for key in order.first(start, order.count(start, stop))]
+        return found[::-1] if reverse else found
 
 
 class Generation:
@@ -63,6 +66,6 @@ class Generation:
         return copied
 
 
-_CURRENT = ord("c")
-_RECORDS = ord("r")
-_HISTORY = ord("k")
+_CURRENT: Final = ord("c")
+_RECORDS: Final = ord("r")
+_HISTORY: Final = ord("k")

@@ -7,42 +7,42 @@ machines. Format: docs/internals/bbolt-format.md.
 from __future__ import annotations
 
 from struct import Struct
-from typing import NamedTuple, Self
+from typing import Final, NamedTuple, Self
 
-PAGE_HEADER = Struct("<QHHI")
+PAGE_HEADER: Final = Struct("<QHHI")
 """Page id, flags, number of elements, and number of additional pages that this one spans."""
-PAGE_HEADER_SIZE_BYTES = 16
-ELEMENT_SIZE_BYTES = 16
+PAGE_HEADER_SIZE_BYTES: Final = 16
+ELEMENT_SIZE_BYTES: Final = 16
 """Size of an element table's entry, both in leaves (flags, position, key size, value size) and in branches (position,
 key size, page id)."""
-BUCKET_VALUE = Struct("<QQ")
+BUCKET_VALUE: Final = Struct("<QQ")
 """Root page (0: the page follows inline), and a sequence number that etcd does not use."""
 
-BRANCH_PAGE = 0x01
-LEAF_PAGE = 0x02
-META_PAGE = 0x04
-FREELIST_PAGE = 0x10
-BUCKET_ELEMENT = 0x01
+BRANCH_PAGE: Final = 0x01
+LEAF_PAGE: Final = 0x02
+META_PAGE: Final = 0x04
+FREELIST_PAGE: Final = 0x10
+BUCKET_ELEMENT: Final = 0x01
 """Flag of a leaf element whose value is a bucket."""
 
-PAGE_SIZE_BYTES = 4096
+PAGE_SIZE_BYTES: Final = 4096
 """Page size of the files that we write."""
-PAGE_SIZES_BYTES = tuple(1 << shift for shift in range(9, 25))
+PAGE_SIZES_BYTES: Final = tuple(1 << shift for shift in range(9, 25))
 """Page sizes of the files that we read. bbolt uses that of the machine on which a file was created, or a configured
 one."""
-KEY_SIZE_BYTES_MAX = 32768
-VALUE_SIZE_BYTES_MAX = (1 << 31) - 2
+KEY_SIZE_BYTES_MAX: Final = 32768
+VALUE_SIZE_BYTES_MAX: Final = (1 << 31) - 2
 
-TRAILER_SIZE_BYTES = 32
+TRAILER_SIZE_BYTES: Final = 32
 """Snapshots that were sent over the network end with the SHA-256 of the file."""
-SECTOR_SIZE_BYTES = 512
+SECTOR_SIZE_BYTES: Final = 512
 """The size of a database is a multiple of this, so any other size indicates a trailer."""
 
-_MAGIC = 0xED0CDAED
-_VERSION = 2
-_META = Struct("<IIIIQQQQQ")
-_CHECKSUM = Struct("<Q")
-META_SIZE_BYTES = _META.size + _CHECKSUM.size
+_MAGIC: Final = 0xED0CDAED
+_VERSION: Final = 2
+_META: Final = Struct("<IIIIQQQQQ")
+_CHECKSUM: Final = Struct("<Q")
+META_SIZE_BYTES: Final = _META.size + _CHECKSUM.size
 
 
 class BoltError(Exception):

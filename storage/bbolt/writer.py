@@ -8,8 +8,6 @@ buckets are stored inline. Format: docs/internals/bbolt-format.md.
 from __future__ import annotations
 
 import struct
-from itertools import accumulate, chain, repeat
-from operator import add
 from typing import TYPE_CHECKING, BinaryIO
 
 from actcd.storage.bbolt.pages import (
@@ -208,16 +206,17 @@ class _Level:
 
 def _leaf(keys: list[bytes], values: list[bytes], flags: int) -> tuple[list[bytes], int]:
     """Return the contents of a leaf in pieces, and their size: its element table, then each key with its value."""
-    count = len(keys)
-    key_sizes = list(map(len, keys))
-    value_sizes = list(map(len, values))
-    ends = list(accumulate(map(add, key_sizes, value_sizes), initial=0))
-    # Positions are relative to their own element, so the distance to the data decreases by the size of an element each
-    # time.
-    positions = map(add, range(ELEMENT_SIZE_BYTES * count, 0, -ELEMENT_SIZE_BYTES), ends)
-    table = chain.from_iterable(zip(repeat(flags), positions, key_sizes, value_sizes, strict=False))
-    packed = struct.pack(f"<{4 * count}I", *table)
-    return [packed, *chain.from_iterable(zip(keys, values, strict=True))], len(packed) + ends[-1]
+    table: list[int] = []
+    pieces = [b""]
+    position = ELEMENT_SIZE_BYTES * len(keys)  # relative to its own element
+    for number, key in enumerate(keys):
+        value = values[number]
+        table += (flags, position, len(key), len(value))
+        pieces.append(key)
+        pieces.append(value)
+        position += len(key) + len(value) - ELEMENT_SIZE_BYTES
+    pieces[0] = struct.pack(f"<{len(table)}I", *table)
+    return pieces, position + len(pieces[0])
 
 
 def _branch(children: list[tuple[bytes, int]]) -> tuple[list[bytes], int]:

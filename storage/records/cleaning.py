@@ -10,7 +10,7 @@ import time
 from typing import TYPE_CHECKING, Final
 
 from actcd.storage.records.places import BEHIND_ALL
-from actcd.storage.records.segment import HEADER_SIZE_BYTES, SEGMENT_SIZE_BYTES, SPAN_MAX, RecordSegment, segment_path
+from actcd.storage.records.segment import SEGMENT_SIZE_BYTES, SPAN_MAX, RecordSegment, segment_path
 from actcd.wal.datasync import sync_path
 
 if TYPE_CHECKING:
@@ -57,7 +57,7 @@ def choose(segments: Sequence[RecordSegment], garbage_share: float) -> list[Reco
 
 
 def rewrite(log: RecordLog, run: Sequence[RecordSegment], dead: Iterator[tuple[int, int]]) -> RecordSegment:
-    """Return a new, durable file with the live records of the files in *run*. Raises OSError.
+    """Return a new, durable file with the live records of the files in *run*. Raises OSError or DamagedRecord.
 
     *dead* yields main revision and place of the deleted records, in ascending order.
     """
@@ -101,8 +101,7 @@ def _copy_live(source: RecordSegment, target: RecordSegment, deleted: _Deleted) 
         if position < count:
             key = keys[position]
             if not deleted.has(source.first + (key >> 32), key & 0xFFFFFFFF):
-                start = source.ends[begin - 1] if begin else HEADER_SIZE_BYTES
-                if source.ends[position] - start < PIECE_SIZE_BYTES:
+                if source.ends[position] - source.start_of(begin) < PIECE_SIZE_BYTES:
                     continue
                 target.copy_from(source, begin, position + 1, offset)
                 begin = position + 1

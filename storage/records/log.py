@@ -13,24 +13,14 @@ refers to it any more.
 from __future__ import annotations
 
 from array import array
-from struct import Struct
 from threading import Condition
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
-import google_crc32c
-
-from actcd.core.mvcc.varint import varint
+from actcd.storage.records.frame import encode_frame
 from actcd.storage.records.index import INDEX_SUFFIX
-from actcd.storage.records.places import BEHIND_ALL, KEY_SIZE_BYTES
-from actcd.storage.records.reader import HINT, KEY, RecordReader
-from actcd.storage.records.segment import (
-    FRAME,
-    FRAME_SIZE_BYTES,
-    HEADER_SIZE_BYTES,
-    SEGMENT_SIZE_BYTES,
-    SPAN_MAX,
-    RecordSegment,
-)
+from actcd.storage.records.places import BEHIND_ALL, place_of_key
+from actcd.storage.records.reader import RecordReader, hinted_row
+from actcd.storage.records.segment import HEADER_SIZE_BYTES, SEGMENT_SIZE_BYTES, SPAN_MAX, RecordSegment
 from actcd.wal.chunked_delete import delete_in_chunks
 from actcd.wal.datasync import sync_path
 
@@ -39,8 +29,6 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from actcd.storage.records.manifest import ManifestRow
-
-_CHECKSUM: Final = Struct("<I")
 
 
 class SegmentPlan:
@@ -72,21 +60,16 @@ class FrameBatch:
         self.keys: list[int] = []
         self.ends: list[int] = []
 
-    def add(self, main: int, place: int, kv: bytes) -> bytes:
-        """Add the record *kv* of a change, and return the hint to its position."""
-        plan = self.plan
-        tag = b"\x12" + varint(len(kv))
-        size = len(tag) + len(kv)
-        head = FRAME.pack(size, main, place)
-        own_checksum: int = google_crc32c.extend(google_crc32c.value(tag), kv)
-        self.data.append(_CHECKSUM.pack(google_crc32c.extend(own_checksum, head)) + head + tag)
-        self.data.append(kv)
-        offset = plan.end + FRAME_SIZE_BYTES
-        plan.end = end = offset + size
+    def add(self, main: int, place: int, at: bytes, kv: bytes) -> bytes:
+        """Add the record *kv* of the change with the key *at*, and return its live row."""
+        plan, frame = self.plan, encode_frame(at, kv)
+        start = plan.end
+        plan.end = end = start + len(frame)
         plan.last = main
+        self.data.append(frame)
         self.ends.append(end)
         self.keys.append((main - plan.first) << 32 | place)
-        return HINT.pack(plan.number, offset, end, own_checksum)
+        return hinted_row(at, plan.number, start, end)
 
 
 class RecordLog:
@@ -127,10 +110,10 @@ class RecordLog:
 
     def add(self, batches: list[FrameBatch], at: bytes, kv: bytes) -> bytes:
         """Add the record *kv* with the key *at* to *batches*, and return its live row."""
-        main, sub = KEY.unpack_from(at)
+        main, place = place_of_key(at)
         if not batches or not batches[-1].plan.accepts(main):
             batches.append(self._begin(main))
-        return b"\x00" + at + batches[-1].add(main, sub << 1 | (len(at) > KEY_SIZE_BYTES), kv)
+        return batches[-1].add(main, place, at, kv)
 
     def _begin(self, main: int) -> FrameBatch:
         with self._planning:

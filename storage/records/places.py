@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from actcd.core.mvcc.key_encoding import RECORDS, TOMBSTONE, record_key
+from actcd.core.mvcc.key_encoding import RECORDS, TOMBSTONE, record_key, record_revision
 
 KEY_SIZE_BYTES: Final = 18
 """Size of a record key without the mark of a tombstone."""
@@ -18,6 +18,12 @@ BEHIND_ALL: Final = 1 << 63
 def key_of_place(main: int, place: int) -> bytes:
     """Return the key of a change."""
     return record_key(main, place >> 1) + (TOMBSTONE if place & 1 else b"")
+
+
+def place_of_key(key: bytes) -> tuple[int, int]:
+    """Return main revision and place of the key of a change."""
+    main, sub, tombstone = record_revision(key)
+    return main, sub << 1 | tombstone
 
 
 def as_place(key: bytes) -> tuple[int, int]:

@@ -6,23 +6,24 @@ from bisect import bisect_right
 from struct import Struct
 from typing import TYPE_CHECKING, Final
 
-import google_crc32c
-
-from actcd.core.mvcc.record import POINTER_SIZE_BYTES, RECORD_TAG, untagged
-from actcd.storage.records.places import KEY_SIZE_BYTES, key_of_place
-from actcd.storage.records.segment import HEADER_SIZE_BYTES, DamagedRecord, RecordSegment
+from actcd.core.mvcc.record import POINTER_SIZE_BYTES, RECORD_TAG
+from actcd.storage.records.frame import CHECKSUM_SIZE_BYTES, decode_frames
+from actcd.storage.records.places import KEY_SIZE_BYTES, key_of_place, place_of_key
+from actcd.storage.records.segment import DamagedRecord, RecordSegment
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-HINT: Final = Struct("<IIII")
-"""Hint after the pointer of a live row: file number, start, end and CRC-32C of its record."""
+_pack_row: Final = Struct("<x18sIII").pack
 _HINTED_FILE: Final = 19
 _HINTED_START: Final = 23
 _HINTED_END: Final = 27
-_HINTED_CHECKSUM: Final = 31
-KEY: Final = Struct(">xQ5xI")
-"""Main and sub revision of a record key."""
+
+
+def hinted_row(at: bytes, number: int, start: int, end: int) -> bytes:
+    """Return a live row: the pointer to the record *at*, and as a hint the file number and the offsets of its frame."""
+    row: bytes = _pack_row(at, number, start, end)
+    return row
 
 
 class RecordReader:
@@ -39,13 +40,8 @@ class RecordReader:
 
     def get(self, at: bytes) -> bytes | None:
         """Return the KeyValue of the change with the key *at*, or None. Raises DamagedRecord."""
-        main, sub = KEY.unpack_from(at)
-        place = sub << 1 | (len(at) > KEY_SIZE_BYTES)
-        segment = self.segment_of(main)
-        if segment is None:
-            return None
-        position = segment.find(main, place)
-        return None if position < 0 else untagged(segment.record_at(position))
+        segment, start, end = self._find(at)
+        return None if segment is None else decode_frames(segment.frame(start, end))[0][1]
 
     def resolve(self, rows: list[bytes]) -> list[bytes]:
         """Return the records that live *rows* refer to, in the form of responses. Raises DamagedRecord."""
@@ -54,43 +50,38 @@ class RecordReader:
     def _resolve(self, row: bytes) -> bytes:
         if row[0] == RECORD_TAG:  # written by the first layout
             return row
-        if len(row) > POINTER_SIZE_BYTES:
+        segment = self._by_number.get(_number_at(row, _HINTED_FILE)) if len(row) > POINTER_SIZE_BYTES else None
+        if segment is None:  # there is no hint, or its file was rewritten
+            segment, start, end = self._locate(row[1:POINTER_SIZE_BYTES])
+        else:
             start, end = _number_at(row, _HINTED_START), _number_at(row, _HINTED_END)
-            segment = self._by_number.get(_number_at(row, _HINTED_FILE))
-            if segment is None:  # the file was rewritten; size and checksum still hold
-                segment, position = self._locate(row, 1)
-                moved_end: int = segment.ends[position]
-                start, end = start + moved_end - end, moved_end
-            record = segment.read(start, end)
-            checksum: int = google_crc32c.value(record)
-            if checksum == _number_at(row, _HINTED_CHECKSUM):
-                return record
-        segment, position = self._locate(row, 1)
-        return segment.record_at(position)
-
-    def _locate(self, data: bytes, offset: int) -> tuple[RecordSegment, int]:
-        """Return file and position of the put whose key is at *offset* in *data*. Raises DamagedRecord."""
-        main, sub = KEY.unpack_from(data, offset)
-        segment = self.segment_of(main)
-        position = -1 if segment is None else segment.find(main, sub << 1)
-        if segment is None or position < 0:
-            raise DamagedRecord(f"the store lacks the record of revision {main}")
-        return segment, position
+        return segment.frame(start, end)[KEY_SIZE_BYTES:-CHECKSUM_SIZE_BYTES]
 
     def live_row(self, at: bytes) -> bytes:
         """Return the live row that refers to the record *at*. Raises DamagedRecord if the record does not exist."""
-        segment, position = self._locate(at, 0)
-        record = segment.record_at(position)
-        end = segment.ends[position]
-        return b"\x00" + at + HINT.pack(segment.number, end - len(record), end, google_crc32c.value(record))
+        segment, start, end = self._locate(at)
+        return hinted_row(at, segment.number, start, end)
 
-    def scan(self, start: tuple[int, int], stop: tuple[int, int]) -> Iterator[tuple[bytes, bytes]]:
-        """Yield keys and KeyValues of the changes between (main, place) *start* and *stop*. Raises DamagedRecord."""
+    def _locate(self, at: bytes) -> tuple[RecordSegment, int, int]:
+        """Like _find(), for a record that must exist."""
+        segment, start, end = self._find(at)
+        if segment is None:
+            raise DamagedRecord(f"the store lacks the record of revision {place_of_key(at)[0]}")
+        return segment, start, end
+
+    def _find(self, at: bytes) -> tuple[RecordSegment | None, int, int]:
+        """Return the file with the record *at*, or None, and the offsets of its frame."""
+        main, place = place_of_key(at)
+        segment = self.segment_of(main)
+        position = -1 if segment is None else segment.find(main, place)
+        if segment is None or position < 0:
+            return None, 0, 0
+        return segment, segment.start_of(position), segment.start_of(position + 1)
+
+    def scan(self, start: tuple[int, int], stop: tuple[int, int]) -> Iterator[list[tuple[bytes, bytes]]]:
+        """Yield lists of keys and KeyValues between (main, place) *start* and *stop*. Raises DamagedRecord."""
         for segment, begin, end in self._parts(start, stop):
-            ends = segment.ends
-            offset = ends[begin - 1] if begin else HEADER_SIZE_BYTES
-            for _, main, place, record in segment.frames(offset, ends[end - 1]):
-                yield key_of_place(main, place), untagged(record)
+            yield from segment.scan(begin, end)
 
     def scan_keys(self, start: tuple[int, int], stop: tuple[int, int], *, reverse: bool = False) -> Iterator[bytes]:
         """Yield only the keys, which are in memory or in an index."""

@@ -1,11 +1,8 @@
-"""A file of records: frames in the order of their revisions, and the end of each.
+"""A record file: a header, and frames (storage/records/frame.py) in the order of their revisions.
 
-    file header   magic (8 bytes), file number (4), 0 (4), first main revision (8)
-    frame         CRC-32C (4), size of the record (4), main revision (8), place (4), record
+    header   magic (8 bytes), file number (4), 0 (4), first main revision (8); little-endian
 
-A place is the sub revision shifted left by one, plus 1 for a tombstone. A record is a KeyValue with its tag and length,
-as in a response. The checksum covers the record, then the three numbers. All numbers are little-endian. A complete file
-never changes, and has an index beside it (storage/records/index.py).
+A complete file never changes, and has an index beside it (storage/records/index.py).
 """
 
 from __future__ import annotations
@@ -18,10 +15,10 @@ from contextlib import suppress
 from struct import Struct
 from typing import TYPE_CHECKING, Any, Final
 
-import google_crc32c
-
+from actcd.storage.records.frame import CHECKSUM_SIZE_BYTES, are_intact, decode_frames, frame_parts
 from actcd.storage.records.index import INDEX_SUFFIX, map_index, write_index
 from actcd.storage.records.manifest import ManifestRow
+from actcd.storage.records.places import place_of_key
 from actcd.wal.datasync import datasync
 
 if TYPE_CHECKING:
@@ -31,18 +28,14 @@ if TYPE_CHECKING:
 MAGIC: Final = b"actcdrec"
 HEADER: Final = Struct("<8sIIQ")
 HEADER_SIZE_BYTES: Final = 24
-FRAME: Final = Struct("<IQI")
-"""Size, main revision and place. The checksum precedes them."""
-CHECKSUM_SIZE_BYTES: Final = 4
-FRAME_SIZE_BYTES: Final = 20
-"""Size of a frame without its record."""
 SEGMENT_SIZE_BYTES: Final = 32 << 20
 """A file accepts no further revision beyond this size. After a kill, the last one is read completely, in 0.1 s."""
 SPAN_MAX: Final = 1 << 31
 """Maximum range of main revisions in one file. Restored stores may have larger gaps."""
-READ_SIZE_BYTES: Final = 256 << 10
-"""Number of bytes read at a time during a scan. Scans do not use the mapping, so that they do not count as memory in
-use."""
+READ_SIZE_BYTES_MIN: Final = 8 << 10
+READ_SIZE_BYTES_MAX: Final = 128 << 10
+"""The reads of a scan grow from the first size to the second, because many scans end early. They do not use the
+mapping, so that they do not count as memory in use."""
 
 
 class DamagedRecord(Exception):
@@ -158,10 +151,10 @@ class RecordSegment:
         self.keys.extend(keys)  # last, because a reader that finds a key also needs its end
 
     def copy_from(self, source: RecordSegment, begin: int, end: int, key_offset: int) -> None:
-        """Append the frames *begin* to *end* of another file, and add *key_offset* to their keys. Raises OSError."""
-        start = source.ends[begin - 1] if begin else HEADER_SIZE_BYTES
+        """Append the frames *begin* to *end* of another file, and add *key_offset* to their keys."""
+        start = source.start_of(begin)
         at = self.end
-        self._write(at, os.pread(source._descriptor, source.ends[end - 1] - start, start))
+        self._write(at, source._read_frames(start, source.start_of(end)))
         shift = at - start
         self.ends.extend([place + shift for place in source.ends[begin:end]])
         self.keys.extend([key + key_offset for key in source.keys[begin:end]])
@@ -187,8 +180,12 @@ class RecordSegment:
         self._map_index()
         if self.end != end:
             self.keys, self.ends = array("Q"), array("I")
-            for at, main, place, record in self.frames(HEADER_SIZE_BYTES, end):
-                self.ends.append(at + FRAME_SIZE_BYTES + len(record))
+            frames, start = self._read_frames(HEADER_SIZE_BYTES, end), 0
+            while start < len(frames):
+                key_end, _, kv_end = frame_parts(frames, start)
+                main, place = place_of_key(frames[start:key_end])
+                start = kv_end + CHECKSUM_SIZE_BYTES
+                self.ends.append(HEADER_SIZE_BYTES + start)
                 self.keys.append((main - self.first) << 32 | place)
             self._save_index()
 
@@ -219,53 +216,35 @@ class RecordSegment:
         position = bisect_left(keys, key)
         return position if position < count and keys[position] == key else -1
 
-    def read(self, start: int, end: int) -> bytes:
-        """Return the bytes between two offsets, from mapped memory."""
+    def start_of(self, position: int) -> int:
+        """Return the offset of the frame at *position*, or the end of the file after the last frame."""
+        start: int = self.ends[position - 1] if position else HEADER_SIZE_BYTES
+        return start
+
+    def frame(self, start: int, end: int) -> bytes:
+        """Return the frame between two offsets, from mapped memory. Raises DamagedRecord."""
         data = self._data
         if end > len(data):
             data = self._data = mmap.mmap(self._descriptor, 0, access=mmap.ACCESS_READ)
-        found: bytes = data[start:end]
-        return found
+        return self._verified(data[start:end], start, end)
 
-    def record_at(self, position: int) -> bytes:
-        """Return the record of the frame at *position*. Raises DamagedRecord."""
-        ends = self.ends
-        start = ends[position - 1] if position else HEADER_SIZE_BYTES
-        return checked_record(self.read(start, ends[position]), self.path, start)
+    def scan(self, begin: int, end: int) -> Iterator[list[tuple[bytes, bytes]]]:
+        """Yield keys and KeyValues of the frames between two positions, several at a time. Raises DamagedRecord."""
+        size_bytes = READ_SIZE_BYTES_MIN
+        while begin < end:
+            start = self.start_of(begin)
+            begin = bisect_left(self.ends, start + size_bytes, begin, end - 1) + 1
+            yield decode_frames(self._read_frames(start, self.start_of(begin)))
+            size_bytes = min(2 * size_bytes, READ_SIZE_BYTES_MAX)
 
-    def frames(self, start: int, end: int) -> Iterator[tuple[int, int, int, bytes]]:
-        """Yield offset, main revision, place and record of the frames between two offsets. Raises DamagedRecord."""
-        at, data = start, b""  # data starts at the offset *at*
-        while at < end:
-            used = 0
-            while len(data) - used >= FRAME_SIZE_BYTES:
-                size, main, place = FRAME.unpack_from(data, used + CHECKSUM_SIZE_BYTES)
-                behind = used + FRAME_SIZE_BYTES + size
-                if behind > len(data):
-                    break
-                yield at + used, main, place, checked_record(data[used:behind], self.path, at + used)
-                used = behind
-            at += used
-            data = data[used:]
-            if at < end:
-                wanted = READ_SIZE_BYTES
-                if len(data) >= FRAME_SIZE_BYTES:
-                    wanted = max(wanted, FRAME_SIZE_BYTES + FRAME.unpack_from(data, CHECKSUM_SIZE_BYTES)[0] - len(data))
-                more = os.pread(self._descriptor, min(wanted, end - at - len(data)), at + len(data))
-                if not more:
-                    raise DamagedRecord(f"{self.path} ends at offset {at + len(data)} instead of {end}")
-                data += more
+    def _read_frames(self, start: int, end: int) -> bytes:
+        return self._verified(os.pread(self._descriptor, end - start, start), start, end)
+
+    def _verified(self, frames: bytes, start: int, end: int) -> bytes:
+        if len(frames) != end - start or not are_intact(frames):
+            raise DamagedRecord(f"{self.path} is damaged between offsets {start} and {end}")
+        return frames
 
 
 def segment_path(folder: Path, number: int, first: int) -> Path:
     return folder / f"{first:016x}-{number:08x}.records"
-
-
-def checked_record(frame: bytes, path: Path, offset: int) -> bytes:
-    """Return the record of *frame* after verifying its checksum. Raises DamagedRecord."""
-    record = frame[FRAME_SIZE_BYTES:]
-    head = frame[CHECKSUM_SIZE_BYTES:FRAME_SIZE_BYTES]
-    checksum: int = google_crc32c.extend(google_crc32c.value(record), head)
-    if checksum != int.from_bytes(frame[:CHECKSUM_SIZE_BYTES], "little"):
-        raise DamagedRecord(f"{path} is damaged at offset {offset}")
-    return record

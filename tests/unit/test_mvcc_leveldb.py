@@ -32,7 +32,7 @@ def test_a_sync_covers_every_log_and_the_directory(tmp_path: Path, monkeypatch: 
     assert synced == logs | {tmp_path / "db"}
     synced.clear()
     backend.sync()
-    assert synced == logs | {tmp_path / "db", tmp_path / "db" / "records"}
+    assert synced == logs | {tmp_path / "db"}
     backend.close()
 
 

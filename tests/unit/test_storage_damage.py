@@ -52,7 +52,7 @@ def test_a_damaged_record_is_never_returned(filled, read, pinned):
     damage(records)
     store = Store.open(open_leveldb(filled))
     view = store.view().pin() if pinned else store.view()
-    with pytest.raises(DamagedRecord, match=r"\.records is damaged at offset \d+\. Remove this member"):
+    with pytest.raises(DamagedRecord, match=r"\.records is damaged between offsets \d+ and \d+\. Remove this member"):
         READS[read](view)
     store.backend.close()
 

@@ -1,0 +1,56 @@
+"""A frame: one change in a record file.
+
+    record key (18 bytes, 19 for a tombstone), record, CRC-32C of both (4, little-endian)
+
+A record is a KeyValue with its tag and length, as in a response. The CRC of any data followed by its own CRC is a
+constant. Each frame's CRC starts from this constant, so a single CRC verifies any number of consecutive frames.
+"""
+
+from __future__ import annotations
+
+from struct import Struct
+from typing import Final
+
+import google_crc32c
+
+from actcd.core.mvcc.record import RECORD_TAG
+from actcd.core.mvcc.varint import read_varint, varint
+from actcd.storage.records.places import KEY_SIZE_BYTES
+
+CHECKSUM_SIZE_BYTES: Final = 4
+_RESIDUE: Final = 0x48674BC7
+_pack_checksum: Final = Struct("<I").pack
+_crc32c: Final = google_crc32c.extend
+
+
+def encode_frame(at: bytes, kv: bytes) -> bytes:
+    """Return the frame of the KeyValue *kv* with the record key *at*."""
+    content = b"%b\x12%b%b" % (at, varint(len(kv)), kv)
+    checksum: bytes = _pack_checksum(_crc32c(_RESIDUE, content))
+    return content + checksum
+
+
+def are_intact(frames: bytes) -> bool:
+    """Return whether *frames* consists of whole frames with valid checksums."""
+    checksum: int = _crc32c(_RESIDUE, frames)
+    return checksum == _RESIDUE
+
+
+def decode_frames(frames: bytes) -> list[tuple[bytes, bytes]]:
+    """Return record key and KeyValue of each of the intact *frames*."""
+    items: list[tuple[bytes, bytes]] = []
+    start = 0
+    while start < len(frames):
+        key_end, kv_start, kv_end = frame_parts(frames, start)
+        items.append((frames[start:key_end], frames[kv_start:kv_end]))
+        start = kv_end + CHECKSUM_SIZE_BYTES
+    return items
+
+
+def frame_parts(frames: bytes, start: int) -> tuple[int, int, int]:
+    """Return the end of the key, and start and end of the KeyValue, of the intact frame at *start*."""
+    key_end = start + KEY_SIZE_BYTES
+    if frames[key_end] != RECORD_TAG:
+        key_end += 1
+    size, kv_start = read_varint(frames, key_end + 1)
+    return key_end, kv_start, kv_start + size
