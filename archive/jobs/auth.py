@@ -16,12 +16,11 @@ if TYPE_CHECKING:
 _REST_FACTOR: Final = 4
 """The pause after a snapshot is this multiple of its duration, which limits the load on the source."""
 _REST_S_MAX: Final = 60.0
-_FAILED_S: Final = 5.0
 
 
 def keep_auth(shared: Shared) -> None:
     """Poll the version of users and roles until the session ends."""
-    pause_s = shared.poll_s
+    pause_s = retry_s = shared.poll_s
     while not shared.ending.wait(pause_s):
         pause_s = shared.poll_s
         try:
@@ -32,8 +31,9 @@ def keep_auth(shared: Shared) -> None:
         except (ArchiveError, EtcdError, OSError) as error:
             if not shared.ending.is_set():
                 shared.errors.note(AUTH, error)
-            pause_s = _FAILED_S
+            pause_s, retry_s = retry_s, min(2 * retry_s, _REST_S_MAX)
         else:
+            retry_s = shared.poll_s
             shared.errors.clear(AUTH)
 
 
