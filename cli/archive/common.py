@@ -40,7 +40,8 @@ def place(given: Given, others: int = 0) -> tuple[str, tuple[str, ...]]:
         return words[0], words[1:]
     url = os.environ.get(VARIABLE, "")
     if not url:
-        raise CommandError(f"the archive is missing: give its URL first, or set {VARIABLE}", EXIT_BAD_ARGUMENTS)
+        missing = "the archive or the key" if others else "the archive"
+        raise CommandError(f"{missing} is missing: give the URL first, or set {VARIABLE}", EXIT_BAD_ARGUMENTS)
     return url, words
 
 

@@ -33,6 +33,8 @@ class _RecordingCollector(Collector):
 def serve_metrics(address: str, recording: Recording) -> None:
     """Serve the metrics of *recording* at *address*, on a thread of their own. Raises CommandError."""
     host, _, port = address.rpartition(":")
+    if not port.isdecimal():
+        raise CommandError(f"--metrics {address}: expected HOST:PORT")
     registry = CollectorRegistry()
     registry.register(_RecordingCollector(recording))
     try:

@@ -8,6 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from actcd.archive.moments import show_moment
 from actcd.archive.restoring import prepare, write_snapshot
 from actcd.archive.state import UNKNOWN_TTL_S
 from actcd.cli.archive.common import (
@@ -84,7 +85,9 @@ def _to_directory(given: Given, url: str, progress: Progress) -> None:
         restored = restore(options, PosixFileSystem(), progress)
     put_restored(described(plan.point), options, restored)
     if "," in given[INITIAL_CLUSTER]:
-        sys.stderr.write(f"note: restore the other members with --revision {plan.point.revision}, too\n")
+        point = plan.point  # the revision alone would select later users and roles
+        same = f'--at "{show_moment(point.requested_ms)}"' if point.requested_ms else f"--revision {point.revision}"
+        sys.stderr.write(f"note: restore the other members with --timeline {point.timeline} {same}, too\n")
 
 
 def _prepared(given: Given, url: str, folder: Path, target: Path, progress: Progress) -> Plan:
@@ -125,7 +128,7 @@ RESTORE = Command(
     "restore",
     "Create the data directory of a new cluster with the state at any archived moment.\n\nBy default this is the "
     "last one. Revisions, leases, users and roles are those of the source. For several members, run it once for each, "
-    "with its --name and URLs and the same --initial-cluster and --revision. An existing directory or file is never "
+    "with its --name and URLs and the same --initial-cluster and moment. An existing directory or file is never "
     "changed.",
     _restore,
     (URL,),

@@ -7,13 +7,14 @@ from typing import TYPE_CHECKING
 import google_crc32c
 import pytest
 
+from actcd.archive.moments import show_moment
 from actcd.archive.objects import Folder
 from actcd.cli.client import program
 from actcd.core.mvcc.hashing import hash_kv
 from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.mvcc.store import Store
 from actcd.storage.leveldb import open_leveldb
-from tests.archives import Source
+from tests.archives import Source, time_of
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -80,6 +81,32 @@ def test_a_key_whose_lease_was_not_recorded_still_expires(source, tmp_path, caps
     store.close()
     assert leases == [77, 88]
     assert "no TTL for the leases of 1 keys" in capsys.readouterr().err
+
+
+def test_the_printed_flags_select_the_same_users_for_other_members(source, tmp_path, capsys):
+    """Users can change while the revision stays the same."""
+    source.save(time_ms=time_of(20))
+    cluster = "--initial-cluster=default=http://localhost:2380,other=http://localhost:2381"
+    for name, revision, flags in (("before", 10, f'--at "{show_moment(time_of(10))}"'), ("after", 30, "--revision 8")):
+        run(
+            "restore",
+            tmp_path / "archive",
+            f"--data-dir={tmp_path / name}",
+            cluster,
+            "--at",
+            show_moment(time_of(revision)),
+        )
+        assert f"other members with --timeline 1 {flags}" in capsys.readouterr().err
+
+
+def test_old_segments_are_pruned_only_on_request(source, tmp_path, capsys):
+    source.save()
+    run("prune", tmp_path / "archive")
+    assert "add --yes to remove 3 segments" in capsys.readouterr().out
+    assert len(segments(tmp_path, "changes")) == 2
+    run("prune", tmp_path / "archive", "--yes")
+    assert segments(tmp_path, "changes") == []
+    run("verify", tmp_path / "archive")
 
 
 def segments(tmp_path, kind):
