@@ -137,8 +137,6 @@ def test_the_actors_page_shows_messages_between_actors(server: Server, open_page
     expect(page.get_by_text("actors/wal.py")).to_be_visible()
     expect(page.get_by_role("cell", name="Append", exact=True)).to_be_visible()
     expect(page.locator(".arrows path").first).to_be_attached()
-    # Arrows between distant actors cross others, which must not hide them.
-    assert page.evaluate("getComputedStyle(document.querySelector('.arrows')).zIndex") == "1"
     expect(page.get_by_role("row", name="ConsoleActor")).to_contain_text("running")
 
 
@@ -270,6 +268,8 @@ def test_a_phone_shows_every_page_without_scrolling_sideways(browser: Any, serve
         for name in page.get_by_role("banner").get_by_role("link").all_text_contents()[1:]:
             page.get_by_role("banner").get_by_role("link", name=name).click()
             expect(page.get_by_role("heading", level=1)).to_be_visible()
+            if name == "Leases":
+                expect(page.get_by_text("lock/one")).to_be_visible()
             assert page.evaluate("document.documentElement.scrollWidth") <= PHONE["width"], name
 
 
@@ -386,6 +386,17 @@ def test_a_rebound_name_gets_no_page(browser: Any, server: Server) -> None:
         expect(page.get_by_text("evil.example is not a name of this console")).to_be_visible()
 
 
+CROSSED_ACTORS: Final = """() => {
+  const points = [...document.querySelectorAll(".arrows .flow")].flatMap((path) => Array.from({ length: 100 },
+    (_, step) => path.getPointAtLength(path.getTotalLength() * step / 99).matrixTransform(path.getScreenCTM())));
+  return [...document.querySelectorAll(".actor")].filter((actor) => {
+    const box = actor.getBoundingClientRect();
+    return points.some(({ x, y }) => x > box.left && x < box.right && y > box.top && y < box.bottom);
+  }).map((actor) => actor.textContent);
+}"""
+"""Returns the actors whose box an arrow crosses."""
+
+
 def test_a_cluster_as_in_the_readme(browser: Any, tmp_path: Path) -> None:
     """Every member responds for itself. The picture is the one in README.md."""
     stopped = threading.Event()
@@ -415,6 +426,10 @@ def test_a_cluster_as_in_the_readme(browser: Any, tmp_path: Path) -> None:
                 expect(page.locator(f".role.{role}")).to_have_count(count)
             # There is none to the member itself.
             expect(page.locator("td[data-heading='Round trip']", has_text="s")).to_have_count(2)
+            page.get_by_role("link", name="Actors").click()
+            expect(page.locator(".arrows .flow").nth(5)).to_be_attached()
+            assert page.evaluate(CROSSED_ACTORS) == []
+            page.get_by_role("link", name="Overview").click()
             pictures = os.environ.get("SCREENSHOTS")
             if pictures:
                 page.wait_for_timeout(58_000)  # a minute of history, only for the picture

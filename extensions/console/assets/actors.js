@@ -1,5 +1,6 @@
 // The actors with their mailboxes. The thickness of an arrow shows the number of messages between two actors.
 
+import { arrow } from "./arrows.js";
 import { count, fill, h, seconds, svg, table, whole } from "./dom.js";
 
 /** Actors by column, in the order in which a write passes them.  All others are in the last column. */
@@ -41,29 +42,6 @@ const flows = (actors) => actors.flatMap((actor) => Object.entries(actor.told).f
 function place(element, plan) {
   const box = element.getBoundingClientRect();
   return { x: box.left - plan.left + box.width / 2, y: box.top - plan.top + box.height / 2, w: box.width / 2 + 4, h: box.height / 2 + 4 };
-}
-
-/** Draws an arrow between two elements, curved so that it does not cover the arrow in the other direction. */
-function arrow(a, b, rate) {
-  const width = 1 + 1.5 * Math.log10(1 + rate);
-  const [dx, dy] = [b.x - a.x, b.y - a.y];
-  const length = Math.hypot(dx, dy) || 1;
-  const bend = a.w ? 14 : 0;
-  const [bx, by] = [(-dy / length) * bend, (dx / length) * bend];
-  const edge = (box, sign) => {
-    const share = Math.min(box.w / Math.abs(dx || 1e-9), box.h / Math.abs(dy || 1e-9));
-    return [box.x + sign * dx * share + bx / 2, box.y + sign * dy * share + by / 2];
-  };
-  const [start, end] = [edge(a, 1), edge(b, -1)];
-  const middle = [(start[0] + end[0]) / 2 + bx, (start[1] + end[1]) / 2 + by];
-  const angle = Math.atan2(end[1] - middle[1], end[0] - middle[0]);
-  const head = 5 + width * 1.6;
-  const tip = (turn) => `${(end[0] - head * Math.cos(angle + turn)).toFixed(1)} ${(end[1] - head * Math.sin(angle + turn)).toFixed(1)}`;
-  const at = (point) => point.map((value) => value.toFixed(1)).join(" ");
-  return [
-    svg("path", { class: "flow", d: `M${at(start)}Q${at(middle)} ${at(end)}`, "stroke-width": width.toFixed(1) }),
-    svg("path", { class: "tip", d: `M${at(end)}L${tip(0.45)}L${tip(-0.45)}Z` }),
-  ];
 }
 
 export default {
@@ -128,8 +106,9 @@ export default {
       fill(arrows, ...[...pairs].flatMap(([pair, rate]) => {
         const [from, to] = pair.split(">");
         const end = place(box(to).element, area);
-        const start = from === OUTSIDE ? { x: end.x + end.w * 0.75, y: end.y - end.h - 22, w: 0, h: 0 } : place(box(from).element, area);
-        const parts = arrow(start, from === OUTSIDE ? { ...end, x: start.x } : end, rate);
+        const start = from === OUTSIDE ? { x: end.x + end.w * 0.75, y: end.y - end.h - 18, w: 0, h: 0 } : place(box(from).element, area);
+        const others = [...boxes].filter(([name]) => name !== from && name !== to).map(([, { element }]) => place(element, area));
+        const parts = from === OUTSIDE ? arrow(start, { ...end, x: start.x }, [], rate) : arrow(start, end, others, rate);
         if (from === chosen || to === chosen) for (const part of parts) part.classList.add("chosen");
         return parts;
       }));

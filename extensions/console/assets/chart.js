@@ -30,8 +30,8 @@ export function chart(title, series, show, { least = 0, binary = false, powers =
   const marks = powers ? [1, 0.1, 0.01, 0.001] : [1, 0.5];
   const levels = marks.map((share) => HEIGHT * (1 - height(share, 1, powers)));
   const labels = levels.map((level) => {
-    const label = h("span", { class: level < HEIGHT ? "top" : "bottom" });
-    if (level < HEIGHT) label.style.top = `${(100 * level) / HEIGHT}%`;
+    const label = h("span");
+    label.style.top = `${(100 * level) / HEIGHT}%`;
     return label;
   });
   const plot = h("div", { class: "plot", "aria-hidden": "true" },
