@@ -44,15 +44,26 @@ def read_file(text: str) -> FileValues:
     try:
         root = _parse(text, notes)
     except BadValue as error:
-        return FileValues({}, (Fault("", None, str(error)),))
+        return FileValues({}, (Fault("", None, f"{error}{_hint(text)}"),))
     if root is None:
         return FileValues({})
     if not isinstance(root, dict):
-        return FileValues({}, (Fault("", None, "the configuration file must hold keys and values at its top"),))
+        reason = f"the configuration file must hold keys and values at its top{_hint(text)}"
+        return FileValues({}, (Fault("", None, reason),))
     by_name: dict[str, object] = {}
     faults: list[Fault] = []
     _walk(root, (), by_name, faults, notes)
     return FileValues(by_name, tuple(faults), tuple(notes))
+
+
+def _hint(text: str) -> str:
+    """Return a remark on the first trace of copying from a web page, which the parser's errors do not name."""
+    for line_number, line in enumerate(text.splitlines(), 1):
+        if "\N{NO-BREAK SPACE}" in line.partition("#")[0]:
+            return f" (line {line_number} has a no-break space, U+00A0: replace it by a space)"
+        if line.startswith("```"):
+            return f" (line {line_number} is a Markdown fence: remove it)"
+    return ""
 
 
 def _parse(text: str, notes: list[ConfigWarning]) -> object:
