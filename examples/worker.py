@@ -7,7 +7,7 @@ import sys
 import time
 
 from actcd import Client
-from actcd.client import OutcomeUnknown
+from actcd.client import LeaseLost, OutcomeUnknown, Unavailable
 
 name = sys.argv[1]
 with (
@@ -18,13 +18,13 @@ with (
 ):
     client.create(f"/services/{name}", "10.0.0.9:80", lease=lease)  # deleted when this program ends
     while not lease.lost:
-        if election.lost:
-            election.resign()
-            election.campaign(name, timeout=0.1)
         try:
+            if election.lost:
+                election.resign()
+                election.campaign(name, timeout=0.1)
             with client.lock("/locks/work"):
                 done = client.update("/done", lambda old: int(old or 0) + 1)
             print(f"{name} has done number {done}{'' if election.lost else ', and leads'}", flush=True)
-        except OutcomeUnknown as error:
+        except (LeaseLost, OutcomeUnknown, Unavailable) as error:
             print(error, flush=True)
         time.sleep(float(config["/config/pause"].text) if "/config/pause" in config else 1)

@@ -4,7 +4,7 @@ import asyncio
 import sys
 
 from actcd import AsyncClient
-from actcd.client import OutcomeUnknown
+from actcd.client import LeaseLost, OutcomeUnknown, Unavailable
 
 
 async def work(name):
@@ -16,14 +16,14 @@ async def work(name):
     ):
         await client.create(f"/services/{name}", "10.0.0.9:80", lease=lease)
         while not lease.lost:
-            if election.lost:
-                await election.resign()
-                await election.campaign(name, timeout=0.1)
             try:
+                if election.lost:
+                    await election.resign()
+                    await election.campaign(name, timeout=0.1)
                 async with client.lock("/locks/work"):
                     done = await client.update("/done", lambda old: int(old or 0) + 1)
                 print(f"{name} has done number {done}{'' if election.lost else ', and leads'}", flush=True)
-            except OutcomeUnknown as error:
+            except (LeaseLost, OutcomeUnknown, Unavailable) as error:
                 print(error, flush=True)
             await asyncio.sleep(float(config["/config/pause"].text) if "/config/pause" in config else 1)
 

@@ -14,6 +14,10 @@ from tests.e2e.harness import ROOT, wait_for
 pytestmark = pytest.mark.e2e
 
 
+def numbers_in(lines):
+    return [line.split()[4].strip(",") for line in lines if "has done number" in line]
+
+
 @pytest.mark.long
 def test_workers_continue_while_members_are_killed(tmp_path):
     """Both workers continue, one leads, and each number is assigned once."""
@@ -40,8 +44,8 @@ def test_workers_continue_while_members_are_killed(tmp_path):
 
             def go_on():
                 for told in lines.values():
-                    goal = len(told) + 10
-                    wait_for(lambda goal=goal, told=told: len(told) >= goal, 50, f"both work: {lines}")
+                    goal = len(numbers_in(told)) + 4
+                    wait_for(lambda goal=goal, told=told: len(numbers_in(told)) >= goal, 50, f"both work: {lines}")
 
             try:
                 for member in cluster.members:
@@ -58,5 +62,5 @@ def test_workers_continue_while_members_are_killed(tmp_path):
                 for reader, worker in zip(readers, workers, strict=True):
                     reader.join()
                     worker.stdout.close()
-    numbers = [line.split()[4].strip(",") for told in lines.values() for line in told if "has done number" in line]
+    numbers = numbers_in(lines["ann"] + lines["bob"])
     assert len(numbers) == len(set(numbers))
