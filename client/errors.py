@@ -186,6 +186,8 @@ def reason_of(error: Exception) -> str:
     """Return why a connection could not be made, or was lost."""
     if isinstance(error, ConnectionError) and error.errno:
         return strerror(error.errno)  # asyncio has texts of its own for it
+    if isinstance(error, TimeoutError):
+        return str(error) or "timed out"
     return getattr(error, "strerror", None) or str(error) or type(error).__name__
 
 
@@ -196,6 +198,8 @@ def error_of(outcome: Outcome, about: str, *, repeatable: bool) -> EtcdError:
     is_open = is_interrupted(outcome) and text not in _NOT_DONE
     if is_open and not repeatable and not outcome.refused and kind in {Unavailable, TimedOut}:
         kind, text = OutcomeUnknown, f"{text}; it may have had its effect or not"
+    if text == "unknown service etcdserverpb.KV":
+        text += "; this is no client port of etcd, perhaps its peer port"
     error = kind(f"{about}: {text}")
     error.code, error.server_text = outcome.code, outcome.message
     return error

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from actcd.client.errors import reason_of
 from actcd.client.http2 import Connection
 from actcd.client.outcome import MismatchError, describe_stranger
 
@@ -31,6 +32,16 @@ class Wire:
             data = self._tls.decrypt(data)
         if data:
             self.http2.receive(data)
+
+    def describe_end(self, error: OSError | None = None) -> str:
+        """Return the reason for a connection that the server has closed, or that has failed with *error*."""
+        text = f"the connection was lost: {reason_of(error)}" if error else "the server has closed the connection"
+        if self.http2.is_ready:
+            return text
+        # etcd closes connections with the wrong scheme without a word.
+        if self._tls is None:
+            return f"{text}; if it expects TLS, use https://"
+        return text if self._tls.is_ready else f"{text}; if it has no TLS, use http://"
 
     def take_output(self) -> bytes:
         """Return pending output, encrypted if the endpoint uses TLS."""

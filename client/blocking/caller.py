@@ -235,7 +235,8 @@ class Caller:
                         line = self._line_to(endpoint, share_s, deadline_s)
                     except (WireError, OSError, ValueError) as error:
                         self.candidates.skip(endpoint)
-                        reasons[endpoint] = reason_of(error)
+                        if endpoint not in reasons or not isinstance(error, TimeoutError):  # last attempts are short
+                            reasons[endpoint] = reason_of(error)
                         may_pass |= not isinstance(error, MismatchError | ValueError)
                     else:
                         self.candidates.prefer(endpoint)

@@ -7,7 +7,6 @@ import socket
 import time
 from typing import TYPE_CHECKING, Any, Final, Self
 
-from actcd.client.errors import reason_of
 from actcd.client.forks import note_fork
 from actcd.client.outcome import WireError
 from actcd.client.wire import Wire
@@ -334,10 +333,10 @@ class Channel:
         except (BlockingIOError, InterruptedError):
             return
         except OSError as error:
-            self._end(f"the connection was lost: {reason_of(error)}")
+            self._end(self._wire.describe_end(error))
             return
         if not received_count:
-            self._end("the server has closed the connection")
+            self._end(self._wire.describe_end())
             return
         try:
             self._wire.receive(self._buffer[:received_count].tobytes())

@@ -14,7 +14,6 @@ from contextlib import suppress
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Final, Self
 
-from actcd.client.errors import reason_of
 from actcd.client.forks import note_fork
 from actcd.client.outcome import WireError
 from actcd.client.wire import Wire
@@ -294,10 +293,10 @@ class Channel:
                 self._flush()
             return
         except OSError as error:
-            self._end(f"the connection was lost: {reason_of(error)}")
+            self._end(self._wire.describe_end(error))
             return
         if not received_count:
-            self._end("the server has closed the connection")
+            self._end(self._wire.describe_end())
             return
         try:
             self._wire.receive(self._buffer[:received_count].tobytes())
@@ -332,7 +331,7 @@ class Channel:
             with suppress(OSError, WireError):  # the server's last frames may have the reason
                 while received_count := self._socket.recv_into(self._buffer):
                     self._wire.receive(bytes(self._buffer[:received_count]))
-            self._end(f"the connection was lost: {reason_of(error)}")
+            self._end(self._wire.describe_end(error))
             return False
         if is_full != bool(self._unsent):
             self._input.modify(self._socket, select.POLLIN | (select.POLLOUT if self._unsent else 0))

@@ -117,6 +117,10 @@ def test_a_call_that_the_server_interrupts_has_an_unknown_outcome(outcome):
     assert what_next(outcome, repeatable=True, has_user=False) is Next.ASK_ANOTHER
 
 
+def test_a_port_without_the_kv_service_is_named():
+    assert "peer port" in str(error_of(Outcome(12, "unknown service etcdserverpb.KV"), "get a", repeatable=True))
+
+
 def test_pauses_have_a_limit_however_long_an_outage_is():
     assert [pause_after(count) for count in (0, 1, 100_000)] == [0.05, 0.1, 1.0]
 

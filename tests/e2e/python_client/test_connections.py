@@ -1,5 +1,6 @@
 """Connections of the Python client: restarts, wrong addresses, TLS, forks and cleanup."""
 
+import re
 import signal
 import socket
 import subprocess
@@ -15,7 +16,7 @@ import pytest
 
 from actcd.client import Client, OutcomeUnknown, TimedOut, Unavailable
 from actcd.extensions.console.fetch import Fetcher
-from tests.e2e.harness import Server, actcd, reserve_port, running, wait_for
+from tests.e2e.harness import Server, actcd, real_etcd, reserve_port, running, wait_for
 from tests.pki import Authority, replace
 
 pytestmark = pytest.mark.e2e
@@ -71,6 +72,17 @@ def test_restarts_lose_no_event_and_no_write(make_client: Callable[..., Any], ow
     assert len(unknown) <= 3, "a write is uncertain only if it was under way"
 
 
+def wait_for_error(client, pattern):
+    """Repeat a short put until its error matches: on a busy machine, its time may be over before the cause is known."""
+
+    def matches():
+        with pytest.raises(Unavailable) as raised:
+            client.put("a", "b", timeout=0.2)
+        return re.search(pattern, str(raised.value))
+
+    wait_for(matches, 40, pattern)
+
+
 def test_without_a_member_the_error_has_the_reasons(make_client: Callable[..., Any]) -> None:
     """The error lists each endpoint with its reason, after the timeout."""
     with closing(socket.socket()) as taken:
@@ -78,8 +90,7 @@ def test_without_a_member_the_error_has_the_reasons(make_client: Callable[..., A
         port = taken.getsockname()[1]
         client = make_client([f"127.0.0.1:{port}", f"localhost:{port}"])
         refused = f"put a: no endpoint can be reached: 127.0.0.1:{port}: .*refused; localhost:{port}: .*refused"
-        with pytest.raises(Unavailable, match=refused):
-            client.put("a", "b", timeout=1)
+        wait_for_error(client, refused)
 
 
 def test_a_silent_member_is_skipped(make_client: Callable[..., Any], own_member: Server) -> None:
@@ -91,8 +102,7 @@ def test_a_silent_member_is_skipped(make_client: Callable[..., Any], own_member:
         client = make_client([endpoint, own_member.endpoint], connect_timeout=0.2)
         assert client.put("a", "b")
         assert client.endpoints[0] == own_member.endpoint
-        with pytest.raises(Unavailable, match="the server accepts the connection, but does not answer"):
-            make_client(endpoint, connect_timeout=0.2).get("a", timeout=0.2)
+        wait_for_error(make_client(endpoint), "the server accepts the connection, but does not answer")
 
 
 def test_calls_to_a_paused_member_time_out(make_client: Callable[..., Any], own_member: Server) -> None:
@@ -144,6 +154,19 @@ def test_a_wrong_port_is_reported_immediately(
             client.get("a")
         listener.shutdown(socket.SHUT_RDWR)
         thread.join()
+
+
+def test_a_wrong_scheme_is_named_at_an_etcd_that_only_closes_the_connection(make_client, tmp_path):
+    with closing(reserve_port()) as reservation:
+        server = Server(real_etcd(), tmp_path)
+        secure = f"127.0.0.1:{reservation.getsockname()[1]}"
+        server.settings = {
+            "listen-client-urls": f"http://{server.endpoint},https://{secure}",
+            "client-transport-security": {"auto-tls": True},
+        }
+        with running(server):
+            for url, advice in ((f"http://{secure}", "use https://"), (f"https://{server.endpoint}", "use http://")):
+                wait_for_error(make_client(url, verify=False), advice)
 
 
 class Secured(NamedTuple):
