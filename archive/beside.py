@@ -92,10 +92,10 @@ class MemberSource:
         """Dispatch the extension's messages, until it ends."""
         with suppress(EOFError, OSError):
             while True:
-                message = self._line.recv()
-                waiting = self._waiting.get(message.token)
-                if waiting is not None:
-                    waiting.put(message)
+                for message in self._line.recv():
+                    waiting = self._waiting.get(message.token)
+                    if waiting is not None:
+                        waiting.put(message)
         self._lost = True
         for token, waiting in list(self._waiting.items()):
             waiting.put(Ended(token, Code.UNAVAILABLE, _LOST))

@@ -1,6 +1,6 @@
 """Messages between a member's extension and the process that records the member (beside.py).
 
-The extension sends Start, Answer and Ended; the process sends the others, and its Status.
+The extension sends Start, and then lists of Answer and Ended; the process sends the others, and its Status.
 """
 
 from __future__ import annotations

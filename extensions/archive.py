@@ -14,6 +14,7 @@ import socket
 import subprocess
 import sys
 import threading
+import time
 from contextlib import suppress
 from dataclasses import dataclass
 from multiprocessing.connection import Connection
@@ -35,6 +36,14 @@ STOP_S: Final = 2.0
 """Time for the last changes when the member stops. The process goes on alone if it needs longer."""
 AGAIN_S: Final = 60.0
 """Pause after an archive was refused, for example because it is that of another cluster."""
+GATHER_S: Final = 0.02
+"""Pause in which small responses of the watch accumulate. Waking this thread and the process for each put would slow
+down the member."""
+_SMALL_BYTES: Final = 16 << 10
+
+
+class Flush:
+    """Sent to itself: send the accumulated messages to the process."""
 
 
 class Begin:
@@ -86,12 +95,15 @@ class ArchiveActor(ExtensionActor):
         """The process' token of each call, by the node's token."""
         self._streams: dict[int, int] = {}
         """The node's token of each stream, by the process' token."""
+        self._outbox: list[NamedTuple] = []
         self._begin()
 
     @override
     def handle(self, message: object) -> None:
         match message:
             case StreamMessage(token=token) if token in self._tokens:
+                if not self._outbox and len(message.message) < _SMALL_BYTES:
+                    time.sleep(min(GATHER_S, self._options.every_s / 10))
                 self._send(Answer(self._tokens[token], message.message))
             case StreamEnded(token=token) if token in self._tokens:
                 self._streams.pop(self._tokens[token], None)
@@ -104,6 +116,8 @@ class ArchiveActor(ExtensionActor):
                     self._send(Answer(answered, message.response.SerializeToString()))
             case FromProcess() if self._process is not None:
                 self._serve(message.message)
+            case Flush():
+                self._flush()
             case Begin():
                 self._begin()
             case _:
@@ -122,10 +136,11 @@ class ArchiveActor(ExtensionActor):
         self._line = Connection(ours.detach())
         name = f"{self.node.member_name}-{self.node.member_id:x}"
         options = Options(name, self._options.every_s, self._options.base_every_s, self._options.work_dir)
-        self._send(Start(self._options.to, options))
+        self._line.send(Start(self._options.to, options))
         threading.Thread(target=_listen, args=(self._line, self.actor_ref.tell), daemon=True).start()
 
     def _end(self) -> None:
+        self._flush()
         process, line = self._process, self._line
         self._process = self._line = None
         for token in self._streams.values():
@@ -140,10 +155,17 @@ class ArchiveActor(ExtensionActor):
                 process.wait(STOP_S)
 
     def _send(self, message: NamedTuple) -> None:
+        """Queue a message for the process, until the messages now in the mailbox are handled."""
+        if not self._outbox:
+            self.actor_ref.tell(Flush())
+        self._outbox.append(message)
+
+    def _flush(self) -> None:
         """Send to the process. If it is slow, this actor waits, and the member keeps the changes for it."""
-        if self._line is not None:
+        messages, self._outbox = self._outbox, []
+        if messages and self._line is not None:
             with suppress(OSError):  # the process has ended, which _listen notices
-                self._line.send(message)
+                self._line.send(messages)
 
     def _serve(self, message: object) -> None:
         match message:
