@@ -7,11 +7,11 @@ do its other background work.
 
 from __future__ import annotations
 
-from collections import deque
 from functools import partial
 from typing import TYPE_CHECKING, Protocol, final
 
 from actcd.actors.applying.background_compaction import BackgroundCompaction, CompactionRate
+from actcd.actors.applying.backlog import Backlog
 from actcd.actors.applying.snapshot_trigger import SnapshotPolicy, SnapshotTrigger
 from actcd.actors.applying.store_maintenance import StoreMaintenance
 from actcd.actors.applying.store_writer import StoreWriter
@@ -67,8 +67,15 @@ class _WriteDue:
     """Sent to the actor itself: write the accumulated changes."""
 
 
+class _NextSlice:
+    """Sent to the actor itself: continue to apply entries."""
+
+
+_Message = ApplyMessage | _Step | _WriteDue | _NextSlice
+
+
 @final
-class ApplyActor(NodeActor[ApplyMessage | _Step | _WriteDue]):
+class ApplyActor(NodeActor[_Message]):
     """Owns the applied state.
 
     Owns: the store, the applier's state, the observers. Tells: RaftActor, ServeActors, WatchActor, LeaseActor, WalActor
@@ -110,9 +117,8 @@ class ApplyActor(NodeActor[ApplyMessage | _Step | _WriteDue]):
         self._logger = logger
         self._installing = False
         """Whether the store is being replaced by a snapshot. Incoming messages are queued until then."""
-        self._full_held: deque[ApplyEntries] = deque()
-        """Entries that wait until more of the store is written."""
-        self._held: list[ApplyMessage | _Step | _WriteDue] = []
+        self._backlog = Backlog()
+        self._held: list[_Message] = []
         self._numbers = ApplyMetrics()
         self._replies = PendingReplies(self.actor_ref, self.actor_ref)
         self._subscribers = Subscribers(applier, dispatcher, logger)
@@ -122,7 +128,7 @@ class ApplyActor(NodeActor[ApplyMessage | _Step | _WriteDue]):
             self._replies,
             self._numbers,
             lambda pause_s: later(pause_s, Delivery(self.actor_ref, _WriteDue())),
-            self._apply_held,
+            self._apply_backlog,
             clock,
         )
         self._snapshots = SnapshotTrigger(
@@ -148,16 +154,17 @@ class ApplyActor(NodeActor[ApplyMessage | _Step | _WriteDue]):
         self._compaction.resume()
 
     @override
-    def handle(self, message: ApplyMessage | _Step | _WriteDue) -> None:
+    def handle(self, message: _Message) -> None:
         if self._installing and not isinstance(message, Reply | Tick):
             self._held.append(message)
             return
         match message:
             case ApplyEntries():
-                if self._full_held or self._writer.full:
-                    self._full_held.append(message)
-                else:
-                    self._apply(message)
+                self._backlog.add(message)
+                self._apply_backlog()
+            case _NextSlice():
+                self._backlog.begin_slice()
+                self._apply_backlog()
             case _Step():
                 self._compaction.step()
                 self._writer.applied()
@@ -228,14 +235,18 @@ class ApplyActor(NodeActor[ApplyMessage | _Step | _WriteDue]):
         self._snapshots.applied(message.entries, forced=effects.version_fell)
         self._writer.applied()
 
-    def _apply_held(self) -> None:
-        while self._full_held and not self._writer.full and not self._installing:
-            self._apply(self._full_held.popleft())
+    def _apply_backlog(self) -> None:
+        backlog = self._backlog
+        while backlog.is_due and not self._writer.full:
+            self._apply(backlog.take())
+            if backlog.is_spent:
+                self.actor_ref.tell(_NextSlice())
 
     def _begin_install(self, message: InstallSnapshot) -> None:
         metadata = message.snapshot.metadata
         self._logger.info("applying a snapshot from the leader", index=metadata.index, term=metadata.term)
         self._installing = True
+        self._backlog.clear()  # the snapshot includes these entries
         self._subscribers.freeze()
         job = partial(self._replace_store, message.snapshot)
         # A batch that is being written has to finish first.
@@ -259,7 +270,6 @@ class ApplyActor(NodeActor[ApplyMessage | _Step | _WriteDue]):
         held, self._held = self._held, []
         for each in held:
             self.handle(each)
-        self._apply_held()
 
     def _samples(self) -> list[Sample]:
         applier, store = self._applier, self._applier.store

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
 MODULES: Final = {
     "actors": "apply pending_replies raft read_index serve wal watch",
-    "actors/applying": "background_compaction snapshot_trigger store_writer subscribers",
+    "actors/applying": "background_compaction backlog snapshot_trigger store_writer subscribers",
     "actors/runtime": "actor_stats loop_dispatcher",
     "actors/serving": "authenticator proposal_queue queries reads watch_streams writes",
     "core": "metrics request_id tuples types",

@@ -9,6 +9,7 @@ import pytest
 from actcd.actors.apply import ApplyActor
 from actcd.actors.applying import snapshot_trigger, store_writer
 from actcd.actors.applying.background_compaction import STEP_S, CompactionRate
+from actcd.actors.applying.backlog import SLICE_BYTES
 from actcd.actors.applying.snapshot_trigger import SnapshotPolicy
 from actcd.actors.applying.store_maintenance import MEASURE_S, PURGE_S, READERS_WAIT_S, VIEW_HELD_S
 from actcd.actors.applying.store_writer import GATHER_S
@@ -265,6 +266,18 @@ def test_a_snapshot_that_is_due_among_waiting_entries_waits_for_the_current_writ
         machine.work()
     assert machine.applier.store.applied_index == 30
     assert machine.of(SaveSnapshot)
+
+
+def test_other_messages_are_handled_between_the_slices_of_a_large_batch(machine: Machine) -> None:
+    entries = [machine.log.put(b"%d" % number, b"x" * (SLICE_BYTES // 2)) for number in range(6)]
+    seen = []
+    machine.tell(
+        ApplyEntries(entries[:5], Term(1), Index(5), machine.raft),
+        ApplyEntries(entries[5:], Term(1), Index(6), machine.raft),
+        LocalQuery(lambda applier: seen.append(applier.store.applied_index)),
+    )
+    assert seen == [2]
+    assert [applied.index for applied in machine.of(Applied)] == [2, 4, 5, 6]
 
 
 def test_readers_keep_the_old_keys_while_a_snapshot_replaces_the_store(machine: Machine) -> None:
