@@ -5,6 +5,7 @@ A single search both finds and inserts a key. A range is counted by the lengths 
 
 from __future__ import annotations
 
+import ctypes
 from bisect import bisect_left
 from typing import TYPE_CHECKING, Final
 
@@ -62,7 +63,7 @@ class SortedKeys:
         if len(keys) > LIST_SIZE_MAX:
             # If keys are added in ascending order, keep full lists instead of halves.
             half = LIST_SIZE_MAX if keys[-1] is key else LIST_SIZE_MAX // 2
-            self._lists.insert(at + 1, keys[half:])
+            self._lists.insert(at + 1, _untracked(keys[half:]))
             del keys[half:]
             lasts.insert(at, keys[-1])
         return True
@@ -77,7 +78,7 @@ class SortedKeys:
             self._lasts[-1] = last[-1]
         for begin in range(fitting, len(keys), LIST_SIZE_MAX):
             some = list(keys[begin : begin + LIST_SIZE_MAX])
-            self._lists.append(some)
+            self._lists.append(_untracked(some))
             self._lasts.append(some[-1])
         self._count += len(keys)
 
@@ -117,3 +118,12 @@ class SortedKeys:
         """Return the number of the list to which *key* belongs, and its position in the list."""
         at = bisect_left(self._lasts, key)
         return at, bisect_left(self._lists[at], key) if at < len(self._lists) else 0
+
+
+def _untracked(keys: list[bytes]) -> list[bytes]:
+    """Hide *keys*, which cannot be part of a cycle, from the garbage collector.
+
+    A collection would stop all threads for 50 ms per million keys.
+    """
+    ctypes.pythonapi.PyObject_GC_UnTrack(ctypes.py_object(keys))
+    return keys
