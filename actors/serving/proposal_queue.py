@@ -29,11 +29,11 @@ HELD_BYTES_MAX = 64 << 20
 """Maximum total size of the proposals that wait for a leader: each may be as large as the largest request."""
 
 SLOWED_FROM_BYTES = 24 << 20
-"""Changes of keys are proposed later while the store has so much to write.  It writes at the disk's pace, and memory is
-limited; without a pause, clients would meet the limit at full speed, and wait for seconds."""
+"""Changes of keys are delayed while the store has more unwritten bytes than this. Without a pause, clients would reach
+the limit of memory at full speed, and then wait for seconds."""
 SLOWED_MOST_BYTES = 128 << 20
 PAUSE_S_MAX = 0.1
-"""The pause grows up to this between the two sizes: the more there is to write, the fewer requests are under way."""
+"""The pause grows from zero to this between the two sizes."""
 _KEY_CHANGES = frozenset(b"\x22\x2a\x32")
 """The first bytes of puts, deletions and transactions.  All else is small, and leases and members must not wait."""
 
@@ -70,7 +70,7 @@ class ProposalQueue:
         self._failed_count = 0
         self._call_later = call_later
         self.unwritten_bytes = 0
-        """Of applied changes; ApplyActor tells with each view."""
+        """Size of the applied changes that are not written. ApplyActor sends it with each view."""
         self._slowed: list[tuple[RequestId, bytes]] = []
         """Changes of keys that pause."""
 
