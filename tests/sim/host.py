@@ -128,16 +128,31 @@ class SimInbox(base.Mailbox):
     def __init__(self, dispatcher: SimDispatcher, actor: NodeActor[Any]) -> None:
         self.dispatcher = dispatcher
         self._actor = actor
-        self._queue: deque[tuple[float, Envelope[Any]]] = deque()
+        self._queue: deque[tuple[float, Envelope[Any], float]] = deque()
+        """Time of delivery, message and time of sending."""
 
     def put(self, envelope: Envelope[Any], /) -> None:
-        """Append a message, which is delivered after a short delay."""
+        """Queue a message, which is delivered after a short delay."""
         host = self.dispatcher.host
         if not host.alive:
             return
         if not self._queue:
             host.wait(self)
-        self._queue.append((host.schedule.now_s + host.schedule.spent_s + host.hop_s(), envelope))
+        self._insert(envelope, host.hop_s())
+
+    def _insert(self, envelope: Envelope[Any], delay_s: float) -> int:
+        """Insert a message, and return the number of those before it.
+
+        The result of a slow job is queued when the job begins, with the time of its end.  It must not delay messages
+        that other threads send before that time.
+        """
+        schedule, queue = self.dispatcher.host.schedule, self._queue
+        sent_s = schedule.now_s + schedule.spent_s
+        at = len(queue)
+        while at and queue[at - 1][2] > max(sent_s, self.dispatcher.free_s):
+            at -= 1
+        queue.insert(at, (sent_s + delay_s, envelope, sent_s))
+        return at
 
     def get(self) -> Envelope[Any]:
         """Remove and return the oldest message."""
@@ -163,8 +178,7 @@ class SimInbox(base.Mailbox):
         host = self.dispatcher.host
         if not host.alive:
             return
-        self._queue.append((host.schedule.now_s, Envelope(message)))
-        for _ in range(len(self._queue)):
+        for _ in range(self._insert(Envelope(message), 0.0) + 1):
             self._deliver()
         host.schedule.forget({id(self)})
         if self._queue and host.alive:
