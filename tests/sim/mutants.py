@@ -205,6 +205,12 @@ class KeepView(SimBackend):
         super().end_process()
 
 
+class SnapshotViews(SimBackend):
+    """A store whose views are snapshots of LevelDB, so that deleted rows can return."""
+
+    views_hold_snapshots = True
+
+
 class LiveKeysLast(SimBackend):
     """A store that, while it is filled from a snapshot, is marked as complete before it contains its live keys."""
 
@@ -328,6 +334,9 @@ PLANTS = {
     ),
     "keep-received-snapshots": Mutant((("isolate_leader", 0.4),), SHORT_LOGS, files=HoardingFileSystem),
     "keep-view": Mutant((), {"members": 1, "clients": 2, "think_s": 0.2}, store=KeepView),
+    "revive-deleted-keys": Mutant(
+        (), {"members": 3, "clients": 6, "think_s": 0.02, "check_s": 0.1, "hop_s": 0.003}, store=SnapshotViews
+    ),
     "header-of-the-newest": Mutant(
         (),
         {"members": 3, "clients": 8, "think_s": 0.01, "changes_members": False, "authenticates": True},

@@ -2,6 +2,9 @@
 
 A killed process loses no written data.  A power failure keeps a random prefix of the writes since the last sync,
 because LevelDB writes its log in order.
+
+LevelDB keeps the old version of a row that is deleted while one of its snapshots is open.  A later merge of tables may
+drop the deletion alone, and the row exists again.
 """
 
 from __future__ import annotations
@@ -65,6 +68,10 @@ class SimBackend(MemoryBackend):
     Each write calls *wait*, and each sync calls *spend*, which add the virtual time that the disk takes.
     """
 
+    views_hold_snapshots = False
+    """Whether views use LevelDB's snapshots.  Those of storage/leveldb.py use iterators, which keep no old versions in
+    new tables; tests/unit/test_revived_keys.py checks that with the real LevelDB."""
+
     def __init__(self, fuse: CrashCountdown, wait: Callable[[], None], spend: Callable[[], None]) -> None:
         super().__init__()
         self.watcher: StoreWatcher | None = None
@@ -72,6 +79,8 @@ class SimBackend(MemoryBackend):
         self._wait = wait
         self._spend = spend
         self._journal: list[Changes] = []
+        self._old_versions: dict[bytes, bytes] = {}
+        """Values that only a deletion hides."""
         self._digest = 0
         self.free_bytes: Callable[[], int] = lambda: BOUNDLESS_BYTES
         """Returns the free space on its disk."""
@@ -91,15 +100,32 @@ class SimBackend(MemoryBackend):
             if self.free_bytes() < size_bytes:
                 raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         self._wait()
-        for key, value in dict(listed).items():
-            if is_shared(key):
-                self._digest ^= item_digest(key, self.get(key)) ^ item_digest(key, value)
-        super().write(listed)
+        self._merge_tables()
+        self._keep_old_versions(listed)
+        self._change(listed)
         self._journal.append(listed)
         if self.watcher is not None:
             self.watcher.wrote(listed, self._digest)
         if sync:
             self.sync()
+
+    def _change(self, changes: Changes) -> None:
+        for key, value in dict(changes).items():
+            if is_shared(key):
+                self._digest ^= item_digest(key, self.get(key)) ^ item_digest(key, value)
+        super().write(changes)
+
+    def _keep_old_versions(self, changes: Changes) -> None:
+        if self.views_hold_snapshots and self.open_snapshots.count:
+            for key, value in changes:
+                if value is None and not key.startswith(RECORDS) and (old := self.get(key)) is not None:
+                    self._old_versions[key] = old
+
+    def _merge_tables(self) -> None:
+        """Drop deletions once no snapshot is open.  The watcher is not notified, as LevelDB reports nothing either."""
+        if self._old_versions and not self.open_snapshots.count:
+            self._change([(key, old) for key, old in self._old_versions.items() if self.get(key) is None])
+            self._old_versions.clear()
 
     def sync(self) -> None:
         self._fuse.burn()

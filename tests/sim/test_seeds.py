@@ -33,6 +33,7 @@ CAUGHT_BY = {
     "old-snapshot-first": 4,
     "read-without-quorum": 11,
     "refuse-nothing": 9,
+    "revive-deleted-keys": 5,
 }
 """The seed that is tried first, because it has detected the bug.  Changes of the code change the effect of a seed."""
 REPLAYED_SEED = 5
