@@ -15,7 +15,8 @@ import grpc
 from actcd.proto.rpc_pb2 import MoveLeaderRequest
 from tests.e2e.client import connect
 from tests.e2e.cluster import BEHIND_ENTRIES, lengthen_log
-from tests.e2e.harness import wait_for
+from tests.e2e.failpoints import set_point
+from tests.e2e.harness import reserve_port, wait_for
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -49,7 +50,8 @@ WRITES_MAX: Final = 20
 
 DEATHS_MAX: Final = 3
 
-STALLED_WRITES: Final = 'beforeCommit=5*off->3*sleep("2s")'
+STORE_STALL_S: Final = 2
+"""The duration of each write to a stalled store."""
 
 LEFT_BYTES: Final = (0, 1 << 16, 24 << 20, 48 << 20)
 
@@ -163,17 +165,29 @@ class Nemesis:
         self._cluster.restart(victim)
 
     def _stall_store(self) -> None:
-        """Restart a member, and let some writes of its store take seconds, as LevelDB's merges can."""
+        """Let the writes of a member's store take seconds, as LevelDB's merges can: as follower, then as leader."""
         victim = self._leader() if self._random.random() < 0.5 else self._any()
-        self._say(f"kill -9 {victim.name}, and let its store stall")
+        if victim.program.name != "actcd":
+            return  # releases of etcd have no failpoints
+        self._say(f"kill -9 {victim.name}, and restart it with failpoints")
         self._end_life(victim)
-        victim.environment = {"GOFAIL_FAILPOINTS": STALLED_WRITES}
-        victim.launch()
-        victim.wait_until_ready()
-        self._wait(LASTS_S)
-        self._end_life(victim)
+        with reserve_port() as reserved:
+            address = f"127.0.0.1:{reserved.getsockname()[1]}"
+            victim.environment = {"GOFAIL_HTTP": address}
+            self._cluster.restart(victim)
+            set_point(address, "beforeCommit", f'sleep("{STORE_STALL_S}s")')
+            self._wait_during_stall(victim)
+            for leader in self._cluster.leaders():
+                self._transfer(leader, self._others(victim)[0] if leader is victim else victim)
+            self._wait_during_stall(victim)
+            self._end_life(victim)
         victim.environment = {}
         self._cluster.restart(victim)
+
+    def _wait_during_stall(self, victim: Member) -> None:
+        role = "leader" if victim in self._cluster.leaders() else "follower"
+        self._say(f"stall the store of the {role} {victim.name}")
+        self._stop.wait(STORE_STALL_S)
 
     def _fill_disk(self) -> None:
         """Leave the first member little or no disk space, and possibly restart it during that time."""
@@ -248,7 +262,9 @@ class Nemesis:
 
     def _move_leader(self) -> None:
         leader = self._leader()
-        target = self._random.choice(self._others(leader))
+        self._transfer(leader, self._random.choice(self._others(leader)))
+
+    def _transfer(self, leader: Member, target: Member) -> None:
         self._say(f"transfer leadership from {leader.name} to {target.name}")
         request = MoveLeaderRequest(targetID=self._cluster.member_id(target))
         with suppress(grpc.RpcError), connect(leader.endpoint) as client:
