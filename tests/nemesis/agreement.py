@@ -1,4 +1,4 @@
-"""Whether the members of one cluster, actcd and real etcds, come to the same state after the same random requests.
+"""Checks that the members of one cluster, actcd and real etcds, reach the same state after the same random requests.
 
 Each round has another leader and a burst of seeded requests: by root and by users with few permissions, valid and
 invalid, one at a time or many at once.  Now and then a member is paused or killed, the version is lowered, or the whole
@@ -52,7 +52,7 @@ SETTINGS: Final = {
     "downgrade-check-time": CHECK_NS,
     "feature-gates": "CompactHashCheck=true",
 }
-"""A member that was away needs a snapshot, and whoever leads compares the members' hashes all the time."""
+"""A member that was away needs a snapshot, and the leader constantly compares the members' hashes."""
 
 ROOT_USER: Final = "root"
 LIMITED: Final = ("ann", "bob")
@@ -70,7 +70,7 @@ POLL_S: Final = 0.1
 BUMP: Final = 1000
 LEASE_TTL_S: Final = 3600
 FINISHED_CHECK: Final = "finished peer corruption check"
-"""What an etcd that leads logs after each comparison."""
+"""The message that a leading etcd logs after each comparison."""
 
 
 class Disagreement(AssertionError):
@@ -102,13 +102,13 @@ class Agreement:
         self._clients: dict[str, Stubs] = {}
         self._restores_count = 0
         self._grants = dict.fromkeys(ROLES, 1)
-        """By role, how many permissions it may have."""
+        """For each role, an upper bound of the number of its permissions."""
         self._members = list(cluster.members)
         self._keeps_members = False
         """Whether no member may restart: after a compaction at 0, an etcd that has forgotten its hash misses it."""
 
     def run(self, rounds: int) -> None:
-        """Make *rounds*; raises Disagreement."""
+        """Run *rounds*; raises Disagreement."""
         with self._connections:
             self._connect()
             self._set_up()
@@ -177,10 +177,14 @@ class Agreement:
             in_flight.append(call.future(request, timeout=CALL_TIMEOUT_S, metadata=self._metadata(user, member)))
             if service == "auth" and self._is_old:
                 _wait(in_flight)
+            elif method == "UserChangePassword":
+                # The user's tokens end.  Without a new login, no later request would reach the check of permissions.
+                _wait(in_flight)
+                self._tokens = {owner: token for owner, token in self._tokens.items() if owner[0] != request.name}
         _wait(in_flight)
 
     def _renew_leases(self, member: Member) -> None:
-        """Revoke leases and grant their ids again, all of which a paused member applies at once later."""
+        """Revoke leases and grant their ids again.  A paused member later applies this in one batch."""
         for lease in LEASE_IDS[:3]:
             with suppress(grpc.RpcError):  # there may be none
                 self._call(member, "lease", "LeaseRevoke", pb.LeaseRevokeRequest(ID=lease))
@@ -188,7 +192,7 @@ class Agreement:
                 self._call(member, "lease", "LeaseGrant", pb.LeaseGrantRequest(ID=lease, TTL=LEASE_TTL_S))
 
     def _request(self) -> tuple[str, str, str, Any]:
-        """Return who makes which request: user, service, method, message."""
+        """Return the user, service, method and message of a random request."""
         make, random = self._make, self._random
         user = random.choice((ROOT_USER, *LIMITED, *LIMITED))
         match random.randrange(22):
@@ -209,7 +213,7 @@ class Agreement:
                 return user, "lease", "LeaseRevoke", pb.LeaseRevokeRequest(ID=make.lease_id())
             case 17:
                 request = make.compaction()
-                request.revision = request.revision or 1  # 0 has a part of its own
+                request.revision = request.revision or 1  # _compact_at_zero covers 0
                 return ROOT_USER, "kv", "Compact", request
             case _:
                 return ROOT_USER, "auth", *self._administration()
@@ -262,7 +266,7 @@ class Agreement:
                     name=random.choice(LIMITED), password=PASSWORD
                 )
 
-    # -- what concerns the whole cluster -----------------------------------------------------------------------------
+    # -- operations on the whole cluster -----------------------------------------------------------------------------
 
     def _set_up(self) -> None:
         """Add users with a few permissions, and perhaps compact the new store at 0."""
@@ -361,23 +365,23 @@ class Agreement:
     def _leader(self) -> Member:
         """Return the leader, as soon as the running members agree on one."""
         found: list[Member] = []
-        told: dict[str, Any] = {}
+        statuses: dict[str, Any] = {}
 
         def agreed() -> bool:
             for member in self._cluster.running:
                 try:
-                    told[member.name] = self._call(member, "maintenance", "Status", pb.StatusRequest())
+                    statuses[member.name] = self._call(member, "maintenance", "Status", pb.StatusRequest())
                 except grpc.RpcError as error:
-                    told[member.name] = error
+                    statuses[member.name] = error
                     return False
-            leaders = {status.leader for status in told.values()}
-            found[:] = [each for each in self._cluster.running if {told[each.name].header.member_id} == leaders]
+            leaders = {status.leader for status in statuses.values()}
+            found[:] = [each for each in self._cluster.running if {statuses[each.name].header.member_id} == leaders]
             return bool(found)
 
         try:
             wait_for(agreed, SETTLE_S, "one leader")
         except AssertionError:
-            raise Disagreement(f"no leader: {told}") from None
+            raise Disagreement(f"no leader: {statuses}") from None
         return found[0]
 
     def _lead(self, member: Member) -> None:
@@ -399,10 +403,10 @@ class Agreement:
     # -- the comparison ----------------------------------------------------------------------------------------------
 
     def _check(self, when: str) -> None:
-        """Wait until all members have applied all, and compare what they hold."""
+        """Wait until all members have applied all entries, and compare their states."""
         answer = self._ask("kv", "Range", pb.RangeRequest(key=b"none"))
         self._make.saw(answer.header.revision)
-        # The hash asks for no entry in the log: a member that needs a snapshot would never reach its end otherwise.
+        # Hashes first: unlike the other queries they add no entries, so a member that needs a snapshot can catch up.
         self._wait_until_equal(when, lambda member: self._hash(member, answer.header.revision))
         state = self._wait_until_equal(when, self._state)
         self._grants = {role: len(state["roles"][role]) for role in ROLES}
@@ -440,7 +444,7 @@ class Agreement:
         return {"hash": made.hash, "compact revision": made.compact_revision, "revision": made.header.revision}
 
     def _state(self, member: Member) -> dict[str, Any]:
-        """Return what *member* itself holds."""
+        """Return the local state of *member*."""
 
         def call(service: str, method: str, request: Any) -> Any:
             return self._call(member, service, method, request)
