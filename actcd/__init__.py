@@ -1,9 +1,9 @@
 """An etcd v3 server in Python, made of Pykka actors.
 
-``Client`` and ``AsyncClient`` are for any etcd (docs/client.md).  ``Node`` and ``Cluster`` run members inside your own
-program (docs/embedding.md), ``actcd.extension`` is what an
-extension is written against (docs/adding-an-extension.md), and ``actcd.proto`` has etcd's messages and stubs.  These
-stay as they are from one version to the next; every other module is internal.
+``Client`` and ``AsyncClient`` connect to any etcd (docs/client.md).  ``Node`` and ``Cluster`` run members inside your
+own program (docs/embedding.md).  ``actcd.extension`` is the interface for extensions (docs/adding-an-extension.md), and
+``actcd.proto`` has etcd's messages and stubs.  These names are stable across versions; modules that the documentation
+does not name are internal.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ __all__ = ["AsyncClient", "Client", "Cluster", "ConfigError", "Node", "NodeError
 
 
 def __getattr__(name: str) -> object:
-    """Load what is asked for: a client does without the server, and the program itself without embedding."""
+    """Import public names on first use: clients do not need the server, and the command does not need embedding."""
     if name in {"AsyncClient", "Client"}:
         return getattr(import_module("actcd.client"), name)
     if name in __all__:

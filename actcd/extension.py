@@ -1,7 +1,7 @@
-"""All that the author of an extension needs; see docs/adding-an-extension.md.
+"""The public interface for extensions; see docs/adding-an-extension.md.
 
-An extension is a subclass of ``ExtensionActor``.  It asks things of the member through ``self.node``, a ``NodeApi``,
-and is told the outcomes, and what clients want of it, as messages: the other names here.
+An extension is a subclass of ``ExtensionActor``.  It sends requests to the member through ``self.node``, a ``NodeApi``,
+and receives their results and the requests of clients as messages, whose types are the other names here.
 """
 
 from actcd.actors.extensions.api import ExtensionActor, NodeApi

@@ -1,6 +1,6 @@
 """``@override``, which Python's own typing has from 3.12 on.
 
-It marks a method that another class documents: the type checker sees to it that there is such a method above.
+It marks a method that a base class documents.  The type checker verifies that the base class has this method.
 """
 
 from __future__ import annotations
@@ -11,8 +11,8 @@ if TYPE_CHECKING:
     from typing_extensions import override
 else:
 
-    def override(method):  # noqa: ANN001, ANN201 - as typing has it
-        """Return *method* as it is."""
+    def override(method):  # noqa: ANN001, ANN201 - the signature is typing's
+        """Return *method* unchanged."""
         return method
 
 

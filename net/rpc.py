@@ -121,7 +121,7 @@ class Stream(Context, Protocol):
         """Queue *message*; never blocks.  After the end it is ignored."""
 
     def finish(self, status: Status = OK) -> None:
-        """Send what is queued, then end the stream with *status*."""
+        """Send the queued messages, then end the stream with *status*."""
 
     @property
     def unsent_bytes(self) -> int:

@@ -51,7 +51,7 @@ class Connection(Flushable, Protocol):
         """Finish the requests in flight, accept no new ones, then close."""
 
     def close(self) -> None:
-        """Cancel the requests in flight, send what is buffered, then close."""
+        """Cancel the requests in flight, send the buffered output, then close."""
 
     def abort(self) -> None:
         """Close the connection immediately; unsent data is lost."""

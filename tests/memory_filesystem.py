@@ -45,7 +45,7 @@ class _MemoryContent:
             self.data.extend(bytes(size - len(self.data)))
 
     def crash(self, random: Random | None) -> None:
-        """Revert what was not synced: everything, or random sectors if *random* is given."""
+        """Revert unsynced changes: everything, or random sectors if *random* is given."""
         if random is None or random.random() < 0.5:
             self.data[self.synced_size :] = bytes(max(0, self.synced_size - len(self.data)))
         for sector, before in sorted((self.unsynced | self.lost).items()):

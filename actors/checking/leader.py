@@ -29,7 +29,7 @@ COMPACTION: Final = "compaction"
 
 
 class LeaderCheck:
-    """When one of the checks runs: at its interval, in one term at a time."""
+    """The schedule of one check, which runs at its interval and in one term at a time."""
 
     def __init__(self, local: MemberId, every_s: float, hashes: MemberHashes, findings: Findings, clock: Clock) -> None:
         """*every_s*: 0 disables the check."""

@@ -167,7 +167,7 @@ class Applier:
         self._kv.counts = counts
 
     def close(self) -> None:
-        """Write what is left, and close the store's backend."""
+        """Write the remaining changes, and close the store's backend."""
         self.store.close()
 
     def _load(self, store: Store) -> None:

@@ -158,7 +158,7 @@ class V3Registry:
         return Registration(name, value.decode(errors="replace").strip(), order)
 
     def _ask(self, question: Callable[[], T]) -> T:
-        """Return the response, and meanwhile react to signals."""
+        """Wait for the response.  A signal interrupts the wait."""
         try:
             return self._patience.wait_for(question)
         except EtcdError as error:

@@ -172,7 +172,7 @@ class HeaderDecoder:
 
 
 class HeaderBlockCache(Generic[T]):
-    """Cache of what one connection's blocks mean, by their bytes."""
+    """Cache of one connection's decoded header blocks, keyed by their bytes."""
 
     def __init__(self) -> None:
         self.whole: dict[bytes, T] = {}

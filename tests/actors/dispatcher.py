@@ -148,7 +148,7 @@ class Later:
         return len(self._due)
 
     def advance(self, by_s: float) -> None:
-        """Advance the clock by *by_s* seconds and send what is due."""
+        """Advance the clock by *by_s* seconds and send the messages that are due."""
         self._clock.now_s += by_s
         while self._due and self._due[0][0] <= self._clock.now_s:
             heapq.heappop(self._due)[2].send()

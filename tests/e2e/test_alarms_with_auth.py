@@ -91,7 +91,7 @@ def switch(client: AuthClient, alarm: Any, *, on: bool) -> None:
 def ends(client: AuthClient, row: Row, alarm: int, callers: tuple[str, ...], *, laid_out: bool) -> dict[str, str]:
     """Return the results of the call of *row* under *alarm*.
 
-    The leases are created anew unless they are *laid_out* and the call cannot have changed them.
+    The leases are created again unless they are *laid_out* and the call cannot have changed them.
     """
     revokes = row.method == "LeaseRevoke" and alarm == pb.NOSPACE
     found = {}

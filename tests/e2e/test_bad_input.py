@@ -124,7 +124,7 @@ def server(tmp_path: Path) -> Iterator[Server]:
 
 @pytest.fixture
 def etcd(tmp_path: Path) -> Iterator[Server]:
-    """The reference. It is started anew, because leases and revisions of other tests would appear in its answers."""
+    """A fresh etcd as the reference, because leases and revisions of other tests would appear in its answers."""
     with running(Server(real_etcd(), tmp_path / "etcd", {})) as started:
         yield started
 

@@ -230,7 +230,7 @@ DATES = [-1.0, -3600.0, 3650 * DAY_S, -19_000 * DAY_S]
 def test_a_date_that_steps_stops_no_backup_and_removes_none(
     make: Make, tmp_path: Path, error_s: float, *, changes: bool
 ) -> None:
-    """Only what is beyond keep-count goes, the oldest first: while the date is wrong, after a start, and later."""
+    """Only backups beyond keep-count are deleted, oldest first: while the date is wrong, after a start, and later."""
     node, taken = FakeNode(), []
     options = {"keep_days": 30, "keep_count": 12}
 

@@ -192,7 +192,7 @@ func TestElection(t *testing.T) {
 			for range candidates {
 				answer, open := <-observed
 				if !open {
-					return errors.New("the observer hears no more")
+					return errors.New("the observer's channel is closed")
 				}
 				heard = append(heard, string(answer.Kvs[0].Value))
 				turns <- heard[len(heard)-1]
@@ -205,7 +205,7 @@ func TestElection(t *testing.T) {
 			return err
 		}
 		if leader := <-turns; leader != name {
-			return fmt.Errorf("%s leads, and %s is told of", name, leader)
+			return fmt.Errorf("%s leads, but the observer reports %s", name, leader)
 		}
 		return election.Resign(ctx)
 	})

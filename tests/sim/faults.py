@@ -245,7 +245,7 @@ class Faults:
     def _come_back(self) -> None:
         """Isolate the leader until another one is elected, and then make it the leader again.
 
-        What it believed during the isolation must have no effect.
+        Its state during the isolation must have no effect.
         """
         leader = self._leader()
         if leader is not None:

@@ -45,7 +45,7 @@ class StoreWatcher(Protocol):
 
 
 class SimBatch(ListedBatch):
-    """Changes of which the watcher of the backend is notified as soon as they can be read."""
+    """A batch that notifies the backend's watcher of each change as soon as it can be read."""
 
     def __init__(self, backend):
         super().__init__(backend.write)

@@ -136,7 +136,7 @@ def test_a_revocation_list_without_certificate_has_no_effect() -> None:
 
 
 def test_metadata_is_passed_on_except_that_of_the_connection() -> None:
-    """Tokens are passed on, and deadlines are set anew.
+    """Tokens are passed on, and deadlines are replaced.
 
     Metadata that grpcio cannot send is an error before the call.
     """

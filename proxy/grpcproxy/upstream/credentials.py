@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 def upstream_tls(files: TlsFiles) -> UpstreamTls:
-    """Return what *files* hold.  Raises TlsConfigurationError, also where the certificate has a common name."""
+    """Load *files*.  Raises TlsConfigurationError, also if the certificate has a common name."""
     shown = files.client_certificate or files.certificate
     pair = client_pair(files)
     if pair is not None:

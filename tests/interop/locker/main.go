@@ -2,7 +2,7 @@
 //
 //	locker ENDPOINTS LOCK INSIDE
 //
-// Whoever holds LOCK creates the key INSIDE, which ends with the holder's lease: if it exists already, two clients hold
+// The holder of LOCK creates the key INSIDE, which ends with the holder's lease: if it exists already, two clients hold
 // the lock at once. The program prints a line for each time it held the lock, until its standard input ends.
 package main
 
