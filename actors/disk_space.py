@@ -115,7 +115,7 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         if self._reserving:
             return  # the reserve is being resized, so the free space is changing
         free_bytes = self._reserve.free_bytes()
-        space = self._bounds.look(
+        space = self._bounds.update(
             store_bytes=self._store.size_bytes,
             rewriting_bytes=self._store.rewriting_bytes,
             free_bytes=free_bytes,

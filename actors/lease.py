@@ -377,10 +377,10 @@ class LeaseActor(NodeActor[LeaseMessage]):
     def _propose_checkpoints(self, checkpoints: Sequence[Checkpoint]) -> None:
         request_id = self._ids.make()
         self._checkpoints[request_id] = checkpoints
-        told = LeaseCheckpointRequest(
+        batch = LeaseCheckpointRequest(
             checkpoints=[LeaseCheckpoint(ID=lease, remaining_TTL=remaining_s) for lease, remaining_s in checkpoints]
         )
-        request = InternalRaftRequest(header=RequestHeader(ID=request_id), lease_checkpoint=told)
+        request = InternalRaftRequest(header=RequestHeader(ID=request_id), lease_checkpoint=batch)
         # Propose it only in this term: after a change of leader, it would shorten a lease that the next leader has
         # renewed.
         self._raft.tell(Propose([(request_id, request.SerializeToString())], self.actor_ref, self._role.term))

@@ -406,13 +406,13 @@ class MembershipActor(NodeActor[MembershipMessage]):
             # its term.
             self._versions_due_s = 0.0
             return
-        told: dict[MemberId, Version | None] = {}
+        reported: dict[MemberId, Version | None] = {}
         asked = [member.id for member in self._cluster.members]
 
         def with_version(member: MemberId, version: Version | None) -> None:
-            told[member] = version
-            if len(told) == len(asked):
-                self._settle_version(list(told.values()))
+            reported[member] = version
+            if len(reported) == len(asked):
+                self._settle_version(list(reported.values()))
 
         for member in asked:
             if member == self._local:
@@ -426,20 +426,20 @@ class MembershipActor(NodeActor[MembershipMessage]):
 
         self._ask(member, "GET", "/version", with_answer)
 
-    def _settle_version(self, told: list[Version | None]) -> None:
+    def _settle_version(self, reported: list[Version | None]) -> None:
         if not self._role.is_leader or self._version_attempt is not None:
             return
         cluster, downgrade = self._cluster, self._cluster.downgrade
         request_id = self._ids.make()
         request = InternalRaftRequest(header=RequestHeader(ID=request_id))
-        if downgrade.enabled and is_complete(told, downgrade):
+        if downgrade.enabled and is_complete(reported, downgrade):
             self._logger.info("the cluster has been downgraded", target_version=downgrade.target)
             request.downgrade_info_set.SetInParent()
         else:
             version = (
-                version_to_lower_to(cluster.version, told, downgrade)
+                version_to_lower_to(cluster.version, reported, downgrade)
                 if downgrade.enabled
-                else decide_cluster_version(cluster.version, told, MIN_CLUSTER_VERSION)
+                else decide_cluster_version(cluster.version, reported, MIN_CLUSTER_VERSION)
             )
             if version is None:
                 return

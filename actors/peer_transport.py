@@ -215,7 +215,7 @@ class PeerTransportActor(NodeActor[PeerTransportMessage], TransportHandler, Peer
         self._raft.tell(Unreachable(member))
 
     @override
-    def told_removed(self) -> None:
+    def report_removal(self) -> None:
         self._removed()
 
     @override

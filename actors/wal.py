@@ -156,7 +156,7 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
                 message.observer.tell(DiskFullUpdate(self._full))
             case Tick():
                 if self._background is not None:
-                    self._background.look()  # in case the loop missed the end of a sync
+                    self._background.poll()  # in case the loop missed the end of a sync
                 self._try_again()
                 self._check_for_stall(message.now_s)
             case Collect():

@@ -102,8 +102,8 @@ REFUSALS = (
 class FaultInjector(Protocol):
     """Wraps the resources of a member, to inject faults."""
 
-    def ground(self, ground: BootstrapEnv) -> BootstrapEnv:
-        """Return the replacement for *ground*."""
+    def bootstrap_env(self, env: BootstrapEnv) -> BootstrapEnv:
+        """Return the replacement for *env*."""
 
     def host(self, host: ActorSystem) -> ActorSystem:
         """Return the replacement for *host*."""
@@ -119,16 +119,16 @@ class RunningMember:
         host: ThreadActorSystem,
         ticker: Ticker,
         node: MemberActors,
-        ground: ExitStack,
+        resources: ExitStack,
     ) -> None:
-        """*ground* releases the resources of the actors: listeners, store, data directory."""
+        """*resources* releases the resources of the actors: listeners, store, data directory."""
         self._config = config
         self._logger = logger
         self._host = host
         self.ticker = ticker
         """The ticker of its actors."""
         self._node = node
-        self._ground = ground
+        self._resources = resources
 
     def open(self, given_up: Callable[[], bool]) -> bool:
         """Serve peers immediately, and clients once this member is published.
@@ -156,10 +156,10 @@ class RunningMember:
 
             self._node.extensions.tell(StartExtensions())
         logger.info("ready to serve client requests")
-        self._tell_where_clients_are_served()
+        self._log_client_addresses()
         return True
 
-    def _tell_where_clients_are_served(self) -> None:
+    def _log_client_addresses(self) -> None:
         logger = self._logger
         for url, serves in ((url, serves) for urls, serves in client_places(self._config) for url in urls):
             if serves is ListenerRole.METRICS:
@@ -190,7 +190,7 @@ class RunningMember:
         close_listeners(node.clients, drain_s)
         stop_extensions(node, patient=patient)
         close_listeners([*node.inside, node.peers], drain_s)
-        with self._ground:
+        with self._resources:
             self.ticker.stop()
             self._host.stop()
         self._logger.info("stopped")
@@ -201,7 +201,7 @@ class RunningMember:
         close_listeners(node.clients, 0.0)
         stop_extensions(node, patient=False)
         close_listeners([*node.inside, node.peers], 0.0)
-        with self._ground:
+        with self._resources:
             self.ticker.stop()
             self._host.abandon()
 
@@ -211,7 +211,7 @@ def launch(
     logger: structlog.stdlib.BoundLogger,
     host: ThreadActorSystem,
     given_up: Callable[[], bool] = lambda: False,
-    fittings: FaultInjector | None = None,
+    injector: FaultInjector | None = None,
     extensions: Sequence[Extension] | None = None,
 ) -> RunningMember:
     """Start a member's actors on *host*.  Raises one of REFUSALS, after releasing all resources.
@@ -235,10 +235,10 @@ def launch(
     for entry in config.own.extensions:
         if (module_name := entry.actor.partition(":")[0]) in EARLIER_NAMES:
             logger.warning("an extension was renamed", extension=entry.actor, module=EARLIER_NAMES[module_name])
-    with named_files(), ExitStack() as ground:
+    with named_files(), ExitStack() as resources:
         durable = not config.unsafe.unsafe_no_fsync
         directory = take(config.member.data_dir, config.member.wal_dir, logger, durable=durable)
-        ground.callback(directory.close)
+        resources.callback(directory.close)
         is_new = not exists(directory.wal, PosixFileSystem())
         if is_new:
             config = discover_by_srv(config, logger)
@@ -247,28 +247,26 @@ def launch(
                 raise StartError("; ".join(str(fault) for fault in faults))
         elif discovers(config.clustering):
             logger.warning("discovery token is ignored since cluster already initialized; valid logs are found")
-        trace = tracing_of(config, ground)
+        trace = tracing_of(config, resources)
         new_token_provider(config.auth, clock, logger)  # invalid keys must prevent the start early
         transport = load_member_tls(config, logger)
         # Asked before this member listens: two members that start together must not wait for each other.
         found = ask_others(config, transport, logger) if is_new else None
-        doors = bind_listeners(config, transport, ground)
+        listeners = bind_listeners(config, transport, resources)
         if is_new:
             config = discover_by_token(config, StopToken(given_up), logger)
         files = PosixFileSystem() if durable else UnsyncedFileSystem()
-        stands_on = BootstrapEnv(files, partial(open_leveldb, durable=durable), Random(), found=found)
-        booted = bootstrap_storage(
-            config, directory, stands_on if fittings is None else fittings.ground(stands_on), logger
-        )
-        ground.callback(booted.applier.close)
+        env = BootstrapEnv(files, partial(open_leveldb, durable=durable), Random(), found=found)
+        booted = bootstrap_storage(config, directory, env if injector is None else injector.bootstrap_env(env), logger)
+        resources.callback(booted.applier.close)
         log_bootstrap_result(booted, logger)
         ticker = Ticker(clock, config.member.heartbeat_interval_ms / 1000.0)
         outside = Environment(
-            host if fittings is None else fittings.host(host),
+            host if injector is None else injector.host(host),
             ticker,
             clock,
-            doors,
-            disk_of(directory, config, logger, ground),
+            listeners,
+            disk_of(directory, config, logger, resources),
             logger,
             SystemRandom(),
             partial(process_samples, config, MemberId(booted.metadata.node_id), host),
@@ -281,7 +279,7 @@ def launch(
             host.abandon()  # stop the actors that run already
             raise
         ticker.start()
-        return RunningMember(config, logger, host, ticker, node, ground.pop_all())
+        return RunningMember(config, logger, host, ticker, node, resources.pop_all())
 
 
 @contextmanager
@@ -295,15 +293,15 @@ def named_files() -> Iterator[None]:
         raise StartError(f"cannot use {error.filename}: {error.strerror}") from error
 
 
-def tracing_of(config: Config, ground: ExitStack) -> StartSpan | None:
-    """Return the function that starts spans, if tracing is enabled.  *ground* sends the remaining ones at the end."""
+def tracing_of(config: Config, resources: ExitStack) -> StartSpan | None:
+    """Return the function that starts spans, if tracing is enabled.  *resources* flushes them at the end."""
     if not config.tracing.enable_distributed_tracing:
         return None
     try:
         trace, end = start_tracing(config.tracing)
     except NoTracing as error:
         raise StartError(str(error)) from None
-    ground.callback(end)
+    resources.callback(end)
     return trace
 
 
@@ -333,11 +331,11 @@ def others_urls(config: Config) -> list[str]:
     return [str(url) for member in config.clustering.initial_cluster if member.name != name for url in member.peer_urls]
 
 
-def bind_listeners(config: Config, transport: MemberTls, ground: ExitStack) -> Listeners:
-    """Open all listening sockets.  *ground* closes those that are still open at the end."""
+def bind_listeners(config: Config, transport: MemberTls, resources: ExitStack) -> Listeners:
+    """Open all listening sockets.  *resources* closes those that are still open at the end."""
 
     def opened(url: Url) -> socket.socket:
-        return ground.enter_context(listen(url, reuse_port=config.member.socket_reuse_port))
+        return resources.enter_context(listen(url, reuse_port=config.member.socket_reuse_port))
 
     native = config.own.engine == "native"
     peers = [PeerListener(opened(url), peer_security(config, url, transport)) for url in config.member.listen_peer_urls]
@@ -407,12 +405,12 @@ class FutureRef:
 
 
 def disk_of(
-    directory: DataDirectory, config: Config, logger: structlog.stdlib.BoundLogger, ground: ExitStack
+    directory: DataDirectory, config: Config, logger: structlog.stdlib.BoundLogger, resources: ExitStack
 ) -> DiskEnv:
-    """Return the disk interface of the actors.  *ground* releases it."""
+    """Return the disk interface of the actors.  *resources* releases it."""
     kernels = probe_backend(directory.wal) if config.own.log_sync == "kernel" else None
     background_sync = kernels or BackgroundSync(THREAD)
-    ground.callback(background_sync.release)
+    resources.callback(background_sync.release)
     logger.info("method of log syncs", made_by=background_sync.name)
     return DiskEnv(lambda view: Export(view, directory.snap), background_sync)
 

@@ -135,7 +135,7 @@ def make_app(cluster: Cluster) -> FastAPI:
 
     @app.exception_handler(CommandError)
     @app.exception_handler(TimeoutError)
-    async def tell_failure(_request: Request, error: Exception) -> Response:
+    async def report_failure(_request: Request, error: Exception) -> Response:
         return JSONResponse({"detail": str(error)}, 503)
 
     def find(name: str) -> Node:

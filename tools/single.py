@@ -30,8 +30,8 @@ run it again: the key is still there.
 def main(config_file: str) -> None:
     """Become a member with the settings in *config_file*."""
     folder = tempfile.TemporaryDirectory(prefix="actcd-")
-    told = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
-    told.bind(path := f"{folder.name}/notify")
+    notifications = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+    notifications.bind(path := f"{folder.name}/notify")
     member = os.getpid()
     child = os.fork()
     if child:
@@ -39,18 +39,18 @@ def main(config_file: str) -> None:
         command = [sys.executable, "-m", "actcd", "--config-file", config_file]
         os.execve(sys.executable, command, {**os.environ, "NOTIFY_SOCKET": path})
     if not os.fork():  # a grandchild, because the member would never wait for a child
-        with folder, told:
-            print_first_steps(told, member)
+        with folder, notifications:
+            print_first_steps(notifications, member)
     os._exit(0)
 
 
-def print_first_steps(told: socket.socket, member: int) -> None:
+def print_first_steps(notifications: socket.socket, member: int) -> None:
     """Print the first steps when the process *member* is ready; return when it has ended."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C is for the member, which logs that it stops
-    told.settimeout(POLL_S)
+    notifications.settimeout(POLL_S)
     while is_running(member):
         try:
-            state = told.recv(64)
+            state = notifications.recv(64)
         except TimeoutError:
             continue
         if state == READY:

@@ -80,7 +80,7 @@ class BackgroundSync:
         """Let the running loop detect the end of syncs, and call *ended* for each."""
         self.ended = ended
         self._loop = asyncio.get_running_loop()
-        self._loop.add_reader(self._context.fileno, self.look)
+        self._loop.add_reader(self._context.fileno, self.poll)
 
     def begin(self, descriptor: int) -> None:
         """Start to make everything durable that has been written to *descriptor*.
@@ -100,9 +100,9 @@ class BackgroundSync:
             self._operation = None
             raise OSError(f"{self.name}: {error}") from error
         if self._over and self._loop is not None:  # finished immediately, which the descriptor does not signal
-            self._loop.call_soon(self.look)
+            self._loop.call_soon(self.poll)
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Call *ended* if the sync has finished."""
         with suppress(BlockingIOError):
             self._context.poll()
@@ -122,7 +122,7 @@ class BackgroundSync:
             while not self._over and time.monotonic() < until_s:
                 os.sched_yield()
                 process_events()
-        self.look()
+        self.poll()
         readable: select.poll | None = None
         while self.busy:
             if readable is None:
@@ -130,7 +130,7 @@ class BackgroundSync:
                 readable.register(self._context.fileno, select.POLLIN)
             if not readable.poll(timeout_s * 1000):
                 return False
-            self.look()
+            self.poll()
         return True
 
     def close(self) -> None:

@@ -43,10 +43,10 @@ class AuditQueue:
     def flush(self, dispatcher: ExtensionDispatcher) -> None:
         """Send all queued calls to the extension, unless it is still processing the previous message."""
         if self._in_transit is None and (self._calls or self._lost):
-            told = self._in_transit = ObservedCalls(tuple(self._calls), self._lost)
+            observed = self._in_transit = ObservedCalls(tuple(self._calls), self._lost)
             self._calls.clear()
             self._calls_bytes = self._lost = 0
-            dispatcher.tell(TrackedMessage(lambda: told))
+            dispatcher.tell(TrackedMessage(lambda: observed))
 
     def acknowledge(self) -> None:
         """Record that the extension has processed the last message."""

@@ -74,18 +74,18 @@ class IncomingRequests:
         if len(self._asked) >= ASKED_MAX or self._asked_bytes >= ASKED_BYTES_MAX:
             return False
         ticket = next(self._tickets)
-        told: PageRequest | RpcRequest
+        forwarded: PageRequest | RpcRequest
         if isinstance(message, HttpRequestReceived):
-            told = PageRequest(ticket, message.request, message.identity, message.rules, message.is_local)
+            forwarded = PageRequest(ticket, message.request, message.identity, message.rules, message.is_local)
             size_bytes = len(message.request.body)
             self._asked[ticket] = (message.responder, size_bytes)
         else:
             call = message.call
-            told = RpcRequest(ticket, call.method, message.payload, call.peer, message.identity)
+            forwarded = RpcRequest(ticket, call.method, message.payload, call.peer, message.identity)
             size_bytes = len(message.payload)
             self._asked[ticket] = (call, size_bytes)
         self._asked_bytes += size_bytes
-        self._dispatcher.tell(TrackedMessage(lambda: told))
+        self._dispatcher.tell(TrackedMessage(lambda: forwarded))
         return True
 
     def answer(self, message: SendResponse) -> None:

@@ -161,7 +161,7 @@ def deliver(actor: NodeActor[Any], envelope: Envelope[Any]) -> None:
         return
     try:
         response = actor._handle_receive(envelope.message)  # noqa: SLF001
-    except Exception:  # noqa: BLE001 - NodeActor has told the fatal hook; a caller that asked must not wait for ever
+    except Exception:  # noqa: BLE001 - NodeActor has called the fatal hook; a caller of ask() must not hang
         if envelope.reply_to is None:
             fail(actor)
             return

@@ -176,7 +176,7 @@ class LoopDispatcher:
             mailboxes = [TracedMailbox(inbox.load, inbox.queue) for inbox in self._inboxes]
             self.trace = MessageTrace(mailboxes, self.loop.time, self._end_trace)
             self._renew_handles()
-        self.trace.look()
+        self.trace.prolong()
         return self.trace
 
     def _end_trace(self) -> None:

@@ -51,7 +51,7 @@ class MessageTrace:
         self._now_s = now_s
         self._end = end
         self._ends_s = 0.0
-        self.look()
+        self.prolong()
         self._handling: ActorStats | None = None
         """The actor whose message is being handled."""
 
@@ -76,7 +76,7 @@ class MessageTrace:
 
         return take
 
-    def look(self) -> None:
+    def prolong(self) -> None:
         """Continue for another LOOK_S."""
         self._ends_s = self._now_s() + LOOK_S
 

@@ -182,7 +182,7 @@ def assemble(
     endpoints = list(plan.upstream.endpoints)
     random.SystemRandom().shuffle(endpoints)
 
-    def tell_ready() -> None:
+    def report_ready() -> None:
         host_name, port = plan.sockets[0].getsockname()[:2]
         logger.info("started gRPC proxy", address=f"{host_name}:{port}")
         logger.info("ready to serve client requests")
@@ -219,7 +219,7 @@ def assemble(
             fetch_metrics=partial(fetch_page, endpoints, "/metrics", plan.fetching),
             make_engine=make_engine,
             clock=clock,
-            opened=(lambda: None) if for_pages else tell_ready,
+            opened=(lambda: None) if for_pages else report_ready,
             logger=logger.bind(actor="front"),
         )
 

@@ -57,7 +57,7 @@ def plan(config: Config, logger: structlog.stdlib.BoundLogger, stopped: Callable
     """
     transport = load_member_tls(config, logger)
     peers = [str(url) for member in config.clustering.initial_cluster for url in member.peer_urls]
-    told = False
+    is_logged = False
     while True:
         found = fetch_remote_cluster(peers, transport.dialling)
         urls = [] if found is None else [url for member in found.members for url in member.client_urls]
@@ -65,8 +65,8 @@ def plan(config: Config, logger: structlog.stdlib.BoundLogger, stopped: Callable
             break
         if stopped():
             return None
-        if not told:
-            told = True
+        if not is_logged:
+            is_logged = True
             logger.warning("no peer has returned the client URLs of the members; retrying", peers=peers)
         time.sleep(RETRY_S)
     secure_members = any(url.startswith(("https://", "unixs://")) for url in urls)

@@ -268,8 +268,8 @@ def _settle_members(store: Store, log: MemberLog) -> None:
         noted = decode_conf_state(store.bucket_get(Bucket.META, b"confState"))
         if store.bucket_get(Bucket.META, STORAGE_VERSION) is None:
             applied = [entry for entry in log.entries if entry.index <= store.applied_index]
-            told = membership_from_log(log.snapshot, applied)
-            members, conf_state = told.cluster.members, told.conf_state
+            replayed = membership_from_log(log.snapshot, applied)
+            members, conf_state = replayed.cluster.members, replayed.conf_state
         else:
             members, conf_state = list(listed.values()), noted
     except (DecodeError, MalformedMember, ValueError) as error:

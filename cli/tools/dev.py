@@ -37,13 +37,13 @@ def _serve(given: Given) -> None:
         raise BadArguments(str(error)) from error
     with members as cluster, ControlServer(cluster, given[CONTROL]) as control:
         endpoints = ",".join(node.url for node in cluster.nodes)
-        told = {"ACTCD_CONTROL": control.url, "ETCD_ENDPOINTS": endpoints}
+        variables = {"ACTCD_CONTROL": control.url, "ETCD_ENDPOINTS": endpoints}
         if given.program:
-            ran = subprocess.run(given.program, env={**os.environ, **told}, check=False)  # noqa: S603 - its user's own
+            ran = subprocess.run(given.program, env={**os.environ, **variables}, check=False)  # noqa: S603 - its user's own
             sys.exit(ran.returncode)
         # Not for programs: etcdctl fails if a variable and a flag contradict each other.
-        told["ETCDCTL_ENDPOINTS"] = endpoints
-        put_line("\n".join(f"export {name}={value}" for name, value in told.items()))
+        variables["ETCDCTL_ENDPOINTS"] = endpoints
+        put_line("\n".join(f"export {name}={value}" for name, value in variables.items()))
         sys.stdout.flush()
         with suppress(KeyboardInterrupt):
             signal.pause()

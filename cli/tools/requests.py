@@ -47,7 +47,7 @@ def request_name(entry: Entry) -> str:
 def describe_request(entry: Entry, *, values: bool) -> str:
     """Return a description of the request in *entry*, in one line."""
     if entry.type is not EntryType.NORMAL:
-        return _told_change(entry)
+        return _describe_change(entry)
     if not entry.data:
         return "noop"
     old = v2_request(entry.data)
@@ -76,10 +76,10 @@ def _request(data: bytes) -> InternalRaftRequest | None:
         return None
 
 
-def _told_change(entry: Entry) -> str:
+def _describe_change(entry: Entry) -> str:
     try:
         if entry.type is EntryType.CONF_CHANGE:
-            return _told_single(decode_conf_change(entry.data))
+            return _describe_single(decode_conf_change(entry.data))
         change = decode_conf_change_v2(entry.data)
     except ValueError:
         return f"??? ({len(entry.data)} bytes)"
@@ -87,7 +87,7 @@ def _told_change(entry: Entry) -> str:
     return f"transition={change.transition.name} [{steps}]"
 
 
-def _told_single(change: ConfChange) -> str:
+def _describe_single(change: ConfChange) -> str:
     context = f" context={change.context.decode(errors='backslashreplace')}" if change.context else ""
     return f"method={_method(change.type)} id={change.node_id:x}{context}"
 

@@ -44,7 +44,7 @@ class DiskSpaceMonitor:
         self._reserve_bytes_max = reserve_bytes_max
         self._grows = self._takes_entries = True
 
-    def look(
+    def update(
         self,
         *,
         store_bytes: int,

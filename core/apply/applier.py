@@ -491,11 +491,11 @@ class Applier:
         return self._header() + DowngradeResponse(version=cluster.version.rpartition(".")[0]).SerializeToString()
 
     def _apply_v2(self, request: V2Request) -> None:
-        told = decode_v2_request(request)
-        if isinstance(told, Attributes):
-            self._note_attributes(told.member, told.name, told.client_urls)
-        elif isinstance(told, ClusterVersion):
-            self._note_version(told.version)
+        decoded = decode_v2_request(request)
+        if isinstance(decoded, Attributes):
+            self._note_attributes(decoded.member, decoded.name, decoded.client_urls)
+        elif isinstance(decoded, ClusterVersion):
+            self._note_version(decoded.version)
 
     def _apply_conf_change(self, entry: Entry) -> None:
         change = simplified(self._decode_change(entry))

@@ -47,10 +47,10 @@ def discover_by_srv(config: Config, logger: structlog.stdlib.BoundLogger) -> Con
     return config._replace(clustering=clustering._replace(initial_cluster=cluster))
 
 
-def discover_by_token(config: Config, patience: CancellationToken, logger: structlog.stdlib.BoundLogger) -> Config:
+def discover_by_token(config: Config, cancellation: CancellationToken, logger: structlog.stdlib.BoundLogger) -> Config:
     """Return *config* with the cluster from the discovery service, and the token for its ids.
 
-    Waits until enough members have registered.  Raises ClusterDiscoveryError, and Cancelled if *patience* ends the
+    Waits until enough members have registered.  Raises ClusterDiscoveryError, and Cancelled if *cancellation* ends the
     wait.
     """
     clustering = config.clustering
@@ -60,12 +60,12 @@ def discover_by_token(config: Config, patience: CancellationToken, logger: struc
 
     urls = sorted(str(url) for url in clustering.initial_advertise_peer_urls)
     try:
-        registry, token = _registry(clustering, patience)
+        registry, token = _registry(clustering, cancellation)
     except ValueError as error:
         raise ClusterDiscoveryError(f"cannot connect to the discovery service: {error}") from error
     own = Member.new(config.member.name, urls, token)
     logger.info("bootstrapping cluster using discovery", registry=registry.name)
-    meeting = ClusterDiscovery(registry, own.hex_id, patience, logger)
+    meeting = ClusterDiscovery(registry, own.hex_id, cancellation, logger)
     try:
         cluster = meeting.join(",".join(f"{config.member.name}={url}" for url in urls))
     except DiscoveryFailed as failed:
@@ -79,12 +79,12 @@ def discover_by_token(config: Config, patience: CancellationToken, logger: struc
 NEW_TOKEN = "Do not reuse discovery token; generate a new one to bootstrap a cluster"  # noqa: S105 - advice
 
 
-def _registry(clustering: Clustering, patience: CancellationToken) -> tuple[Registry, str]:
+def _registry(clustering: Clustering, cancellation: CancellationToken) -> tuple[Registry, str]:
     """Return the registry, and the value that replaces initial-cluster-token in the computation of ids, as in etcd."""
     if clustering.discovery:
         from actcd.daemon.discovery.v2 import V2Registry  # only needed for a discovery service
 
-        return V2Registry(clustering.discovery, clustering.discovery_proxy, patience), clustering.discovery
+        return V2Registry(clustering.discovery, clustering.discovery_proxy, cancellation), clustering.discovery
     from actcd.daemon.discovery.v3 import Secure, Service, V3Registry
 
     user, _, password = clustering.discovery_user.partition(":")
@@ -108,7 +108,7 @@ def _registry(clustering: Clustering, patience: CancellationToken) -> tuple[Regi
         send_bytes_max=clustering.discovery_max_request_bytes,
         receive_bytes_max=clustering.discovery_max_receive_bytes,
     )
-    return V3Registry(service, clustering.discovery_token, patience), clustering.discovery_token
+    return V3Registry(service, clustering.discovery_token, cancellation), clustering.discovery_token
 
 
 def _advice(failure: str, config: Config) -> str:

@@ -90,12 +90,12 @@ async def _with_versions(found: RemoteCluster, client: PeerClient, timeout_s: fl
     started = [member for member in found.members if member.started]
     pages = await asyncio.gather(*(_ask_member(member, "/version", client, timeout_s) for member in started))
     # The response needs a majority, which does not exist until a second member has started.
-    patience_s = min(timeout_s, DOWNGRADE_TIMEOUT_S)
+    downgrade_timeout_s = min(timeout_s, DOWNGRADE_TIMEOUT_S)
     downgrades = await asyncio.gather(
-        *(_ask_member(member, "/downgrade/enabled", client, patience_s) for member in started)
+        *(_ask_member(member, "/downgrade/enabled", client, downgrade_timeout_s) for member in started)
     )
-    told = [_told(page) for page in pages if page is not None]
-    return found._replace(versions=tuple(filter(None, told)), downgrades=b"true" in downgrades)
+    reported = [_cluster_version_in(page) for page in pages if page is not None]
+    return found._replace(versions=tuple(filter(None, reported)), downgrades=b"true" in downgrades)
 
 
 async def _ask_member(member: Member, path: str, client: PeerClient, timeout_s: float) -> bytes | None:
@@ -109,12 +109,12 @@ async def _ask_member(member: Member, path: str, client: PeerClient, timeout_s: 
     return None
 
 
-def _told(page: bytes) -> str:
+def _cluster_version_in(page: bytes) -> str:
     try:
-        told = json.loads(page)["etcdcluster"]
+        reported = json.loads(page)["etcdcluster"]
     except (ValueError, TypeError, KeyError, RecursionError):
         return ""
-    return told if isinstance(told, str) else ""
+    return reported if isinstance(reported, str) else ""
 
 
 def expect_compatible(found: RemoteCluster, server_version: str = SERVER_VERSION) -> None:
@@ -127,9 +127,9 @@ def expect_compatible(found: RemoteCluster, server_version: str = SERVER_VERSION
     own = Version.parse(server_version).release
     newest = own._replace(minor=own.minor + 1) if found.downgrades else own
     oldest = own if found.downgrades else Version.parse(MIN_CLUSTER_VERSION)
-    told = [version for version in map(_version, found.versions or ()) if version is not None]
-    if not told or not all(oldest <= version <= newest for version in told):
-        shown = ", ".join(sorted({str(version) for version in told})) or "unknown, because no member reports one"
+    reported = [version for version in map(_version, found.versions or ()) if version is not None]
+    if not reported or not all(oldest <= version <= newest for version in reported):
+        shown = ", ".join(sorted({str(version) for version in reported})) or "unknown, because no member reports one"
         raise JoinError(
             f"incompatible with current running cluster: its version is {shown}, and {server_version} supports "
             f"{oldest} to {newest}"

@@ -120,34 +120,34 @@ class _Recovered(NamedTuple):
 
 
 def bootstrap_storage(
-    config: Config, directory: DataDirectory, ground: BootstrapEnv, logger: structlog.stdlib.BoundLogger
+    config: Config, directory: DataDirectory, env: BootstrapEnv, logger: structlog.stdlib.BoundLogger
 ) -> BootstrappedServer:
     """Open or create everything in *directory*.
 
     Raises BootstrapError, WalError or StorageError if the data is unusable.
     """
-    reserve = BallastFile(directory.reserve, ground.fs)
+    reserve = BallastFile(directory.reserve, env.fs)
     reserve.give_up()  # on a full disk, the start needs this space
-    snapshots = Snapshotter(directory.snap, ground.fs, config.member.max_snapshots)
+    snapshots = Snapshotter(directory.snap, env.fs, config.member.max_snapshots)
     snapshots.clear_unfinished()
-    restarted = exists(directory.wal, ground.fs)
+    restarted = exists(directory.wal, env.fs)
     if restarted:
-        recovered = _recover(directory.wal, ground, snapshots, config.member.max_wals, logger)
+        recovered = _recover(directory.wal, env, snapshots, config.member.max_wals, logger)
     else:
-        if ground.fs.exists(directory.db):
+        if env.fs.exists(directory.db):
             raise BootstrapError(
                 f"{directory.db} contains a store, but {directory.wal} contains no write-ahead log: it was lost or "
                 "moved, or a restore was interrupted. Put the log back, or start with an empty data directory"
             )
-        recovered = _begin(config, directory.wal, ground)
+        recovered = _begin(config, directory.wal, env)
     with ExitStack() as opened:
         opened.callback(recovered.wal.close)
-        backend = ground.open_backend(directory.db, reserve.give_up)
+        backend = env.open_backend(directory.db, reserve.give_up)
         opened.callback(backend.close)
         defragment(backend, config.features.bootstrap_defrag_threshold_megabytes, logger)
         try:
             booted = _stand_up(
-                config, directory, ground, logger, recovered, backend, snapshots, reserve, restarted=restarted
+                config, directory, env, logger, recovered, backend, snapshots, reserve, restarted=restarted
             )
         except (DecodeError, MalformedMember, ValueError) as error:
             raise BootstrapError(
@@ -161,7 +161,7 @@ def bootstrap_storage(
 def _stand_up(
     config: Config,
     directory: DataDirectory,
-    ground: BootstrapEnv,
+    env: BootstrapEnv,
     logger: structlog.stdlib.BoundLogger,
     recovered: _Recovered,
     backend: Backend,
@@ -170,9 +170,9 @@ def _stand_up(
     *,
     restarted: bool,
 ) -> BootstrappedServer:
-    store = _taken_over(Store.open(backend), recovered, directory.snap, ground.fs, logger)
+    store = _taken_over(Store.open(backend), recovered, directory.snap, env.fs, logger)
     _check_continuity(store, recovered, directory)
-    discard_received(directory.snap, fs=ground.fs)
+    discard_received(directory.snap, fs=env.fs)
     if needs_check(backend):
         logger.info("checking a store that has the first layout")
         revived_count = remove_revived(backend)
@@ -204,7 +204,7 @@ def _stand_up(
         recovered.hard_state,
         applier.conf_state,
         Index(store.applied_index),
-        ground.random,
+        env.random,
     )
     return BootstrappedServer(
         metadata,
@@ -215,11 +215,11 @@ def _stand_up(
         applier,
         restarted,
         recovered.known,
-        ground.fs,
+        env.fs,
         directory.snap,
-        DiskSpaceMonitor(ground.segment_size_bytes // 4, ground.segment_size_bytes * 2),
+        DiskSpaceMonitor(env.segment_size_bytes // 4, env.segment_size_bytes * 2),
         reserve,
-        partial(ground.fs.free_bytes, directory.wal),
+        partial(env.fs.free_bytes, directory.wal),
     )
 
 
@@ -236,15 +236,15 @@ def defragment(backend: Backend, threshold_megabytes: int, logger: structlog.std
     logger.info("finished defragmenting directory", before_bytes=before_bytes, after_bytes=backend.size_bytes())
 
 
-def _begin(config: Config, folder: Path, ground: BootstrapEnv) -> _Recovered:
+def _begin(config: Config, folder: Path, env: BootstrapEnv) -> _Recovered:
     if config.clustering.initial_cluster_state == "existing":
-        return _join(config, folder, ground)
+        return _join(config, folder, env)
     token = config.clustering.initial_cluster_token
     members = [
         Member.new(each.name, [str(url) for url in each.peer_urls], token) for each in config.clustering.initial_cluster
     ]
     local = next(member for member in members if member.name == config.member.name)
-    expect_new(local, ground.found)
+    expect_new(local, env.found)
     metadata = Metadata(local.id, cluster_id_of([member.id for member in members]))
     start = bootstrap(
         {
@@ -253,14 +253,14 @@ def _begin(config: Config, folder: Path, ground: BootstrapEnv) -> _Recovered:
         }
     )
     # Write them in one piece.  A member with an incomplete first part of the log would never get the rest.
-    wal = _new_log(config, folder, ground, metadata, start.entries, start.hard_state)
+    wal = _new_log(config, folder, env, metadata, start.entries, start.hard_state)
     known = {member.id: member.peer_urls for member in members}
     return _Recovered(metadata, wal, start.hard_state, start.entries, (Index(0), Term(0)), known)
 
 
-def _join(config: Config, folder: Path, ground: BootstrapEnv) -> _Recovered:
+def _join(config: Config, folder: Path, env: BootstrapEnv) -> _Recovered:
     """Create a log that contains only the ids.  The leader sends everything else."""
-    found = ground.found
+    found = env.found
     local = match_member_id(
         config.clustering.initial_cluster, config.member.name, found, resolve, RELEASES[config.own.emulated_version]
     )
@@ -268,7 +268,7 @@ def _join(config: Config, folder: Path, ground: BootstrapEnv) -> _Recovered:
     if Cluster(found.members, learners_max=config.features.max_learners).has_too_many_learners:
         raise BootstrapError(TOO_MANY_LEARNERS)
     nothing = HardState(Term(0), NO_NODE, Index(0))
-    wal = _new_log(config, folder, ground, Metadata(local, found.id), (), nothing)
+    wal = _new_log(config, folder, env, Metadata(local, found.id), (), nothing)
     known = {member.id: member.peer_urls for member in found.members}
     return _Recovered(Metadata(local, found.id), wal, nothing, (), (Index(0), Term(0)), known)
 
@@ -276,27 +276,27 @@ def _join(config: Config, folder: Path, ground: BootstrapEnv) -> _Recovered:
 def _new_log(
     config: Config,
     folder: Path,
-    ground: BootstrapEnv,
+    env: BootstrapEnv,
     metadata: Metadata,
     entries: Sequence[Entry],
     hard_state: HardState,
 ) -> WriteAheadLog:
     return WriteAheadLog.create(
         folder,
-        ground.fs,
+        env.fs,
         metadata,
         entries=entries,
         hard_state=hard_state,
-        segment_size_bytes=ground.segment_size_bytes,
+        segment_size_bytes=env.segment_size_bytes,
         max_wals=config.member.max_wals,
     )
 
 
 def _recover(
-    folder: Path, ground: BootstrapEnv, snapshots: Snapshotter, max_wals: int, logger: structlog.stdlib.BoundLogger
+    folder: Path, env: BootstrapEnv, snapshots: Snapshotter, max_wals: int, logger: structlog.stdlib.BoundLogger
 ) -> _Recovered:
     wal, replay, start, newest = recover(
-        folder, ground.fs, snapshots, segment_size_bytes=ground.segment_size_bytes, max_wals=max_wals
+        folder, env.fs, snapshots, segment_size_bytes=env.segment_size_bytes, max_wals=max_wals
     )
     if replay.cut is not None:
         logger.warning(

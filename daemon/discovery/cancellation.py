@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-LOOK_UP_S = 0.1
+STOP_POLL_S = 0.1
 """Interval at which a stop is checked for."""
 
 
@@ -44,9 +44,9 @@ class StopToken:
         """Sleep.  Raises Cancelled."""
         end_s = time.monotonic() + seconds
         while (left_s := end_s - time.monotonic()) > 0:
-            self._look_up()
-            time.sleep(min(left_s, LOOK_UP_S))
-        self._look_up()
+            self._raise_if_stopped()
+            time.sleep(min(left_s, STOP_POLL_S))
+        self._raise_if_stopped()
 
     def wait_for(self, work: Callable[[], T]) -> T:
         """Return the result of *work*, or raise its exception.  Raises Cancelled."""
@@ -61,15 +61,15 @@ class StopToken:
 
         threading.Thread(target=run, name="Discovery", daemon=True).start()
         while True:
-            self._look_up()
+            self._raise_if_stopped()
             try:
-                value, error = outcome.get(timeout=LOOK_UP_S)
+                value, error = outcome.get(timeout=STOP_POLL_S)
             except queue.Empty:
                 continue
             if error is not None:
                 raise error
             return value  # type: ignore[return-value]  # the result of work
 
-    def _look_up(self) -> None:
+    def _raise_if_stopped(self) -> None:
         if self._is_stopped():
             raise Cancelled

@@ -90,14 +90,14 @@ class ClusterDiscovery:
     registry: Registry
     own: str
     """Id of this member, in hexadecimal."""
-    patience: CancellationToken
+    cancellation: CancellationToken
     logger: structlog.stdlib.BoundLogger
     _retries: int = field(default=0, init=False)
 
     def join(self, contents: str) -> tuple[InitialMember, ...]:
         """Register, wait for the other members, and return the cluster.
 
-        Raises DiscoveryFailed, and Cancelled if *patience* ends the wait.
+        Raises DiscoveryFailed, and Cancelled if *cancellation* ends the wait.
         """
         self._checked()
         self._register(contents)
@@ -158,7 +158,7 @@ class ClusterDiscovery:
             backoff_s=backoff_s,
             error=str(unavailable),
         )
-        self.patience.sleep(backoff_s)
+        self.cancellation.sleep(backoff_s)
 
 
 def backoff_after_s(retries: int) -> float:

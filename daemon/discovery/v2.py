@@ -51,7 +51,7 @@ class Answer(NamedTuple):
 class V2Registry:
     """The registry behind a discovery URL.  For a single thread."""
 
-    def __init__(self, url: str, proxy: str, patience: CancellationToken) -> None:
+    def __init__(self, url: str, proxy: str, cancellation: CancellationToken) -> None:
         """Create it with a *url* and *proxy* that the configuration has validated.  *proxy* may be empty."""
         parts = urlsplit(url)
         self.name = url
@@ -59,7 +59,7 @@ class V2Registry:
         self._address = (parts.hostname or "", parts.port or (443 if self._secure else 80))
         self._token = "/" + parts.path.strip("/")
         self._proxy = urlsplit(proxy if "://" in proxy else f"http://{proxy}") if proxy else None
-        self._patience = patience
+        self._cancellation = cancellation
 
     def size(self) -> str | None:
         """Return the required number of members."""
@@ -117,7 +117,7 @@ class V2Registry:
         target = quote(self._token + path) + (f"?{urlencode(query)}" if query else "")
         body = None if form is None else urlencode(form)
         try:
-            return self._patience.wait_for(lambda: self._exchange(method, target, body, timeout_s))
+            return self._cancellation.wait_for(lambda: self._exchange(method, target, body, timeout_s))
         except (OSError, http.client.HTTPException) as error:
             raise Unavailable(str(error) or type(error).__name__) from error
 

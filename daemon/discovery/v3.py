@@ -95,12 +95,12 @@ class Service(NamedTuple):
 class V3Registry:
     """A registry in an etcd.  For a single thread."""
 
-    def __init__(self, service: Service, token: str, patience: CancellationToken) -> None:
+    def __init__(self, service: Service, token: str, cancellation: CancellationToken) -> None:
         """Connect on the first call.  Raises ValueError for an invalid endpoint."""
         self.name = ",".join(service.endpoints)
         self._root = f"{PREFIX}/{token.strip('/')}"
         self._members = f"{self._root}/members/".encode()
-        self._patience = patience
+        self._cancellation = cancellation
         self._send_bytes_max = service.send_bytes_max or SEND_BYTES_MAX
         self._receive_bytes_max = service.receive_bytes_max
         login = Login()
@@ -160,6 +160,6 @@ class V3Registry:
     def _ask(self, question: Callable[[], T]) -> T:
         """Wait for the response.  A signal interrupts the wait."""
         try:
-            return self._patience.wait_for(question)
+            return self._cancellation.wait_for(question)
         except EtcdError as error:
             raise Unavailable(str(error)) from error

@@ -52,11 +52,11 @@ class FailpointInjector:
     def __init__(self, points: Failpoints) -> None:
         self._points = points
 
-    def ground(self, ground: BootstrapEnv) -> BootstrapEnv:
-        """Return *ground* with failpoints in its interfaces."""
-        points, opened = self._points, ground.open_backend
-        files: Any = FailpointFileSystem(ground.fs, points)
-        return ground._replace(fs=files, open_backend=lambda *given: with_failpoints(opened(*given), points))
+    def bootstrap_env(self, env: BootstrapEnv) -> BootstrapEnv:
+        """Return *env* with failpoints in its interfaces."""
+        points, opened = self._points, env.open_backend
+        files: Any = FailpointFileSystem(env.fs, points)
+        return env._replace(fs=files, open_backend=lambda *given: with_failpoints(opened(*given), points))
 
     def host(self, host: ActorSystem) -> ActorSystem:
         """Return *host* with failpoints in front of actors."""
@@ -173,15 +173,15 @@ class FailpointBackend(ObjectProxy):
 
     def _names(self, changes: Sequence[tuple[bytes, bytes | None]]) -> tuple[Names, Names]:
         """Return the failpoints before and after a write of *changes*."""
-        told = dict(changes)
-        if told.get(APPLIED_INDEX, b"") is None:
+        by_key = dict(changes)
+        if by_key.get(APPLIED_INDEX, b"") is None:
             self._installing = True
             return ("raftBeforeApplySnap", "installBeforeWrite"), ("installAfterWrite", "applyBeforeOpenSnapshot")
         if self._installing:
             return ("installBeforeWrite",), ("installAfterWrite",)
         purposes = [
-            (SCHEDULED in told, "compact{}CommitScheduledCompact"),
-            (FINISHED in told, "compact{}SetFinishedCompact"),
+            (SCHEDULED in by_key, "compact{}CommitScheduledCompact"),
+            (FINISHED in by_key, "compact{}SetFinishedCompact"),
             (any(value is None and key.startswith(RECORDS) for key, value in changes), "compact{}CommitBatch"),
         ]
         names = [name for applies, name in purposes if applies] or ["{}Commit"]

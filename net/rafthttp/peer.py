@@ -184,7 +184,7 @@ class Peer:
         if answer.status == HTTPStatus.NO_CONTENT:
             self._logged -= {"post", CLUSTER_ID_MISMATCH}
         elif answer.status == HTTPStatus.FORBIDDEN and b"removed" in answer.body:
-            self._links.told_removed(self.member)
+            self._links.report_removal(self.member)
         else:
             text = answer.body[:200].decode(errors="replace").strip()
             self._log_rejection("post", answer.status, text, answer.headers)
@@ -307,7 +307,7 @@ class Peer:
             return
         self._url_at += 1
         if stream.status == HTTPStatus.GONE:
-            self._links.told_removed(self.member)
+            self._links.report_removal(self.member)
         elif stream.status == HTTPStatus.NOT_FOUND and stream.refusal == SENDER_NOT_FOUND:
             self._log_once(kind.value, "the peer does not know this member yet")
         else:

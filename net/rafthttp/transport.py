@@ -45,7 +45,7 @@ class TransportHandler(Protocol):
     def unreachable(self, member: MemberId) -> None:
         """Handle the loss of a message to *member*."""
 
-    def told_removed(self) -> None:
+    def report_removal(self) -> None:
         """Handle a peer's statement that this member was removed from the cluster."""
 
     def activity_changed(self) -> None:
@@ -86,7 +86,7 @@ class RaftTransport:
         self._peers: dict[MemberId, Peer] = {}
         self._unknown: dict[MemberId, Peer] = {}
         self._removed: frozenset[MemberId] = frozenset()
-        self._told_removed = False
+        self._removal_reported = False
         self._refused: set[tuple[str, str]] = set()
 
     # -- members -------------------------------------------------------------------------------------------------------
@@ -147,12 +147,12 @@ class RaftTransport:
         """Report the loss of a message."""
         self._listener.unreachable(member)
 
-    def told_removed(self, member: MemberId) -> None:
+    def report_removal(self, member: MemberId) -> None:
         """Report, once, that *member* says that this member was removed from the cluster."""
-        if not self._told_removed:
-            self._told_removed = True
+        if not self._removal_reported:
+            self._removal_reported = True
             self.log.warning("a peer says that this member was removed", peer_id=f"{member:x}")
-            self._listener.told_removed()
+            self._listener.report_removal()
 
     def activity_changed(self) -> None:
         """Report that a peer became active or inactive."""

@@ -130,9 +130,9 @@ def decode_hash_response(status: int, body: bytes, revision: int) -> Answer:
     if status != HTTPStatus.OK:
         return PeerHashError(f"its response is {status} {text}", for_good=False)
     try:
-        told = json.loads(body)
-        made, at = told.get("hash", 0), told.get("hash_revision", revision)
-        compact_revision, current = told.get("compact_revision", 0), told.get("header", {}).get("revision", 0)
+        fields = json.loads(body)
+        made, at = fields.get("hash", 0), fields.get("hash_revision", revision)
+        compact_revision, current = fields.get("compact_revision", 0), fields.get("header", {}).get("revision", 0)
     except (ValueError, AttributeError, RecursionError):
         made = at = compact_revision = current = None
     if not all(type(number) is int for number in (made, at, compact_revision, current)):

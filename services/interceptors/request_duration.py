@@ -178,7 +178,9 @@ class RequestDurations:
 class _LongRead(ObservedCall):
     """A read that a worker answers.  Reads that the client cancels are not counted."""
 
-    def __init__(self, call: Call, now_s: Callable[[], float], end: Callable[..., None], since_s: float | None) -> None:
+    def __init__(
+        self, call: Call, now_s: Callable[[], float], end: Callable[[float, float, int], None], since_s: float | None
+    ) -> None:
         super().__init__(call)
         self._end = end
         self._began_s = now_s()

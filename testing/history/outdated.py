@@ -52,10 +52,10 @@ def _check_read(account: Account, call: Call, revision: int, floor: int, newest:
     It is correct if the keys had the same values at one of these revisions.
     """
     truth, key, range_end = account.truth, call.request.key, call.request.range_end
-    told = truth.range(key, range_end, revision)
+    returned = truth.range(key, range_end, revision)
     changes = truth.events(key, range_end, revision, newest)
     moments = [floor, *(changed for changed, _ in changes if changed > floor)]
-    if any(truth.range(key, range_end, moment) == told for moment in moments):
+    if any(truth.range(key, range_end, moment) == returned for moment in moments):
         return
     changed, change = next(each for each in reversed(changes) if each[0] <= floor)
     author = account.authors.get(changed)

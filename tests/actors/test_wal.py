@@ -66,7 +66,7 @@ class Kernel:
             raise OSError("not any more")
         self.busy = True
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Do nothing: the test completes the syncs."""
 
     def work(self, error: OSError | None = None) -> None:

@@ -20,8 +20,8 @@ PHASES: Final = (pb.NOSPACE, pb.CORRUPT, pb.NONE)
 """The last phase shows that each call is valid without an alarm, and that a cleared alarm forbids nothing."""
 
 
-class Ground(NamedTuple):
-    """What the request of a row may use in one phase: its own lease and name, and the id of another member."""
+class Setup(NamedTuple):
+    """Inputs for the request of a row in one phase: its own lease and name, and the id of another member."""
 
     lease: int
     name: str
@@ -34,7 +34,7 @@ class Row(NamedTuple):
 
     service: str
     method: str
-    make: Callable[[Ground], Any]
+    make: Callable[[Setup], Any]
     ends: tuple[str, str, str] = (OK, OK, OK)
     old: tuple[str, str, str] | None = None
     why: str = ""
@@ -49,7 +49,7 @@ def alike(end: str) -> tuple[str, str, str]:
     return end, end, end
 
 
-def auth(method: str, make: Callable[[Ground], Any], end: str = OK) -> Row:
+def auth(method: str, make: Callable[[Setup], Any], end: str = OK) -> Row:
     """Return a row of the Auth service. No alarm blocks it: it must stay possible to take permissions away."""
     return Row("auth", method, make, alike(end))
 
@@ -63,13 +63,13 @@ def read_permission(key: bytes) -> auth_pb2.Permission:
     return auth_pb2.Permission(permType=auth_pb2.Permission.READ, key=key)
 
 
-def url(ground: Ground, number: int) -> str:
+def url(setup: Setup, number: int) -> str:
     """Return an unused address. The id of a member is made from its address and the time in seconds."""
-    return f"http://127.0.0.1:{ground.lease // 1000 * 10 + number}"
+    return f"http://127.0.0.1:{setup.lease // 1000 * 10 + number}"
 
 
-def leads(ground: Ground) -> election_pb2.LeaderKey:
-    return election_pb2.LeaderKey(name=b"e", key=b"e/none", rev=1, lease=ground.lease)
+def leads(setup: Setup) -> election_pb2.LeaderKey:
+    return election_pb2.LeaderKey(name=b"e", key=b"e/none", rev=1, lease=setup.lease)
 
 
 _NO_STREAMS: Final = alike("UNIMPLEMENTED: unknown method RangeStream for service etcdserverpb.KV")
@@ -81,7 +81,7 @@ COMPOSED_WRITES: Final = (OK, _COMPOSED_CORRUPT, OK)
 
 TABLE: Final = (
     Row("kv", "Put", lambda _: pb.PutRequest(key=b"a", value=b"v"), GROWS),
-    Row("kv", "Put", lambda ground: pb.PutRequest(key=b"a", value=b"v", lease=ground.lease), GROWS),
+    Row("kv", "Put", lambda setup: pb.PutRequest(key=b"a", value=b"v", lease=setup.lease), GROWS),
     Row("kv", "Range", lambda _: pb.RangeRequest(key=b"a")),
     Row("kv", "Range", lambda _: pb.RangeRequest(key=b"a", serializable=True)),
     Row("kv", "RangeStream", lambda _: pb.RangeRequest(key=b"a"), old=_NO_STREAMS, why="it is new in 3.7"),
@@ -90,13 +90,13 @@ TABLE: Final = (
     Row("kv", "Txn", lambda _: txn(get(b"a"), compare=(b"a",))),
     Row("kv", "Txn", lambda _: txn(delete(b"a")), WRITES),
     Row("kv", "Txn", lambda _: txn(get(b"a"), failure=(put(b"a"),)), GROWS),
-    Row("kv", "Compact", lambda ground: pb.CompactionRequest(revision=ground.lease // 1000), WRITES),
+    Row("kv", "Compact", lambda setup: pb.CompactionRequest(revision=setup.lease // 1000), WRITES),
     Row("watch", "Watch", lambda _: pb.WatchCreateRequest(key=b"a"), alike(CREATED)),
-    Row("lease", "LeaseGrant", lambda ground: pb.LeaseGrantRequest(ID=ground.lease + 500, TTL=600), GROWS),
-    Row("lease", "LeaseKeepAlive", lambda ground: pb.LeaseKeepAliveRequest(ID=ground.lease)),
-    Row("lease", "LeaseTimeToLive", lambda ground: pb.LeaseTimeToLiveRequest(ID=ground.lease, keys=True)),
+    Row("lease", "LeaseGrant", lambda setup: pb.LeaseGrantRequest(ID=setup.lease + 500, TTL=600), GROWS),
+    Row("lease", "LeaseKeepAlive", lambda setup: pb.LeaseKeepAliveRequest(ID=setup.lease)),
+    Row("lease", "LeaseTimeToLive", lambda setup: pb.LeaseTimeToLiveRequest(ID=setup.lease, keys=True)),
     Row("lease", "LeaseLeases", lambda _: pb.LeaseLeasesRequest()),
-    Row("lease", "LeaseRevoke", lambda ground: pb.LeaseRevokeRequest(ID=ground.lease), WRITES),
+    Row("lease", "LeaseRevoke", lambda setup: pb.LeaseRevokeRequest(ID=setup.lease), WRITES),
     reads("Alarm", pb.AlarmRequest()),
     reads("Status", pb.StatusRequest()),
     reads("Defragment", pb.DefragmentRequest()),
@@ -114,24 +114,24 @@ TABLE: Final = (
     Row(
         "cluster",
         "MemberPromote",
-        lambda ground: pb.MemberPromoteRequest(ID=ground.other),
+        lambda setup: pb.MemberPromoteRequest(ID=setup.other),
         alike("FAILED_PRECONDITION: etcdserver: can only promote a learner member which is in sync with leader"),
     ),
     Row("cluster", "MemberUpdate", lambda g: pb.MemberUpdateRequest(ID=g.other, peerURLs=[url(g, 2)])),
-    Row("cluster", "MemberRemove", lambda ground: pb.MemberRemoveRequest(ID=ground.other)),
-    auth("UserAdd", lambda ground: pb.AuthUserAddRequest(name=ground.name, password="p")),
-    auth("UserGet", lambda ground: pb.AuthUserGetRequest(name=ground.name)),
+    Row("cluster", "MemberRemove", lambda setup: pb.MemberRemoveRequest(ID=setup.other)),
+    auth("UserAdd", lambda setup: pb.AuthUserAddRequest(name=setup.name, password="p")),
+    auth("UserGet", lambda setup: pb.AuthUserGetRequest(name=setup.name)),
     auth("UserList", lambda _: pb.AuthUserListRequest()),
     auth("UserChangePassword", lambda g: pb.AuthUserChangePasswordRequest(name=g.name, password="q")),
-    auth("RoleAdd", lambda ground: pb.AuthRoleAddRequest(name=ground.name)),
+    auth("RoleAdd", lambda setup: pb.AuthRoleAddRequest(name=setup.name)),
     auth("RoleGrantPermission", lambda g: pb.AuthRoleGrantPermissionRequest(name=g.name, perm=read_permission(b"a"))),
-    auth("RoleGet", lambda ground: pb.AuthRoleGetRequest(role=ground.name)),
+    auth("RoleGet", lambda setup: pb.AuthRoleGetRequest(role=setup.name)),
     auth("RoleList", lambda _: pb.AuthRoleListRequest()),
-    auth("UserGrantRole", lambda ground: pb.AuthUserGrantRoleRequest(user=ground.name, role=ground.name)),
-    auth("UserRevokeRole", lambda ground: pb.AuthUserRevokeRoleRequest(name=ground.name, role=ground.name)),
-    auth("RoleRevokePermission", lambda ground: pb.AuthRoleRevokePermissionRequest(role=ground.name, key=b"a")),
-    auth("RoleDelete", lambda ground: pb.AuthRoleDeleteRequest(role=ground.name)),
-    auth("UserDelete", lambda ground: pb.AuthUserDeleteRequest(name=ground.name)),
+    auth("UserGrantRole", lambda setup: pb.AuthUserGrantRoleRequest(user=setup.name, role=setup.name)),
+    auth("UserRevokeRole", lambda setup: pb.AuthUserRevokeRoleRequest(name=setup.name, role=setup.name)),
+    auth("RoleRevokePermission", lambda setup: pb.AuthRoleRevokePermissionRequest(role=setup.name, key=b"a")),
+    auth("RoleDelete", lambda setup: pb.AuthRoleDeleteRequest(role=setup.name)),
+    auth("UserDelete", lambda setup: pb.AuthUserDeleteRequest(name=setup.name)),
     auth("AuthStatus", lambda _: pb.AuthStatusRequest()),
     auth("AuthEnable", lambda _: pb.AuthEnableRequest(), "FAILED_PRECONDITION: etcdserver: root user does not exist"),
     auth("AuthDisable", lambda _: pb.AuthDisableRequest()),
@@ -140,16 +140,16 @@ TABLE: Final = (
         lambda _: pb.AuthenticateRequest(name="x", password="y"),
         "FAILED_PRECONDITION: etcdserver: authentication is not enabled",
     ),
-    Row("lock", "Lock", lambda ground: lock_pb2.LockRequest(name=b"l", lease=ground.lease), COMPOSED_GROWS),
+    Row("lock", "Lock", lambda setup: lock_pb2.LockRequest(name=b"l", lease=setup.lease), COMPOSED_GROWS),
     Row("lock", "Unlock", lambda _: lock_pb2.UnlockRequest(key=b"l/none"), COMPOSED_WRITES),
     Row("election", "Campaign", lambda g: election_pb2.CampaignRequest(name=b"e", lease=g.lease), COMPOSED_GROWS),
     Row(
         "election",
         "Proclaim",
-        lambda ground: election_pb2.ProclaimRequest(leader=leads(ground)),
+        lambda setup: election_pb2.ProclaimRequest(leader=leads(setup)),
         (_COMPOSED_FULL, _COMPOSED_CORRUPT, "UNKNOWN: election: not leader"),
     ),
-    Row("election", "Resign", lambda ground: election_pb2.ResignRequest(leader=leads(ground)), COMPOSED_WRITES),
+    Row("election", "Resign", lambda setup: election_pb2.ResignRequest(leader=leads(setup)), COMPOSED_WRITES),
     Row("election", "Leader", lambda _: election_pb2.LeaderRequest(name=b"f"), alike("UNKNOWN: election: no leader")),
 )
 
@@ -191,7 +191,7 @@ def test_each_alarm_forbids_what_the_table_says(client: AuthClient) -> None:
         switch(client, alarm, on=True)
         for number, row in enumerate(TABLE):
             other = other_member(client) if row.service == "cluster" else 0
-            request = row.make(Ground(leases[number], f"n{phase}", other))
+            request = row.make(Setup(leases[number], f"n{phase}", other))
             end = client.end("", row.service, row.method, request)
             if end.startswith("DEADLINE"):  # etcd silently drops a change that follows too soon after the last one
                 end = client.end("", row.service, row.method, request)

@@ -25,7 +25,7 @@ NEWEST = 30
 PER_RESPONSE = 4
 
 
-class Member(WatchServicer):
+class FakeMember(WatchServicer):
     """Sends four revisions with one event each on every stream, and then ends the stream."""
 
     def Watch(self, requests: Iterator[WatchRequest], context: grpc.ServicerContext) -> Iterator[WatchResponse]:  # noqa: N802 - its name
@@ -45,7 +45,7 @@ def endpoint() -> Iterator[str]:
     """The address of such a member."""
     with ThreadPoolExecutor() as threads:
         server = grpc.server(threads)
-        add_WatchServicer_to_server(Member(), server)
+        add_WatchServicer_to_server(FakeMember(), server)
         port = server.add_insecure_port("127.0.0.1:0")
         server.start()
         yield f"127.0.0.1:{port}"

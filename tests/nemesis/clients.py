@@ -77,7 +77,7 @@ class Workload:
         return f"{member.name} in life {self.lives.get(member.name, 0)}"
 
 
-class Client:
+class WorkloadClient:
     def __init__(self, number: int, workload: Workload) -> None:
         self.name = f"c{number}"
         self._workload = workload

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.testing.history.revisions import Failure
 from tests.e2e.cluster import Cluster
-from tests.nemesis.clients import Client, Workload
+from tests.nemesis.clients import Workload, WorkloadClient
 from tests.nemesis.disks import SmallDisk
 from tests.nemesis.faults import Nemesis
 from tests.nemesis.watchers import Watcher
@@ -71,7 +71,7 @@ async def _run(
     workload = Workload(seed, cluster.members, THINK_S)
     recorders = [Watcher(number, workload, recorded=member) for number, member in enumerate(cluster.members)]
     watchers = [Watcher(number, workload) for number in range(WATCHERS)]
-    clients = [Client(number, workload) for number in range(CLIENTS)]
+    clients = [WorkloadClient(number, workload) for number in range(CLIENTS)]
     nemesis = Nemesis(cluster, disk, workload, say)
     async with asyncio.TaskGroup() as group:
         following = [group.create_task(watcher.run()) for watcher in (*recorders, *watchers)]

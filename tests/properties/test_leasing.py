@@ -75,7 +75,7 @@ class World:
         self.now_s = until_s
 
 
-class Member:
+class FakeMember:
     """A cluster with a single member, which applies requests immediately and loses nothing."""
 
     def __init__(self, world: World) -> None:
@@ -149,7 +149,7 @@ class Carrier:
 
     endpoint_count = 1
 
-    def __init__(self, world: World, member: Member, faults: float) -> None:
+    def __init__(self, world: World, member: FakeMember, faults: float) -> None:
         self.world = world
         self.member = member
         self.faults = faults
@@ -281,7 +281,7 @@ class Run:
 
     def __init__(self, seed: int, faults: float, proxies: int = 3) -> None:
         self.world = World(seed)
-        self.member = Member(self.world)
+        self.member = FakeMember(self.world)
         self.carriers = [Carrier(self.world, self.member, faults) for _ in range(proxies)]
         self.proxies = [
             LeasingKv(carrier, PREFIX, b"", structlog.stdlib.BoundLogger(None, [structlog.testing.LogCapture()], {}))

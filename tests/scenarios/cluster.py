@@ -70,16 +70,16 @@ FRESH = HardState(Term(0), NO_NODE, Index(0))
 class Listener(Protocol):
     """Receives the events of a cluster."""
 
-    def on_event(self, member: Member, event: RaftEvent) -> None:
+    def on_event(self, member: ScenarioMember, event: RaftEvent) -> None:
         """*member* reported an event."""
 
-    def on_applied(self, member: Member, entry: Entry) -> None:
+    def on_applied(self, member: ScenarioMember, entry: Entry) -> None:
         """*member* has applied *entry*."""
 
-    def on_restored(self, member: Member, index: Index) -> None:
+    def on_restored(self, member: ScenarioMember, index: Index) -> None:
         """*member* replaced its store by a snapshot at *index*."""
 
-    def on_read(self, member: Member, state: ReadState) -> None:
+    def on_read(self, member: ScenarioMember, state: ReadState) -> None:
         """*member* may serve a read."""
 
     def on_sent(self, message: Message) -> None:
@@ -153,7 +153,7 @@ def decode_store(snapshot: Snapshot) -> Store:
     return Store(snapshot.metadata.conf_state, snapshot.metadata.index, held)
 
 
-class Member:
+class ScenarioMember:
     """A raft node with its disk and store. A crash loses its writes in flight."""
 
     def __init__(self, config: RaftConfig, disk: Disk, seed: int, listener: Listener, network: Network) -> None:
@@ -254,7 +254,7 @@ class Cluster:
     """Members, their network, and the possible next steps."""
 
     def __init__(self, listener: Listener) -> None:
-        self.members: dict[MemberId, Member] = {}
+        self.members: dict[MemberId, ScenarioMember] = {}
         self.network = Network()
         self._listener = listener
 
@@ -274,9 +274,11 @@ class Cluster:
         for config in configs:
             self.add(config, Disk(Store(conf_state), entries=list(start.entries), hard_state=start.hard_state))
 
-    def add(self, config: RaftConfig, disk: Disk | None = None) -> Member:
+    def add(self, config: RaftConfig, disk: Disk | None = None) -> ScenarioMember:
         """Start a member, by default with an empty disk."""
-        member = Member(config, disk or Disk(Store(ConfState())), 17 * config.member_id, self._listener, self.network)
+        member = ScenarioMember(
+            config, disk or Disk(Store(ConfState())), 17 * config.member_id, self._listener, self.network
+        )
         self.members[config.member_id] = member
         return member
 

@@ -29,7 +29,7 @@ from actcd.core.raft.messages import (
 from actcd.core.raft.node import RaftConfig
 from actcd.core.raft.role import ProposeResult
 from actcd.core.types import Index, MemberId
-from tests.scenarios.cluster import Cluster, Member, decode_change, encode_change
+from tests.scenarios.cluster import Cluster, ScenarioMember, decode_change, encode_change
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -101,7 +101,7 @@ class Script:
 
     # Events of the cluster.
 
-    def on_event(self, member: Member, event: RaftEvent) -> None:
+    def on_event(self, member: ScenarioMember, event: RaftEvent) -> None:
         """Describe an event that a member reports."""
         if isinstance(event, LeaderChanged):
             self._say(member, f"leader {event.previous_id} -> {event.leader_id} term={event.term}")
@@ -111,17 +111,17 @@ class Script:
         values = " ".join(f"{name}={_show(value)}" for name, value in fields.items())
         self._say(member, f"{kind} {values.removeprefix('conf_state=')}")
 
-    def on_applied(self, member: Member, entry: Entry) -> None:
+    def on_applied(self, member: ScenarioMember, entry: Entry) -> None:
         """Describe an applied entry."""
         self._say(member, f"applied {_entry(entry)}")
         if entry.type is not EntryType.NORMAL:
             assert member.store.conf_state == member.node.conf_state
 
-    def on_restored(self, member: Member, index: Index) -> None:
+    def on_restored(self, member: ScenarioMember, index: Index) -> None:
         """Describe a restored snapshot."""
         self._say(member, f"restored its store up to {index}")
 
-    def on_read(self, member: Member, state: ReadState) -> None:
+    def on_read(self, member: ScenarioMember, state: ReadState) -> None:
         """Describe a confirmed read."""
         self._say(member, f"read {state.context} at {state.index}")
 
@@ -321,10 +321,10 @@ class Script:
         }
         return RaftConfig(MemberId(number), **values)
 
-    def _member(self, number: str) -> Member:
+    def _member(self, number: str) -> ScenarioMember:
         return self._cluster.members[MemberId(int(number))]
 
-    def _say(self, member: Member, text: str) -> None:
+    def _say(self, member: ScenarioMember, text: str) -> None:
         self.lines.append(f"{member.id} {text}")
 
     def _result(self, number: str, result: ProposeResult) -> None:

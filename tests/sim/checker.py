@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from actcd.core.raft.node import RaftNode
     from actcd.core.types import Term
     from tests.sim.leases import Leases
-    from tests.sim.member import Member
+    from tests.sim.member import SimMember
     from tests.sim.model import Model
     from tests.sim.store import Changes, SimBackend
 
@@ -62,12 +62,12 @@ class RaftChecks:
         self._entries: dict[tuple[int, int], Place] = {}
         self._seen: dict[str, Seen] = {}
 
-    def restarted(self, member: Member) -> None:
+    def restarted(self, member: SimMember) -> None:
         """Reset the state of *member*, which has restarted and lost its memory."""
         self._seen[member.name] = Seen(member.raft)
-        self.look(member)
+        self.check(member)
 
-    def look(self, member: Member) -> None:
+    def check(self, member: SimMember) -> None:
         """Check a member after it has handled a message."""
         node, seen = member.raft, self._seen[member.name]
         if node.term < seen.term:
@@ -78,7 +78,7 @@ class RaftChecks:
         self._check_log(member, node, seen)
         self._check_commit(member, node, seen)
 
-    def _check_leader(self, member: Member, node: RaftNode) -> None:
+    def _check_leader(self, member: SimMember, node: RaftNode) -> None:
         known = self.leaders.get(node.term)
         if known is None:
             self.leaders[node.term] = member.name
@@ -90,7 +90,7 @@ class RaftChecks:
         elif known != member.name:
             raise Failure(f"both {known} and {member.name} lead term {node.term}")
 
-    def _check_log(self, member: Member, node: RaftNode, seen: Seen) -> None:
+    def _check_log(self, member: SimMember, node: RaftNode, seen: Seen) -> None:
         log = node.log
         index: int = log.last
         # If this entry was seen here before, all entries before it are unchanged, too.
@@ -107,7 +107,7 @@ class RaftChecks:
             seen.terms.pop(gone, None)
         seen.last = log.last
 
-    def _check_commit(self, member: Member, node: RaftNode, seen: Seen) -> None:
+    def _check_commit(self, member: SimMember, node: RaftNode, seen: Seen) -> None:
         if node.commit < seen.commit:
             raise Failure(f"{member.name} took its commit index back from {seen.commit} to {node.commit}")
         first = max(seen.commit + 1, node.log.first)
@@ -175,13 +175,13 @@ class Checks:
         """Return the checks of one member's store."""
         return StoreChecks(name, backend, self)
 
-    def restarted(self, member: Member) -> None:
+    def restarted(self, member: SimMember) -> None:
         """Reset the state of *member*, which has restarted."""
         self.raft.restarted(member)
 
-    def look(self, member: Member) -> None:
+    def check(self, member: SimMember) -> None:
         """Check *member* after its raft actor has handled a message."""
-        self.raft.look(member)
+        self.raft.check(member)
 
 
 def _digest(entry: Entry) -> bytes:

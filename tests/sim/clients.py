@@ -18,7 +18,7 @@ from tests.sim.connections import REFUSED, Call, Stream
 if TYPE_CHECKING:
     from actcd.testing.history.answers import Operation
     from tests.sim.cluster import Cluster
-    from tests.sim.member import Member
+    from tests.sim.member import SimMember
 
 KEYS = [b"a", b"b", b"c/1", b"c/2", b"c/3", b"d"]
 RANGES = [(b"a", b"b"), (b"c/", b"c0"), (b"a", b"e")]
@@ -36,7 +36,7 @@ REFUSALS = {Code.RESOURCE_EXHAUSTED, Code.NOT_FOUND, Code.OUT_OF_RANGE, Code.INV
 """Codes of errors that guarantee that nothing has changed, for a well-formed request."""
 
 
-class Client:
+class SimClient:
     """A simulated client."""
 
     def __init__(self, number: int, cluster: Cluster) -> None:
@@ -49,7 +49,7 @@ class Client:
         self._random = Random(f"client {number} {cluster.seed}")
         self._reads = number % 2 == 0
         self._tells_timeouts = self._random.random() < 0.5
-        self._member: Member = self._random.choice(cluster.members)
+        self._member: SimMember = self._random.choice(cluster.members)
         self._count = 0
         self._asked = 0
         self._leases: list[int] = []

@@ -14,11 +14,11 @@ from actcd.core.raft.role import Role
 from actcd.daemon.bootstrap.existing_cluster import RemoteCluster
 from actcd.testing.history.revisions import Failure
 from tests.sim.checker import Checks
-from tests.sim.clients import Client
+from tests.sim.clients import SimClient
 from tests.sim.faults import Faults
 from tests.sim.leaks import check_leaks
 from tests.sim.leases import Leases
-from tests.sim.member import Member
+from tests.sim.member import SimMember
 from tests.sim.membership import MembershipNemesis
 from tests.sim.model import Model
 from tests.sim.mutants import NONE, PLANTS
@@ -74,14 +74,14 @@ class Cluster:
         """The highest revision in any client's response, except for serializable reads."""
         self.refused: list[bytes] = []
         """Values of rejected writes, which must never appear in the store."""
-        self.members = [Member(number, self) for number in range(1, self.settings.members + 1)]
+        self.members = [SimMember(number, self) for number in range(1, self.settings.members + 1)]
         self.gone: set[int] = set()
         """Ids of members that were removed permanently."""
         self.faults = Faults(self)
         for member in self.members:
             self.faults.start(member)
         self.users = Users(self) if self.settings.authenticates else None
-        self.clients = [Client(number, self) for number in range(1, self.settings.clients + 1)]
+        self.clients = [SimClient(number, self) for number in range(1, self.settings.clients + 1)]
         self.watchers = [Watcher(number, self) for number in range(1, self.settings.watchers + 1)]
         self.operator = MembershipNemesis(self) if self.settings.changes_members else None
 
@@ -92,7 +92,7 @@ class Cluster:
             return planted.make(actor)
         return actor.actor_ref
 
-    def found_by(self, joining: Member) -> RemoteCluster | None:
+    def found_by(self, joining: SimMember) -> RemoteCluster | None:
         """Return the cluster as a member describes it that knows *joining*; None if no running member does."""
         for member in self.members:
             if member.running:
@@ -103,11 +103,11 @@ class Cluster:
 
     def add(self, number: int, member_id: MemberId) -> None:
         """Start a member that was added to the cluster."""
-        member = Member(number, self, joining=member_id)
+        member = SimMember(number, self, joining=member_id)
         self.members.append(member)
         self.faults.start(member)
 
-    def retired(self, member: Member) -> None:
+    def retired(self, member: SimMember) -> None:
         """Remove a member that has noticed its removal.  Raises Failure if the operator has not requested that."""
         if self.operator is None or member.id not in self.operator.removing:
             raise Failure(f"{member.name} considers itself removed, but the operator has not removed it")

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
     from actcd.net.rpc import StreamHandler
     from tests.sim.cluster import Cluster
-    from tests.sim.member import Member
+    from tests.sim.member import SimMember
 
 LOST = Status(Code.UNAVAILABLE, "connection lost")
 REFUSED = Status(Code.UNAVAILABLE, "connection refused")
@@ -25,7 +25,7 @@ class Caller:
     deadline_s: float | None = None
     """See net.rpc.Context."""
 
-    def __init__(self, cluster: Cluster, member: Member, method: str, who: str) -> None:
+    def __init__(self, cluster: Cluster, member: SimMember, method: str, who: str) -> None:
         self.method = method
         self.peer = who
         self.common_name = "root" if cluster.settings.authenticates else None
@@ -63,7 +63,7 @@ class Call(Caller):
     def __init__(
         self,
         cluster: Cluster,
-        member: Member,
+        member: SimMember,
         method: str,
         who: str,
         payload: bytes,
@@ -141,7 +141,7 @@ class Stream(Caller):
     def __init__(
         self,
         cluster: Cluster,
-        member: Member,
+        member: SimMember,
         method: str,
         who: str,
         received: Callable[[bytes], None],

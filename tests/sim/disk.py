@@ -133,7 +133,7 @@ class SimBackgroundSync:
         else:
             self.ended(None)
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Do nothing: the end of a sync is reported when it occurs."""
 
     def wait(self, _timeout_s: float, *, awake: bool = False) -> bool:

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from tests.sim.cluster import Cluster
-    from tests.sim.member import Member
+    from tests.sim.member import SimMember
 
 DOWN_S = (0.05, 4.0)
 PARTITION_S = (0.5, 6.0)
@@ -102,7 +102,7 @@ class Faults:
             elif not member.restarting:
                 self._restart_later(member)
 
-    def fell(self, member: Member, *, power: bool | None = None) -> None:
+    def fell(self, member: SimMember, *, power: bool | None = None) -> None:
         """Handle the end of a process, and schedule its restart.
 
         If *power* is None, the machine loses power in half the cases.  Otherwise, data whose sync has failed remains in
@@ -111,20 +111,20 @@ class Faults:
         member.end(power=self._random.random() < 0.5 if power is None else power)
         self._restart_later(member)
 
-    def installs(self, member: Member) -> None:
+    def installs(self, member: SimMember) -> None:
         """Let some members crash while they install a snapshot."""
         if not self.over and self._random.random() < INSTALLS_CUT_SHORT:
             member.die_after(self._random.randrange(CHANGES_OF_INSTALL), power=self._random.random() < 0.5)
 
-    def _any_running(self) -> Member | None:
+    def _any_running(self) -> SimMember | None:
         running = [member for member in self._cluster.members if member.running]
         return self._random.choice(running) if running else None
 
-    def _leader(self) -> Member | None:
+    def _leader(self) -> SimMember | None:
         leaders = [member for member in self._cluster.members if member.running and member.raft.role is Role.LEADER]
         return self._random.choice(leaders) if leaders else None
 
-    def _end(self, member: Member | None, *, power: bool) -> None:
+    def _end(self, member: SimMember | None, *, power: bool) -> None:
         """End a process, immediately or at one of its next changes of the disk."""
         if member is None:
             return
@@ -138,11 +138,11 @@ class Faults:
             if member.running:
                 self.fell(member, power=True)
 
-    def _restart_later(self, member: Member) -> None:
+    def _restart_later(self, member: SimMember) -> None:
         member.restarting = True
         self._schedule.after(self._random.uniform(*DOWN_S), lambda: self.start(member))
 
-    def start(self, member: Member) -> None:
+    def start(self, member: SimMember) -> None:
         """Start *member*.  If it crashes during the start, schedule another one."""
         if member.lost or member not in self._cluster.members:
             return
@@ -157,7 +157,7 @@ class Faults:
             after_s = self._random.choice(POWER_FAILS_AFTER_S)
             self._schedule.after(after_s, lambda: self._fail_power(member, life))
 
-    def _fail_power(self, member: Member, life: int) -> None:
+    def _fail_power(self, member: SimMember, life: int) -> None:
         if not self.over and member.running and member.life == life:
             self.fell(member, power=True)
 
@@ -198,7 +198,7 @@ class Faults:
             self._schedule.note(member.name, f"next write to its store takes {length_s:.3f} s")
             member.store_stall_s = length_s
 
-    def _speed_up(self, member: Member) -> None:
+    def _speed_up(self, member: SimMember) -> None:
         member.sync_s = self._cluster.settings.sync_s
 
     def _fill_disk(self) -> None:
@@ -210,7 +210,7 @@ class Faults:
             member.fs.capacity_bytes = member.fs.used_bytes() + self._random.randrange(2000)
             self._schedule.after(self._random.uniform(*FULL_DISK_S), lambda: self._make_room(member))
 
-    def _make_room(self, member: Member) -> None:
+    def _make_room(self, member: SimMember) -> None:
         self._schedule.note(member.name, "disk has space again")
         member.fs.capacity_bytes = None
 
@@ -226,7 +226,7 @@ class Faults:
                 self._cluster.network.link(right, left).cut = True
         self._heal_later()
 
-    def _isolate(self, member: Member | None) -> None:
+    def _isolate(self, member: SimMember | None) -> None:
         if member is None:
             return
         self._schedule.note("net", f"{member.name}, the leader, is isolated")
@@ -254,7 +254,7 @@ class Faults:
             self._schedule.after(after_s, self._heal)
             self._schedule.after(after_s + HEARD_AGAIN_S, lambda: self._transfer(leader))
 
-    def _transfer(self, target: Member | None = None) -> None:
+    def _transfer(self, target: SimMember | None = None) -> None:
         leader = self._leader()
         if leader is None or self.over:
             return

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from tests.sim.cluster import Cluster
-    from tests.sim.member import Member
+    from tests.sim.member import SimMember
 
 CALLS = 40
 EVERY_S = 0.05
@@ -34,7 +34,7 @@ GROWTH_MAX = CALLS // 4
 """Collections about members or times may grow slightly in the meantime."""
 
 
-def check_leaks(cluster: Cluster, member: Member) -> None:
+def check_leaks(cluster: Cluster, member: SimMember) -> None:
     """Send requests that cannot succeed to *member*, the only one that runs, and compare its collections.
 
     Raises Failure.
@@ -56,7 +56,7 @@ def check_leaks(cluster: Cluster, member: Member) -> None:
         raise Failure(f"{member.name} keeps data of requests whose clients have left: {grown}")
 
 
-def sizes(member: Member) -> dict[str, int]:
+def sizes(member: SimMember) -> dict[str, int]:
     """Return the size of each collection of each actor."""
     assert member.host is not None, member.name
     return {

@@ -97,7 +97,7 @@ def drop(_logger: Any, _method: str, _event: Any) -> Any:
     raise structlog.DropEvent
 
 
-class Member:
+class SimMember:
     """One member of the cluster, and the environment of its actors."""
 
     def __init__(self, number: int, cluster: Cluster, joining: MemberId | None = None) -> None:
@@ -213,10 +213,10 @@ class Member:
         if not self._cluster.settings.knows_date:
             self._clock.begin_anew()
         segment_size_bytes = self._cluster.settings.segment_size_bytes
-        ground = BootstrapEnv(self.fs, self._open_store, self._random, segment_size_bytes, found)
+        env = BootstrapEnv(self.fs, self._open_store, self._random, segment_size_bytes, found)
         logger = quiet_logger()
         try:
-            self.booted = bootstrap_storage(config, self._directory, ground, logger)
+            self.booted = bootstrap_storage(config, self._directory, env, logger)
         except (BootstrapError, JoinError, StorageError, ValueError, WalError, OSError) as error:
             full = self.fs.capacity_bytes is not None and (
                 isinstance(error, DiskFull) or (isinstance(error, OSError) and error.errno == errno.ENOSPC)
@@ -307,7 +307,7 @@ class Member:
 
     def delivered(self, actor: NodeActor[Any]) -> None:
         if type(actor) is RaftActor:
-            self._cluster.checks.look(self)
+            self._cluster.checks.check(self)
 
     def crashed(self, actor: str, error: BaseException) -> None:
         """Handle a crash of an actor.  It is a bug, unless a disk error was injected."""

@@ -26,7 +26,7 @@ from tests.unit.raft_nodes import make_node
 
 if TYPE_CHECKING:
     from actcd.core.raft.node import RaftNode
-    from tests.sim.member import Member
+    from tests.sim.member import SimMember
 
 
 class Holder:
@@ -96,11 +96,11 @@ def test_detects_equal_entries_after_different_ones() -> None:
 def test_detects_a_commit_index_that_decreases() -> None:
     """The commit index of a process never decreases."""
     checks = RaftChecks()
-    member: Member = holder("m1", [1, 1, 1], 3)
+    member: SimMember = holder("m1", [1, 1, 1], 3)
     checks.restarted(member)
     member.raft.commit = Index(2)
     with pytest.raises(Failure, match="took its commit index back"):
-        checks.look(member)
+        checks.check(member)
 
 
 def test_detects_a_second_leader_in_a_term() -> None:

@@ -23,7 +23,7 @@ from tests.sim.settings import from_seed
 
 if TYPE_CHECKING:
     from actcd.net.rpc import Status
-    from tests.sim.member import Member
+    from tests.sim.member import SimMember
 
 TTL_S = 30
 PASSED_S = 15.0
@@ -49,10 +49,10 @@ def quiet_cluster(monkeypatch: pytest.MonkeyPatch, checkpoint_s: float = inf) ->
     return Cluster(1, Trace(None))
 
 
-def leader_of(cluster: Cluster, timeout_s: float = 30.0) -> Member:
+def leader_of(cluster: Cluster, timeout_s: float = 30.0) -> SimMember:
     """Advance the time until there is a leader that serves clients, and return it."""
 
-    def leading() -> list[Member]:
+    def leading() -> list[SimMember]:
         return [
             each
             for each in cluster.members
@@ -64,7 +64,7 @@ def leader_of(cluster: Cluster, timeout_s: float = 30.0) -> Member:
     return leading()[0]
 
 
-def ask(cluster: Cluster, member: Member, method: str, payload: bytes) -> bytes:
+def ask(cluster: Cluster, member: SimMember, method: str, payload: bytes) -> bytes:
     """Make one call and return its response."""
     answers: list[tuple[Status, bytes]] = []
     Call(cluster, member, method, "test", payload, lambda status, message: answers.append((status, message)))
@@ -74,7 +74,7 @@ def ask(cluster: Cluster, member: Member, method: str, payload: bytes) -> bytes:
     return message
 
 
-def left_s(cluster: Cluster, member: Member) -> int:
+def left_s(cluster: Cluster, member: SimMember) -> int:
     """Return the remaining time of the lease according to *member*."""
     request = LeaseTimeToLiveRequest(ID=7).SerializeToString()
     answer = ask(cluster, member, "/etcdserverpb.Lease/LeaseTimeToLive", request)

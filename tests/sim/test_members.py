@@ -13,7 +13,7 @@ from tests.sim.settings import from_seed
 if TYPE_CHECKING:
     import pytest
 
-    from tests.sim.member import Member
+    from tests.sim.member import SimMember
 
 PATIENCE_S = 60.0
 
@@ -37,7 +37,7 @@ def cluster_of(monkeypatch: pytest.MonkeyPatch, trace: Trace, *, changes_members
     return Cluster(1, trace)
 
 
-def follower_of(cluster: Cluster) -> Member:
+def follower_of(cluster: Cluster) -> SimMember:
     """Advance the time until there is a leader, and return a follower."""
 
     def leads() -> bool:

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     import pytest
 
     from tests.sim.cluster import Cluster
-    from tests.sim.member import Member
+    from tests.sim.member import SimMember
 
 PATIENCE_S = 1.0
 FORGOTTEN_S = 60.0
@@ -23,7 +23,7 @@ FORGOTTEN_S = 60.0
 it."""
 
 
-def ask_everything(cluster: Cluster, member: Member, *, patient: bool) -> int:
+def ask_everything(cluster: Cluster, member: SimMember, *, patient: bool) -> int:
     """Make one well-formed call of each unary method; return the number of calls."""
     assert member.engine is not None, member.name
     requests = {

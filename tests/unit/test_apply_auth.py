@@ -43,7 +43,7 @@ ROOT, USER = AuthInfo("root", CURRENT), AuthInfo("user", CURRENT)
 READ, WRITE, READWRITE = auth_pb2.Permission.READ, auth_pb2.Permission.WRITE, auth_pb2.Permission.READWRITE
 
 
-class Member:
+class AuthMember:
     """An applier and the log that it applies."""
 
     def __init__(self, backend: MemoryBackend | None = None) -> None:
@@ -91,9 +91,9 @@ class Member:
 
 
 @pytest.fixture
-def member() -> Member:
+def member() -> AuthMember:
     """A member with auth enabled."""
-    made = Member()
+    made = AuthMember()
     made.set_up()
     return made
 
@@ -161,17 +161,17 @@ def test_permissions_of_data_requests(name: str) -> None:
         (ANONYMOUS, UserEmpty),
         (USER, None if allowed else PermissionDenied),
     ):
-        member = Member()
+        member = AuthMember()
         member.set_up()
         has_no_key = fields.get("lease_revoke") == pb.LeaseRevokeRequest(ID=3)
         assert member.ended(identity, **fields) == (None if has_no_key else error), identity
-    member = Member()
+    member = AuthMember()
     member.set_up()
     assert member.ended(ROOT, **fields) is None
 
 
 @pytest.mark.parametrize("name", [name for name, (_, allowed) in DATA.items() if not allowed])
-def test_a_rejected_request_has_no_effect(member: Member, name: str) -> None:
+def test_a_rejected_request_has_no_effect(member: AuthMember, name: str) -> None:
     before = member.applier.store.revision
     member.apply(USER, **DATA[name][0])
     assert member.applier.store.revision == before
@@ -196,7 +196,9 @@ ADMINISTRATION: dict[str, Any] = {
 
 @pytest.mark.parametrize("alarm", [None, pb.NOSPACE, pb.CORRUPT])
 @pytest.mark.parametrize("kind", ADMINISTRATION)
-def test_only_root_administers_whatever_alarm_there_is(member: Member, kind: str, alarm: pb.AlarmType | None) -> None:
+def test_only_root_administers_whatever_alarm_there_is(
+    member: AuthMember, kind: str, alarm: pb.AlarmType | None
+) -> None:
     """No alarm disables auth (etcd issue 22386), or keeps root from changing it."""
     if alarm is not None:
         member.done(alarm=pb.AlarmRequest(action=pb.AlarmRequest.ACTIVATE, memberID=1, alarm=alarm))
@@ -210,7 +212,7 @@ def test_only_root_administers_whatever_alarm_there_is(member: Member, kind: str
 
 
 @pytest.mark.parametrize(("alarm", "error"), [(pb.NOSPACE, NoSpace), (pb.CORRUPT, CorruptCluster)])
-def test_permissions_come_before_alarms(member: Member, alarm: pb.AlarmType, error: type[EtcdError]) -> None:
+def test_permissions_come_before_alarms(member: AuthMember, alarm: pb.AlarmType, error: type[EtcdError]) -> None:
     """A caller without permission learns nothing about the member's state."""
     member.done(alarm=pb.AlarmRequest(action=pb.AlarmRequest.ACTIVATE, memberID=1, alarm=alarm))
     assert member.ended(ANONYMOUS, put=pb.PutRequest(key=b"k")) is UserEmpty
@@ -218,7 +220,7 @@ def test_permissions_come_before_alarms(member: Member, alarm: pb.AlarmType, err
     assert member.ended(USER, put=pb.PutRequest(key=b"k")) is error
 
 
-def test_users_may_read_their_own_account(member: Member) -> None:
+def test_users_may_read_their_own_account(member: AuthMember) -> None:
     """Users may read their own account and the roles that they have."""
     own = pb.AuthUserGetRequest(name="user")
     answer = pb.AuthUserGetResponse.FromString(member.done(USER, auth_user_get=own))
@@ -235,7 +237,7 @@ def test_users_may_read_their_own_account(member: Member) -> None:
     assert [(each.permType, each.key, each.range_end) for each in root.perm] == [(READWRITE, b"", b"\0")]
 
 
-def test_lists_and_state(member: Member) -> None:
+def test_lists_and_state(member: AuthMember) -> None:
     """Root may list users and roles. Any caller may read the auth status."""
     users = pb.AuthUserListResponse.FromString(member.done(ROOT, auth_user_list=pb.AuthUserListRequest()))
     roles = pb.AuthRoleListResponse.FromString(member.done(ROOT, auth_role_list=pb.AuthRoleListRequest()))
@@ -247,7 +249,7 @@ def test_lists_and_state(member: Member) -> None:
     assert member.ended(ROOT, auth_role_grant_permission=missing) is PermissionNotGiven
 
 
-def test_what_is_stored_is_what_etcd_stores(member: Member) -> None:
+def test_what_is_stored_is_what_etcd_stores(member: AuthMember) -> None:
     """Buckets, keys and bytes are etcd's, so that each program reads the other's backups."""
     store = member.applier.store
     store.flush()
@@ -259,10 +261,10 @@ def test_what_is_stored_is_what_etcd_stores(member: Member) -> None:
     }
 
 
-def test_a_member_that_starts_again_knows_all_of_it(member: Member) -> None:
+def test_a_member_that_starts_again_knows_all_of_it(member: AuthMember) -> None:
     """Users, roles, the switch and the auth revision are stored in the same batch as the applied index."""
     member.applier.store.flush()
-    again = Member(member.backend)
+    again = AuthMember(member.backend)
     rules, before = again.applier.auth.book.rules, member.applier.auth.book.rules
     assert (rules.enabled, rules.revision) == (before.enabled, before.revision)
     assert (rules.users, rules.roles) == (before.users, before.roles)
@@ -271,10 +273,10 @@ def test_a_member_that_starts_again_knows_all_of_it(member: Member) -> None:
     assert again.ended(USER, put=pb.PutRequest(key=b"other")) is PermissionDenied
     again.done(ROOT, auth_disable=pb.AuthDisableRequest())
     again.applier.store.flush()
-    assert Member(member.backend).ended(put=pb.PutRequest(key=b"other")) is None
+    assert AuthMember(member.backend).ended(put=pb.PutRequest(key=b"other")) is None
 
 
-def test_logins(member: Member) -> None:
+def test_logins(member: AuthMember) -> None:
     """The proposed word and the index before the entry's make the token, the same on every member of either kind."""
 
     def log_in(name: str, word: str = "word") -> bytes | EtcdError:
@@ -311,12 +313,12 @@ def test_logins(member: Member) -> None:
 )
 def test_an_entry_must_bring_a_hash(request_: pb.AuthUserAddRequest, error: type[EtcdError] | None) -> None:
     """If members hashed the password themselves, each would store another hash."""
-    assert Member().ended(auth_user_add=request_) is error
+    assert AuthMember().ended(auth_user_add=request_) is error
 
 
 def test_members_come_to_the_same_state() -> None:
     """Applying depends on the log alone: two members that applied the same log store the same bytes."""
-    members = [Member(), Member()]
+    members = [AuthMember(), AuthMember()]
     for member in members:
         member.set_up()
         for fields, _ in DATA.values():

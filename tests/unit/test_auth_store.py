@@ -216,7 +216,7 @@ def test_a_grant_on_the_same_range_changes_its_type() -> None:
     )
 
 
-def test_a_second_range_from_the_same_key_is_granted_anew() -> None:
+def test_a_second_range_from_the_same_key_is_added() -> None:
     """As in etcd, which compares with the first permission on the key only: the earlier grant still counts."""
     book, _ = filled()
     for permission in (Permission(WRITE, b"a", b"c"), Permission(READWRITE, b"a"), Permission(READ, b"a")):

@@ -11,17 +11,17 @@ from actcd.daemon.discovery.cancellation import Cancelled, StopToken
 
 def test_work_is_waited_for() -> None:
     """The waiting thread gets the result or the exception."""
-    patience = StopToken(lambda: False)
-    assert patience.wait_for(lambda: 4) == 4
+    cancellation = StopToken(lambda: False)
+    assert cancellation.wait_for(lambda: 4) == 4
     with pytest.raises(ZeroDivisionError):
-        patience.wait_for(lambda: 1 // 0)
-    patience.sleep(0.01)
+        cancellation.wait_for(lambda: 1 // 0)
+    cancellation.sleep(0.01)
 
 
 def test_a_stop_ends_the_wait() -> None:
     """A member may wait for the others for days, and must still stop on SIGTERM."""
     stop = threading.Event()
-    patience = StopToken(stop.is_set)
+    cancellation = StopToken(stop.is_set)
 
     def work() -> None:
         stop.set()
@@ -29,7 +29,7 @@ def test_a_stop_ends_the_wait() -> None:
 
     never = threading.Event()
     with pytest.raises(Cancelled):
-        patience.wait_for(work)
+        cancellation.wait_for(work)
     never.set()
     with pytest.raises(Cancelled):
-        patience.sleep(60.0)
+        cancellation.sleep(60.0)

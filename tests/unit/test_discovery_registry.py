@@ -18,8 +18,8 @@ from tests.fake_registry import UNAVAILABLE, Eager, FakeRegistry
 OWN = "a1=http://a:1,a1=http://a:2"
 
 
-def join(registry: FakeRegistry, patience: Eager | None = None) -> list[str]:
-    cluster = ClusterDiscovery(registry, "a", patience or Eager(), structlog.get_logger()).join(OWN)
+def join(registry: FakeRegistry, cancellation: Eager | None = None) -> list[str]:
+    cluster = ClusterDiscovery(registry, "a", cancellation or Eager(), structlog.get_logger()).join(OWN)
     return [f"{member.name}={url}" for member in cluster for url in member.peer_urls]
 
 
@@ -92,13 +92,13 @@ def test_a_size_of_one() -> None:
 
 def test_an_unavailable_registry_is_retried() -> None:
     """Each step is retried with doubled delays. A response resets the delay."""
-    registry, patience = FakeRegistry(), Eager()
+    registry, cancellation = FakeRegistry(), Eager()
     registry.put("b", "b1=http://b:1")
     registry.arrivals = coming("c")
     none = UNAVAILABLE
     registry.failures = [none, None, none, None, None, none, none, None, None, none, None, None]
-    assert len(join(registry, patience)) == 4
-    assert patience.slept_s == [2.0, 4.0, 2.0, 4.0, 2.0]
+    assert len(join(registry, cancellation)) == 4
+    assert cancellation.slept_s == [2.0, 4.0, 2.0, 4.0, 2.0]
     assert [backoff_after_s(retries) for retries in (1, 7, 8, 9, 1000)] == [2.0, 128.0, 256.0, 256.0, 256.0]
 
 

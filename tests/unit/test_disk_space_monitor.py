@@ -21,7 +21,7 @@ RESERVE_BYTES_MIN = 16 * MIB
 QUARTER_BYTES = RESERVE_BYTES // 4
 
 
-def look(
+def update(
     guard: DiskSpaceMonitor,
     free_bytes: int,
     held_bytes: int = RESERVE_BYTES,
@@ -29,7 +29,7 @@ def look(
     *,
     alone: bool = True,
 ) -> DiskSpaceLimits:
-    return guard.look(
+    return guard.update(
         store_bytes=RESERVE_BYTES,
         free_bytes=free_bytes,
         held_bytes=held_bytes,
@@ -40,7 +40,7 @@ def look(
 
 def test_with_plenty_of_space_there_are_no_limits() -> None:
     """Most members never reach a limit."""
-    space = look(DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES), PLENTY_BYTES + RESERVE_BYTES)
+    space = update(DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES), PLENTY_BYTES + RESERVE_BYTES)
     assert space == (BOUNDLESS_BYTES, BOUNDLESS_BYTES, RESERVE_BYTES)
 
 
@@ -48,18 +48,18 @@ def test_with_plenty_of_space_there_are_no_limits() -> None:
 def test_growth_is_stopped_first(alone: bool) -> None:
     """From then on, the reserve is for deletes, compactions, and LevelDB's own writes."""
     guard = DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES)
-    assert look(guard, QUARTER_BYTES + 1, alone=alone).growth_bytes > 0
-    space = look(guard, QUARTER_BYTES, alone=alone)
+    assert update(guard, QUARTER_BYTES + 1, alone=alone).growth_bytes > 0
+    space = update(guard, QUARTER_BYTES, alone=alone)
     assert (space.growth_bytes, space.entries_bytes > 0, space.reserve_bytes) == (0, True, RESERVE_BYTES)
 
 
 def test_the_reserve_is_released_as_needed() -> None:
     """Another program that fills the disk would use up a reserve that was released at once."""
     guard = DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES)
-    assert look(guard, QUARTER_BYTES - 5).reserve_bytes == RESERVE_BYTES - 5
-    assert look(guard, 0).reserve_bytes == RESERVE_BYTES - QUARTER_BYTES
-    assert look(guard, 0, QUARTER_BYTES + 5).reserve_bytes == QUARTER_BYTES
-    assert look(guard, 2 * QUARTER_BYTES, RESERVE_BYTES // 2).reserve_bytes == RESERVE_BYTES // 2
+    assert update(guard, QUARTER_BYTES - 5).reserve_bytes == RESERVE_BYTES - 5
+    assert update(guard, 0).reserve_bytes == RESERVE_BYTES - QUARTER_BYTES
+    assert update(guard, 0, QUARTER_BYTES + 5).reserve_bytes == QUARTER_BYTES
+    assert update(guard, 2 * QUARTER_BYTES, RESERVE_BYTES // 2).reserve_bytes == RESERVE_BYTES // 2
 
 
 def test_the_reserve_leaves_space_for_files_that_are_rewritten() -> None:
@@ -71,7 +71,7 @@ def test_the_reserve_leaves_space_for_files_that_are_rewritten() -> None:
     def held(rewriting_bytes: int, free_bytes: int = 2 * RESERVE_BYTES) -> int:
         return (
             DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES)
-            .look(
+            .update(
                 store_bytes=RESERVE_BYTES,
                 free_bytes=free_bytes,
                 held_bytes=RESERVE_BYTES,
@@ -89,10 +89,10 @@ def test_the_reserve_leaves_space_for_files_that_are_rewritten() -> None:
 def test_growth_resumes_with_more_space_than_it_stopped_with() -> None:
     """Space from the released reserve must not be used for growth."""
     guard = DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES)
-    look(guard, QUARTER_BYTES)
-    assert look(guard, RESERVE_BYTES + QUARTER_BYTES, 0).growth_bytes == 0
-    assert look(guard, RESERVE_BYTES + 2 * QUARTER_BYTES, 0).growth_bytes == 0
-    again = look(guard, RESERVE_BYTES + 2 * QUARTER_BYTES + 1, 0)
+    update(guard, QUARTER_BYTES)
+    assert update(guard, RESERVE_BYTES + QUARTER_BYTES, 0).growth_bytes == 0
+    assert update(guard, RESERVE_BYTES + 2 * QUARTER_BYTES, 0).growth_bytes == 0
+    again = update(guard, RESERVE_BYTES + 2 * QUARTER_BYTES + 1, 0)
     assert (again.growth_bytes > 0, again.reserve_bytes) == (True, RESERVE_BYTES)
 
 
@@ -100,30 +100,31 @@ def test_growth_resumes_with_more_space_than_it_stopped_with() -> None:
 def test_the_log_accepts_nothing_when_little_space_is_left(alone: bool, kept_bytes: int) -> None:
     """Entries from other members make the store grow. Processing them needs more space than deletes do."""
     guard = DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES)
-    assert look(guard, kept_bytes + 1, 0, alone=alone).entries_bytes > 0
-    assert look(guard, kept_bytes, 0, alone=alone) == (0, 0, QUARTER_BYTES)
-    assert look(guard, kept_bytes + QUARTER_BYTES, 0, alone=alone).entries_bytes == 0
-    assert look(guard, kept_bytes + QUARTER_BYTES + 1, 0, alone=alone).entries_bytes > 0
+    assert update(guard, kept_bytes + 1, 0, alone=alone).entries_bytes > 0
+    assert update(guard, kept_bytes, 0, alone=alone) == (0, 0, QUARTER_BYTES)
+    assert update(guard, kept_bytes + QUARTER_BYTES, 0, alone=alone).entries_bytes == 0
+    assert update(guard, kept_bytes + QUARTER_BYTES + 1, 0, alone=alone).entries_bytes > 0
 
 
 def test_pending_writes_count_as_used_space() -> None:
     """Entries that wait for the disk or the store are not in any file yet, and will be in several."""
     room_bytes = 100 * MIB
     assert (
-        look(DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES), room_bytes).growth_bytes
+        update(DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES), room_bytes).growth_bytes
         == room_bytes // WRITTEN_PER_BYTE
     )
-    half = look(DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES), room_bytes, unapplied_bytes=20 * MIB)
+    half = update(DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES), room_bytes, unapplied_bytes=20 * MIB)
     assert half.growth_bytes == (room_bytes - 20 * MIB * WRITTEN_PER_BYTE) // WRITTEN_PER_BYTE
     assert (
-        look(DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES), room_bytes, unapplied_bytes=30 * MIB).growth_bytes == 0
+        update(DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES), room_bytes, unapplied_bytes=30 * MIB).growth_bytes
+        == 0
     )
 
 
 @pytest.mark.parametrize(("free_bytes", "grows"), [(QUARTER_BYTES + 1, True), (QUARTER_BYTES, False)])
 def test_a_log_on_a_small_disk_of_its_own_stops_growth_too(free_bytes: int, grows: bool) -> None:
     """The reserve is on the other disk, so only writes between two checks count."""
-    space = DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES).look(
+    space = DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES).update(
         store_bytes=RESERVE_BYTES,
         free_bytes=PLENTY_BYTES,
         held_bytes=RESERVE_BYTES,
@@ -140,7 +141,7 @@ def test_a_log_on_a_small_disk_of_its_own_stops_growth_too(free_bytes: int, grow
 )
 def test_the_reserve_grows_with_the_store(store_bytes: int, reserve_bytes: int) -> None:
     """A new member needs little. On a small disk, a large reserve would leave no space for writes."""
-    space = DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES).look(
+    space = DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES).update(
         store_bytes=store_bytes,
         free_bytes=100 * MIB,
         held_bytes=0,
@@ -161,7 +162,7 @@ def test_accepted_writes_leave_the_reserve(
     store_bytes: int, free_bytes: int, held_bytes: int, unapplied_bytes: int, alone: bool
 ) -> None:
     """However much of the accepted data is written at once, space remains for deletes and for a start."""
-    space = DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES).look(
+    space = DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES).update(
         store_bytes=store_bytes,
         free_bytes=free_bytes,
         held_bytes=held_bytes,

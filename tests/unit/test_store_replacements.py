@@ -78,8 +78,8 @@ def started(root: Path, *, force: bool = False) -> BootstrappedServer:
     """Start member a in *root*, with a log of small segments."""
     logger = structlog.stdlib.BoundLogger(None, [structlog.testing.LogCapture()], {})
     with closing(take(root, root / "member" / "wal", logger)) as directory:
-        ground = BootstrapEnv(PosixFileSystem(), open_leveldb, Random(1), segment_size_bytes=1 << 16)
-        return bootstrap_storage(configured(force=force), directory, ground, logger)
+        env = BootstrapEnv(PosixFileSystem(), open_leveldb, Random(1), segment_size_bytes=1 << 16)
+        return bootstrap_storage(configured(force=force), directory, env, logger)
 
 
 def stop(node: BootstrappedServer) -> None:

@@ -28,7 +28,7 @@ def test_declared_message_types(actor: object, expected: set[type]) -> None:
 
 
 def test_a_restart_uses_other_request_ids_though_the_date_is_the_same() -> None:
-    """Entries from before it may be applied after it.  Without a battery, a machine's clock begins anew each time."""
+    """Old entries may be applied after a restart, and a machine without a battery always boots with the same date."""
 
     def started(random: Random) -> Wiring:
         env: Any = SimpleNamespace(host=None, ticker=None, clock=FakeClock(), random=random)

@@ -208,13 +208,13 @@ class Session:
 
     # -- the watch -----------------------------------------------------------------------------------------------------
 
-    def look(self) -> None:
+    def list_keys(self) -> None:
         """List the leasing keys, then watch from that revision on."""
         watch = self._watch
         listing = RangeRequest(key=self._prefix, range_end=prefix_end(self._prefix)).SerializeToString()
-        self._carrier.ask(RANGE, listing, (), CALL_TIMEOUT_S, lambda outcome: self._looked(watch, outcome))
+        self._carrier.ask(RANGE, listing, (), CALL_TIMEOUT_S, lambda outcome: self._on_listed(watch, outcome))
 
-    def _looked(self, watch: int | None, outcome: Outcome) -> None:
+    def _on_listed(self, watch: int | None, outcome: Outcome) -> None:
         if watch is None or watch != self._watch:
             return
         try:
@@ -281,7 +281,7 @@ class _Watch(Receiver):
 
     @override
     def opened(self) -> None:
-        self._session.look()
+        self._session.list_keys()
 
     @override
     def send(self, message: bytes) -> None:

@@ -74,7 +74,7 @@ DEADLINE_EXCEEDED: Final = Outcome(Code.DEADLINE_EXCEEDED, "Deadline Exceeded")
 LOST: Final = Outcome(Code.UNAVAILABLE, "the connection was lost", lost=True)
 
 
-class Member:
+class EndpointState:
     """One endpoint, and the connection to it if there is one."""
 
     __slots__ = ("channel", "task")
@@ -120,7 +120,7 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
         self._connect = connect
         self._logger = logger
         self._rotation = RoundRobinPicker(settings.endpoints)
-        self._members: dict[str, Member] = {}
+        self._members: dict[str, EndpointState] = {}
         self._calls: dict[Key, asyncio.Task[None]] = {}
         self._streams: dict[Key, Streaming] = {}
         self._tasks: set[asyncio.Task[None]] = set()
@@ -170,7 +170,7 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
     def _follow_endpoints(self) -> None:
         for endpoint in self._rotation.endpoints:
             if endpoint not in self._members:
-                member = self._members[endpoint] = Member()
+                member = self._members[endpoint] = EndpointState()
                 member.task = self._run(self._keep(endpoint, member))
         for endpoint in self._members.keys() - set(self._rotation.endpoints):
             member = self._members.pop(endpoint)
@@ -192,20 +192,20 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
             self._members.clear()
             self._follow_endpoints()
 
-    async def _keep(self, endpoint: str, member: Member) -> None:
+    async def _keep(self, endpoint: str, member: EndpointState) -> None:
         """Keep *member* connected, and record whether it is."""
-        pause_s, told = RECONNECT_S, False
+        pause_s, is_logged = RECONNECT_S, False
         while True:
             try:
                 channel = await self._connect(endpoint)
             except (WireError, OSError, ValueError) as error:
-                if not told:
-                    told = True
+                if not is_logged:
+                    is_logged = True
                     self._logger.warning("cannot connect to an endpoint", endpoint=endpoint, error=reason_of(error))
                 await asyncio.sleep(pause_s)
                 pause_s = min(2 * pause_s, RECONNECT_S_MAX)
                 continue
-            pause_s, told = RECONNECT_S, False
+            pause_s, is_logged = RECONNECT_S, False
             member.channel = channel
             self._rotation.ready(endpoint, yes=True)
             self._logger.info("connected to an endpoint", endpoint=endpoint)

@@ -61,11 +61,11 @@ class Watcher:
 
     def created(self, header: ResponseHeader) -> bytes:
         """Return the message that confirms its creation."""
-        told = ResponseHeader()
-        told.CopyFrom(header)
+        own_header = ResponseHeader()
+        own_header.CopyFrom(header)
         if self.start_now:
-            told.revision = self.next_revision - 1
-        return self.frame(WatchResponse(header=told, created=True).SerializeToString())
+            own_header.revision = self.next_revision - 1
+        return self.frame(WatchResponse(header=own_header, created=True).SerializeToString())
 
     def canceled(self, header: ResponseHeader, reason: str = "", compacted: int = 0) -> bytes:
         """Return the message that reports its end."""
