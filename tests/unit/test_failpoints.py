@@ -135,7 +135,12 @@ def test_writes_to_the_store_pass_the_failpoints_of_their_purpose() -> None:
     assert points.take() == ["compactBeforeCommitBatch", "compactAfterCommitBatch"]
     assert store.compaction_step(10)
     store.flush()
-    assert points.take() == ["compactBeforeSetFinishedCompact", "compactAfterSetFinishedCompact"]
+    assert points.take() == [
+        "compactBeforeSetFinishedCompact",
+        "compactBeforeCommitBatch",
+        "compactAfterSetFinishedCompact",
+        "compactAfterCommitBatch",
+    ]
     store.backend.compact()
     store.backend.sync()
     assert points.take() == ["defragBeforeCopy", "defragBeforeRename", "storeBeforeSync", "storeAfterSync"]
