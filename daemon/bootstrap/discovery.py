@@ -69,6 +69,7 @@ def discover_by_token(config: Config, cancellation: CancellationToken, logger: s
     try:
         cluster = meeting.join(",".join(f"{config.member.name}={url}" for url in urls))
     except DiscoveryFailed as failed:
+        registry.close()
         raise ClusterDiscoveryError(f"{failed}. {_advice(str(failed), config)}") from failed
     registry.close()
     if config.member.name not in {member.name for member in cluster}:
