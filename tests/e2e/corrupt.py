@@ -2,10 +2,10 @@
 
 from pathlib import Path
 
-import google_crc32c
-
 from actcd.storage import plyvel
-from actcd.storage.records.segment import CHECKSUM_SIZE_BYTES, FRAME_SIZE_BYTES, HEADER_SIZE_BYTES
+from actcd.storage.records.frame import CHECKSUM_SIZE_BYTES, encode_frame, frame_parts
+from actcd.storage.records.places import KEY_SIZE_BYTES
+from actcd.storage.records.segment import HEADER_SIZE_BYTES
 
 LIVE = b"c"
 """Prefix of live keys; see docs/internals/mvcc.md."""
@@ -16,17 +16,14 @@ def change_one_byte(data_dir: Path, value: bytes, changed: bytes) -> int:
     assert len(value) == len(changed)
     changed_count = 0
     for path in (data_dir / "member" / "db" / "records").glob("*.records"):
-        content = bytearray(path.read_bytes())
+        original = path.read_bytes()
+        content = bytearray(original)
         at = HEADER_SIZE_BYTES
-        while at < len(content) and any(content[at : at + FRAME_SIZE_BYTES]):  # zeros follow the last record
-            begin = at + FRAME_SIZE_BYTES
-            head = bytes(content[at + CHECKSUM_SIZE_BYTES : begin])
-            end = begin + int.from_bytes(head[:4], "little")
-            record = bytes(content[begin:end])
-            if value in record:
-                content[begin:end] = record.replace(value, changed)
-                checksum = google_crc32c.extend(google_crc32c.value(bytes(content[begin:end])), head)
-                content[at : at + CHECKSUM_SIZE_BYTES] = checksum.to_bytes(CHECKSUM_SIZE_BYTES, "little")
+        while any(content[at : at + KEY_SIZE_BYTES]):  # zeros may follow the last record
+            key_end, kv_start, kv_end = frame_parts(original, at)
+            kv, end = original[kv_start:kv_end], kv_end + CHECKSUM_SIZE_BYTES
+            if value in kv:
+                content[at:end] = encode_frame(original[at:key_end], kv.replace(value, changed))
                 changed_count += 1
             at = end
         path.write_bytes(content)

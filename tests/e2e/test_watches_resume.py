@@ -13,8 +13,7 @@ import pytest
 from actcd.cli.client import watch
 from actcd.cli.client.connection import Client, Settings
 from actcd.daemon.discovery.cancellation import StopToken
-from actcd.daemon.discovery.credentials import Secure
-from actcd.daemon.discovery.v3 import Service, V3Registry
+from actcd.daemon.discovery.v3 import Secure, Service, V3Registry
 from actcd.proto.kv_pb2 import Event, KeyValue
 from actcd.proto.rpc_pb2 import ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse
 from actcd.proto.rpc_pb2_grpc import WatchServicer, add_WatchServicer_to_server
@@ -58,19 +57,19 @@ def test_watchers_of_commands_resume(endpoint: str, monkeypatch: pytest.MonkeyPa
     received: list[int] = []
     with (
         Client(Settings((endpoint,))) as client,
-        closing(watch.events(client, WatchCreateRequest(start_revision=2))) as told,
+        closing(watch.events(client, WatchCreateRequest(start_revision=2))) as responses,
     ):
         while NEWEST not in received:
-            received += [event.kv.mod_revision for event in next(told).events]
+            received += [event.kv.mod_revision for event in next(responses).events]
     assert received == list(range(2, NEWEST + 1))
 
 
 def test_watchers_of_discovery_resume(endpoint: str) -> None:
     """Discovery misses no registered member, which would be missing from the new cluster."""
-    registry = V3Registry(Service((endpoint,), Secure()), "token", StopToken(lambda: False))
     received, position = [], 1
-    while position < NEWEST:
-        found = registry.later(position)
-        received += [member.order for member in found.members]
-        position = found.position
+    with closing(V3Registry(Service((endpoint,), Secure()), "token", StopToken(lambda: False))) as registry:
+        while position < NEWEST:
+            found = registry.later(position)
+            received += [member.order for member in found.members]
+            position = found.position
     assert len(received) == NEWEST - 1

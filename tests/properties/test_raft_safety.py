@@ -35,7 +35,7 @@ from actcd.core.raft.messages import (
 from actcd.core.raft.node import RaftConfig, RaftNode
 from actcd.core.raft.role import Role
 from actcd.core.types import Index, MemberId, Term
-from tests.scenarios.cluster import Cluster, Member, encode_change
+from tests.scenarios.cluster import Cluster, ScenarioMember, encode_change
 
 if TYPE_CHECKING:
     from actcd.core.raft.ready import ReadState
@@ -55,7 +55,7 @@ class Checker:
         self.reads_served = 0
         self._noted: dict[MemberId, Index] = {}
 
-    def note_commits(self, member: Member) -> None:
+    def note_commits(self, member: ScenarioMember) -> None:
         """Check newly committed entries: all members must commit the same ones."""
         node = member.node
         noted = max(self._noted.get(member.id, 0), node.log.first - 1)
@@ -64,7 +64,7 @@ class Checker:
                 assert self.committed.setdefault(entry.index, entry) == entry, "two members committed different entries"
             self._noted[member.id] = node.commit
 
-    def on_event(self, member: Member, event: RaftEvent) -> None:
+    def on_event(self, member: ScenarioMember, event: RaftEvent) -> None:
         """Check election safety and leader completeness."""
         assert not isinstance(event, MessageRefused), event
         if isinstance(event, BecameLeader):
@@ -73,17 +73,17 @@ class Checker:
                 if index >= member.node.log.first:
                     assert member.node.log.matches(entry.index, entry.term), "a leader lacks a committed entry"
 
-    def on_applied(self, member: Member, entry: Entry) -> None:
+    def on_applied(self, member: ScenarioMember, entry: Entry) -> None:
         """Check state machine safety."""
         assert self.committed.setdefault(entry.index, entry) == entry, "two members applied different entries"
 
-    def on_restored(self, member: Member, index: Index) -> None:
+    def on_restored(self, member: ScenarioMember, index: Index) -> None:
         """Check that a snapshot has the entries that the others applied."""
         for held_index, data in member.store.entries:
             assert self.committed[held_index].data.decode() == data
         assert member.store.applied == index
 
-    def on_read(self, member: Member, state: ReadState) -> None:
+    def on_read(self, member: ScenarioMember, state: ReadState) -> None:
         """Check that a read sees everything that was committed anywhere before its request."""
         assert state.index >= self.reads[state.context], "a stale read"
         self.reads_served += 1
@@ -137,7 +137,7 @@ class Schedule:
         else:
             queue.rotate(b)
 
-    def _link(self, action: str, one: Member, other: Member) -> None:
+    def _link(self, action: str, one: ScenarioMember, other: ScenarioMember) -> None:
         if action == "heal":
             self.cluster.network.cuts.clear()
         else:
@@ -145,7 +145,7 @@ class Schedule:
             others = self.cluster.members if one is other else [other.id]
             self.cluster.network.cuts |= {frozenset({one.id, member}) for member in others}
 
-    def _member(self, action: str, member: Member, b: int) -> None:
+    def _member(self, action: str, member: ScenarioMember, b: int) -> None:
         node = member.node
         match action:
             case "take":
@@ -179,7 +179,7 @@ class Schedule:
             case "change":
                 self._change(member, b)
 
-    def _change(self, member: Member, b: int) -> None:
+    def _change(self, member: ScenarioMember, b: int) -> None:
         kinds = (ConfChangeType.ADD_NODE, ConfChangeType.REMOVE_NODE, ConfChangeType.ADD_LEARNER_NODE)
         target, other = MemberId(1 + b % 7), MemberId(1 + (b // 7) % 7)
         for joined in (target, other):
