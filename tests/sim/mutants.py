@@ -259,6 +259,16 @@ class HastyFileSystem(SimFileSystem):
                     self.remove(new.parent / name)
 
 
+class SlowSnapshotFileSystem(SimFileSystem):
+    """A correct disk on which a snapshot file takes so long that the leader's next snapshot can arrive first."""
+
+    def rename(self, old: Path, new: Path) -> None:
+        if new.suffix == ".snap":
+            for _ in range(250):
+                self._spend()
+        super().rename(old, new)
+
+
 class HoardingFileSystem(SimFileSystem):
     """A folder in which received snapshots remain unless the store installs them."""
 
@@ -319,18 +329,19 @@ PLANTS = {
     "live-keys-last": Mutant((("kill", 0.3), ("isolate_leader", 0.3)), SHORT_LOGS, store=LiveKeysLast),
     "cache-is-durable": Mutant((("sync_error", 0.3), ("kill", 0.3), ("power", 0.1)), {}, files=TrustingFileSystem),
     "hang-at-second-snapshot": Mutant(
-        (("isolate_leader", 0.6), ("slow_disk", 0.8)),
+        (("kill", 0.15),),
         {
             **SHORT_LOGS,
+            "clients": 12,
             "think_s": 0.01,
             "catch_up_entries": 1,
             "snapshot_count": 10,
             "sync_s": 0.02,
-            "drop_rate": 0.1,
             "check_s": 0.0,
         },
         WalActor,
         HangAtSecondSnapshot,
+        files=SlowSnapshotFileSystem,
     ),
     "keep-received-snapshots": Mutant((("isolate_leader", 0.4),), SHORT_LOGS, files=HoardingFileSystem),
     "keep-view": Mutant((), {"members": 1, "clients": 2, "think_s": 0.2}, store=KeepView),
@@ -345,8 +356,8 @@ PLANTS = {
     ),
     "keep-writes-without-leader": Mutant((), {"members": 3, "changes_members": False}, ServeActor, KeepWrites),
     "refuse-nothing": Mutant(
-        (("full_disk", 0.5),),
-        {"members": 3, "clients": 6, "think_s": 0.02, "segment_size_bytes": 65536},
+        (("full_disk", 1.0),),
+        {"members": 1, "clients": 12, "think_s": 0.01, "changes_members": False, "segment_size_bytes": 65536},
         files=BoundlessFileSystem,
     ),
     "old-snapshot-first": Mutant(

@@ -21,18 +21,18 @@ PLANTED_SEEDS_MAX = 25
 yet that another one was elected."""
 CAUGHT_BY = {
     "acknowledge-before-sync": 1,
-    "cache-is-durable": 23,
-    "checkpoint-before-commit": 10,
-    "entries-behind-snapshot": 7,
-    "hang-at-second-snapshot": 9,
+    "cache-is-durable": 2,
+    "checkpoint-before-commit": 4,
+    "entries-behind-snapshot": 4,
+    "hang-at-second-snapshot": 2,
     "header-of-the-newest": 4,
     "keep-received-snapshots": 24,
     "keep-view": 1,
     "keep-writes-without-leader": 5,
-    "live-keys-last": 14,
-    "old-snapshot-first": 4,
+    "live-keys-last": 7,
+    "old-snapshot-first": 3,
     "read-without-quorum": 11,
-    "refuse-nothing": 9,
+    "refuse-nothing": 2,
     "revive-deleted-keys": 5,
 }
 """The seed that is tried first, because it has detected the bug.  Changes of the code change the effect of a seed."""
