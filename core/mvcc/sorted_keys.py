@@ -1,129 +1,112 @@
-"""A sorted set of keys in lists of limited length, for millions of live keys in memory.
+"""A sorted set of keys in packed blocks (core/mvcc/key_block.py), for millions of live keys in memory.
 
-A single search both finds and inserts a key. A range is counted by the lengths of the lists between its ends.
+A single search both finds and inserts a key. A range is counted by the sizes of the blocks between its ends.
 """
 
 from __future__ import annotations
 
-import ctypes
-from bisect import bisect_left
+from bisect import bisect_right
 from typing import TYPE_CHECKING, Final
+
+from actcd.core.mvcc.key_block import KeyBlock, pack
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-LIST_SIZE_MAX: Final = 1024
-"""Longer lists are split. Inserting a key moves half of a list on average, but finding the list takes longer if there
-are more of them."""
+UNPACKED_MAX: Final = 256
+"""Maximum number of blocks whose keys are cached as objects, for clients that list the same keys repeatedly."""
 
 
 class SortedKeys:
     """A sorted set of keys."""
 
-    __slots__ = ("_count", "_lasts", "_lists")
+    __slots__ = ("_blocks", "_count", "_counts", "_starts", "_unpacked")
 
     def __init__(self) -> None:
-        self._lists: list[list[bytes]] = []
-        """None of the lists is empty."""
-        self._lasts: list[bytes] = []
-        """The last key of each list."""
+        self._blocks = [KeyBlock([], b"", 0)]
+        """Only the first block may be empty."""
+        self._starts = [b""]
+        """The lowest key that belongs to each block, whether it is present or not."""
+        self._counts = [0]
         self._count = 0
+        self._unpacked: dict[KeyBlock, list[bytes]] = {}
 
     def __len__(self) -> int:
         return self._count
 
     def __contains__(self, key: bytes) -> bool:
-        at = bisect_left(self._lasts, key)
-        if at == len(self._lists):
-            return False
-        keys = self._lists[at]
-        return keys[bisect_left(keys, key)] == key
+        return self._find(key)[2]
 
     def add(self, key: bytes) -> bool:
         """Add *key*. Return False if it was present."""
-        lasts = self._lasts
-        at = bisect_left(lasts, key)
-        if at == len(lasts):
-            if not at:
-                self._lists.append([key])
-                lasts.append(key)
-                self._count = 1
-                return True
-            at -= 1
-            keys = self._lists[at]
-            keys.append(key)
-            lasts[at] = key
-        else:
-            keys = self._lists[at]
-            place = bisect_left(keys, key)
-            if keys[place] == key:
-                return False
+        at, place, found = self._find(key)
+        if found:
+            return False
+        self._resize(at, 1)
+        block = self._blocks[at]
+        if not block.insert(place, key):
+            keys = block.unpack()
             keys.insert(place, key)
-        self._count += 1
-        if len(keys) > LIST_SIZE_MAX:
-            # If keys are added in ascending order, keep full lists instead of halves.
-            half = LIST_SIZE_MAX if keys[-1] is key else LIST_SIZE_MAX // 2
-            self._lists.insert(at + 1, _untracked(keys[half:]))
-            del keys[half:]
-            lasts.insert(at, keys[-1])
+            self._replace(at, keys)
         return True
 
     def extend(self, keys: Sequence[bytes]) -> None:
         """Add *keys*, which are sorted and greater than all present ones."""
-        fitting = 0
-        if self._lists:
-            last = self._lists[-1]
-            fitting = min(LIST_SIZE_MAX - len(last), len(keys))
-            last += keys[:fitting]
-            self._lasts[-1] = last[-1]
-        for begin in range(fitting, len(keys), LIST_SIZE_MAX):
-            some = list(keys[begin : begin + LIST_SIZE_MAX])
-            self._lists.append(_untracked(some))
-            self._lasts.append(some[-1])
-        self._count += len(keys)
+        if keys:
+            self._count += len(keys)
+            self._starts.append(keys[0])
+            self._replace(len(self._blocks), list(keys))
 
     def remove(self, key: bytes) -> None:
         """Remove *key*, which must be present."""
-        at = bisect_left(self._lasts, key)
-        keys = self._lists[at]
-        place = bisect_left(keys, key)
-        assert keys[place] == key, key
-        del keys[place]
-        self._count -= 1
-        if not keys:
-            del self._lists[at]
-            del self._lasts[at]
-        elif place == len(keys):
-            self._lasts[at] = keys[-1]
+        at, place, found = self._find(key)
+        assert found, key
+        self._resize(at, -1)
+        self._blocks[at].delete(place)
+        if at and not self._counts[at]:
+            del self._blocks[at]
+            del self._starts[at]
+            del self._counts[at]
 
     def count(self, start: bytes, stop: bytes | None) -> int:
         """Return the number of keys in [start, stop), or from *start* on if *stop* is None."""
-        first, first_place = self._place(start)
-        last, last_place = (len(self._lists), 0) if stop is None else self._place(stop)
-        if first >= last:
-            return max(0, last_place - first_place) if first == last else 0
-        return sum([len(keys) for keys in self._lists[first:last]]) - first_place + last_place
+        if stop is not None and stop <= start:
+            return 0
+        first, first_place, _ = self._find(start)
+        last, last_place, _ = (len(self._blocks), 0, False) if stop is None else self._find(stop)
+        return sum(self._counts[first:last]) - first_place + last_place
 
     def first(self, start: bytes, count: int) -> list[bytes]:
         """Return the first *count* keys from *start* on."""
-        at, place = self._place(start)
+        at, place, _ = self._find(start)
         found: list[bytes] = []
-        while len(found) < count and at < len(self._lists):
-            found += self._lists[at][place : place + count - len(found)]
-            at += 1
-            place = 0
+        while len(found) < count and at < len(self._blocks):
+            found += self._keys_of(self._blocks[at])[place : place + count - len(found)]
+            at, place = at + 1, 0
         return found
 
-    def _place(self, key: bytes) -> tuple[int, int]:
-        """Return the number of the list to which *key* belongs, and its position in the list."""
-        at = bisect_left(self._lasts, key)
-        return at, bisect_left(self._lists[at], key) if at < len(self._lists) else 0
+    def _find(self, key: bytes) -> tuple[int, int, bool]:
+        """Return the number of the block to which *key* belongs, its place there, and whether it is present."""
+        at = bisect_right(self._starts, key) - 1
+        place, found = self._blocks[at].find(key)
+        return at, place, found
 
+    def _keys_of(self, block: KeyBlock) -> list[bytes]:
+        if block not in self._unpacked:
+            if len(self._unpacked) >= UNPACKED_MAX:
+                self._unpacked.clear()
+            self._unpacked[block] = block.unpack()
+        return self._unpacked[block]
 
-def _untracked(keys: list[bytes]) -> list[bytes]:
-    """Hide *keys*, which cannot be part of a cycle, from the garbage collector.
+    def _resize(self, at: int, change: int) -> None:
+        self._counts[at] += change
+        self._count += change
+        if self._unpacked:
+            self._unpacked.pop(self._blocks[at], None)
 
-    A collection would stop all threads for 50 ms per million keys.
-    """
-    ctypes.pythonapi.PyObject_GC_UnTrack(ctypes.py_object(keys))
-    return keys
+    def _replace(self, at: int, keys: list[bytes]) -> None:
+        """Replace a block by one or more with *keys*. The first one keeps its start."""
+        packed = pack(keys)
+        self._blocks[at : at + 1] = [block for block, _ in packed]
+        self._counts[at : at + 1] = [len(part) for _, part in packed]
+        self._starts[at + 1 : at + 1] = [part[0] for _, part in packed[1:]]

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left, insort
 from itertools import islice
 from typing import Final
 
-from actcd.core.mvcc.sorted_keys import SortedKeys
+_COMPARISONS_PER_INSERT: Final = 100
+"""Cost of inserting one key. Sorting all keys again takes about one comparison for each old one."""
 
 
 class StagedRows:
@@ -15,19 +17,22 @@ class StagedRows:
 
     def __init__(self, rows: dict[bytes, bytes | None]) -> None:
         self.rows = rows
-        self._order = SortedKeys()
+        self._order: list[bytes] = []
         """The sorted keys. Recent ones are added when the order is needed."""
 
     def between(self, start: bytes, stop: bytes, *, reverse: bool = False) -> list[tuple[bytes, bytes | None]]:
         """Return the rows of [start, stop) in order."""
         rows, order = self.rows, self._order
         new_count = len(rows) - len(order)
-        if new_count == len(rows):
-            order.extend(sorted(rows))
-        elif new_count:  # a dictionary has its newest keys at the end
-            for key in islice(reversed(rows), new_count):
-                order.add(key)
-        found = [(key, rows[key]) for key in order.first(start, order.count(start, stop))]
+        if new_count:
+            new_keys = islice(reversed(rows), new_count)  # a dictionary has its newest keys at the end
+            if new_count * _COMPARISONS_PER_INSERT > len(order):
+                order.extend(new_keys)
+                order.sort()
+            else:
+                for key in new_keys:
+                    insort(order, key)
+        found = [(key, rows[key]) for key in order[bisect_left(order, start) : bisect_left(order, stop)]]
         return found[::-1] if reverse else found
 
 

@@ -24,6 +24,8 @@ if TYPE_CHECKING:
 RECENT_ROWS_MAX: Final = 50_000
 """Maximum number of recently used live rows that are kept in memory. There are two such sets. A row needs some 100
 bytes."""
+BULK_KEYS_MIN: Final = 3000
+"""A batch with this many new keys is part of a bulk load, which does not read its rows again."""
 ROW_SIZE_BYTES: Final = 200
 """Approximate memory use of a staged row without its record."""
 
@@ -248,7 +250,11 @@ class WriteBuffer(LayeredReader):
     def settle(self) -> None:
         """Drop the sealed rows, which the backend contains now."""
         assert self._sealed is not None
-        self._recent.update(self._sealed.current.rows)
+        rows = self._sealed.current.rows
+        if len(rows) - len(self._sealed.history.rows) < BULK_KEYS_MIN:
+            self._recent.update(rows)
+        else:
+            self._recent, self._older = {}, {}
         self._sealed = None
         self._layers = [self.staged]
         self._note_remembered()

@@ -15,6 +15,7 @@ from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.hashing import hash_kv
 from actcd.core.mvcc.integrity_check import check_integrity
 from actcd.core.mvcc.store import Store
+from actcd.core.mvcc.write_buffer import BULK_KEYS_MIN
 from actcd.storage import leveldb
 from actcd.storage.leveldb import open_leveldb
 
@@ -216,3 +217,14 @@ def test_revisions_may_jump_by_billions(tmp_path):
     pair.reopen()
     assert state(pair.disk.view()) == state(pair.memory.view())
     pair.backend.close()
+
+
+def test_a_key_that_changes_during_a_bulk_load_is_read_as_changed():
+    store = Store.open(MemoryBackend())
+    for keys in ([b"hot"], [b"hot", *(b"%d" % number for number in range(BULK_KEYS_MIN))]):
+        transaction = store.transaction()
+        for key in keys:
+            transaction.put(key, b"%d" % len(keys))
+        transaction.end()
+        store.flush()
+    assert store.transaction().get(b"hot") == store.view().get(b"hot")

@@ -1,20 +1,31 @@
 """SortedKeys against a plain set."""
 
-import gc
 from random import Random
 
-from actcd.core.mvcc.sorted_keys import LIST_SIZE_MAX, SortedKeys
+import pytest
+
+from actcd.core.mvcc.sorted_keys import SortedKeys
+
+SHAPES = {
+    "short": lambda random: random.randbytes(2),
+    "zeros and prefixes": lambda random: bytes(random.choices(b"\0\1\xff", k=random.randrange(9))),
+    "paths": lambda random: b"/registry/%b/%d" % (random.choice([b"pods", b"leases"]), random.randrange(20_000)),
+    "some very long": lambda random: random.randbytes(1) + bytes(random.choice([0, 1, 300, 4093, 4094, 4095, 70_000])),
+}
 
 
-def test_ranges_are_those_of_a_sorted_set():
-    random = Random(1)
-    keys, model = SortedKeys(), {random.randbytes(2) for _ in range(2 * LIST_SIZE_MAX)}
-    keys.extend(sorted(model))
-    for _ in range(60):
-        for key in [random.randbytes(2) for _ in range(400)]:
+@pytest.mark.parametrize("shape", SHAPES)
+def test_ranges_are_those_of_a_sorted_set(shape):
+    random, make_key = Random(1), SHAPES[shape]
+    keys, model = SortedKeys(), {make_key(random) for _ in range(500)}
+    for part in (sorted(model)[:100], sorted(model)[100:]):
+        keys.extend(part)
+    for _ in range(40):
+        for key in [make_key(random) for _ in range(200)]:
+            assert (key in keys) == (key in model)
             assert keys.add(key) == (key not in model)
             model.add(key)
-        start, stop = random.randbytes(1), random.randbytes(2)
+        start, stop = make_key(random), make_key(random)
         inside = sorted(key for key in model if start <= key < stop)
         assert keys.first(start, keys.count(start, stop)) == inside
         if random.random() < 0.3:
@@ -22,11 +33,4 @@ def test_ranges_are_those_of_a_sorted_set():
                 keys.remove(key)
             model.difference_update(inside)
         assert len(keys) == keys.count(b"", None) == len(model)
-
-
-def test_the_garbage_collector_does_not_visit_the_keys():
-    keys = SortedKeys()
-    keys.extend([b"a%05d" % number for number in range(3 * LIST_SIZE_MAX)])
-    for number in range(3 * LIST_SIZE_MAX):
-        keys.add(b"b%05d" % number)
-    assert not any(map(gc.is_tracked, keys._lists))
+        assert keys.first(b"", len(model) + 1) == sorted(model)
