@@ -19,6 +19,7 @@ from urllib.parse import unquote, urlsplit
 from actcd.archive.errors import ArchiveError, MissingPackages, NoSuchObject, ObjectExists, ObjectsError
 from actcd.archive.segment import Segment
 from actcd.override import override
+from actcd.wal.datasync import full_sync, sync_path
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
@@ -251,9 +252,9 @@ class Folder(Objects):
                 else:
                     file.write(data)
                 file.flush()
-                os.fsync(file.fileno())
+                full_sync(file.fileno())
             yield part
-            _sync_folder(target.parent)
+            sync_path(target.parent)
         finally:
             part.unlink(missing_ok=True)
 
@@ -279,15 +280,7 @@ def _make_folder(folder: Path) -> None:
     if not folder.is_dir():
         _make_folder(folder.parent)
         folder.mkdir(exist_ok=True)
-        _sync_folder(folder.parent)
-
-
-def _sync_folder(folder: Path) -> None:
-    descriptor = os.open(folder, os.O_RDONLY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
+        sync_path(folder.parent)
 
 
 def _summary(error: Exception) -> str:

@@ -17,6 +17,7 @@ from actcd.archive.layout import AUTH_BUCKETS
 from actcd.archive.moments import show_moment
 from actcd.archive.state import Size, State, measure
 from actcd.storage.bbolt.writer import BoltWriter
+from actcd.wal.datasync import full_sync
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
@@ -118,7 +119,7 @@ def write_snapshot(state: State, path: Path, progress: Progress) -> int:
                 pass
             size_bytes = _add_digest(file)
             file.flush()
-            os.fsync(descriptor)
+            full_sync(descriptor)
             return size_bytes
     except BaseException:
         path.unlink(missing_ok=True)

@@ -54,6 +54,7 @@ EXCEPTIONS = {
     ("core/apply", "proto"): "applying turns entries, which are protobuf messages, into commands",
     ("net/rafthttp", "core"): "its streams carry raft's messages, which are the core's types",
     ("net/rafthttp", "proto"): "on the wire these are raftpb",
+    ("archive", "wal"): "files are made durable in one way, which differs between systems",
     ("storage", "wal"): "received snapshots lie beside the log's files, and are written and removed in the same way",
     ("daemon/__main__.py", "cli"): "installed programs begin there",
     ("cli/tools", "testing"): "`actcd dev` serves the clusters of test suites, and nothing else here knows of them",
