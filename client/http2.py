@@ -275,7 +275,7 @@ class Connection:
         quiet_s = now_s - self._quiet_since_s
         if self._awaits_ping:
             if now_s >= self._pinged_s + self.limits.ping_timeout_s:
-                raise WireError(f"the server has been silent for {quiet_s:.0f} s")
+                raise WireError(f"the server has been silent for {max(quiet_s, now_s - self._pinged_s):.0f} s")
             return self._pinged_s + self.limits.ping_timeout_s - now_s
         due_s = max(self._quiet_since_s + self.limits.ping_after_s, self._pinged_s + self.limits.ping_interval_s)
         if now_s < due_s or not (self.calls or self.limits.pings_when_idle):
