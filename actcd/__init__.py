@@ -8,14 +8,19 @@ does not name are internal.
 
 from __future__ import annotations
 
+import sys
 from importlib import import_module
 from typing import TYPE_CHECKING
+
+from actcd.moved import MovedModules
 
 if TYPE_CHECKING:
     from actcd.client import AsyncClient, Client
     from actcd.daemon.embed import Cluster, ConfigError, Node, NodeError, StartError
 
 __all__ = ["AsyncClient", "Client", "Cluster", "ConfigError", "Node", "NodeError", "StartError"]
+
+sys.meta_path.insert(0, MovedModules)
 
 
 def __getattr__(name: str) -> object:

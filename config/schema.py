@@ -47,7 +47,7 @@ DEFAULT_ROTATION = '{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": 
 _NOT_IN_LEVELDB = "tunes etcd's bbolt; LevelDB needs no such setting, so it has no effect"
 
 
-class Member(NamedTuple):
+class MemberSettings(NamedTuple):
     """Member."""
 
     name: str = setting("name", TEXT, DEFAULT_NAME, "Human-readable name of this member.")
@@ -212,6 +212,9 @@ class Member(NamedTuple):
         (),
         "Feature gates, as A=true,B=false; AllAlpha and AllBeta switch all gates of a stage.",
     )
+
+
+Member = MemberSettings  # its former name
 
 
 class Clustering(NamedTuple):
@@ -865,7 +868,7 @@ class ActcdOptions(NamedTuple):
 class Config(NamedTuple):
     """All settings of one member, read once at the start and never changed."""
 
-    member: Member = Member()
+    member: MemberSettings = MemberSettings()
     clustering: Clustering = Clustering()
     security: Security = Security()
     auth: Auth = Auth()

@@ -35,6 +35,7 @@ HOSTS: Final = ["127.0.0.1", "localhost"]
 """Accepted host names in requests.  Another name means that a web page has reached this server by DNS rebinding."""
 
 
+# The names of these models are part of the OpenAPI description.
 class Member(BaseModel):
     """A member of the cluster."""
 

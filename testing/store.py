@@ -18,7 +18,7 @@ from actcd.cli.client.connection import (
     RANGE,
     STATUS,
     WATCH,
-    Client,
+    CommandClient,
     Method,
     Settings,
 )
@@ -63,12 +63,12 @@ class Store:
     def __init__(self, settings: Settings) -> None:
         """Connect on the first request."""
         self._settings = settings
-        self._client = Client(settings)
+        self._client = CommandClient(settings)
 
     def close(self) -> None:
         """Drop the connection and the token.  The next request gets new ones."""
         self._client.close()
-        self._client = Client(self._settings)
+        self._client = CommandClient(self._settings)
 
     def status(self) -> Any:  # a StatusResponse, which mypy cannot see
         return self._client.call(STATUS, rpc_pb2.StatusRequest())

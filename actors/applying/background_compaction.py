@@ -18,7 +18,8 @@ if TYPE_CHECKING:
     from actcd.actors.messages.worker import Work
     from actcd.actors.pending_replies import PendingReplies
     from actcd.actors.runtime.address import Address
-    from actcd.core.apply.applier import Applier, ScheduledCompaction
+    from actcd.core.apply.applier import Applier
+    from actcd.core.apply.effects import ScheduledCompaction
     from actcd.core.apply.metrics import ApplyMetrics
     from actcd.core.clock import Clock
     from actcd.core.mvcc.hashing import CompactionHashes

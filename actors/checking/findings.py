@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from actcd.actors.messages.raft import Propose
-from actcd.core.apply.alarm_entry import encode_activation
+from actcd.core.apply.applier import encode_activation
 from actcd.core.metrics import Sample
 from actcd.core.types import MemberId, RequestId
 from actcd.proto.rpc_pb2 import AlarmType

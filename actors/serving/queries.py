@@ -10,7 +10,6 @@ from actcd.actors.messages.lease import KeepAlive, ListLeases, TimeToLive
 from actcd.actors.messages.membership import ChangeMembers, MoveLeader, PromoteMember
 from actcd.actors.messages.metrics import Gather
 from actcd.core.alarms.alarm_store import Alarm
-from actcd.core.raft.status import status
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -26,6 +25,7 @@ if TYPE_CHECKING:
     from actcd.core.mvcc.hashing import HashKv
     from actcd.core.mvcc.view import View
     from actcd.core.raft.messages import ConfChange
+    from actcd.core.raft.node import RaftNode
     from actcd.core.types import LeaseId, MemberId
     from actcd.services.extension_routes import ExtensionRoutes
     from actcd.services.server import LeaseTimes, ReplyTarget
@@ -122,3 +122,24 @@ class ServerQueries:
 
     def profile(self, answer: ReplyTarget, job: Callable[[], bytes]) -> None:
         self._replies.run_in_worker(self._profiler, job, answer.reply)
+
+
+def status(node: RaftNode) -> dict[str, object]:
+    """Return the state of *node* and, on a leader, of its replication to each member, with etcd's names."""
+    return {
+        "id": f"{node.id:x}",
+        "term": node.term,
+        "vote": f"{node.vote:x}",
+        "commit": node.commit,
+        "lead": f"{node.leader_id:x}",
+        "raftState": f"State{node.role.value.title().replace('-', '')}",
+        "applied": node.applied,
+        "progress": {
+            f"{member:x}": {
+                "match": progress.match,
+                "next": progress.next,
+                "state": f"State{progress.state.value.title()}",
+            }
+            for member, progress in node.progress.items()
+        },
+    }

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from actcd.archive.reading import Archive
     from actcd.archive.undelete import Plan, Write
-    from actcd.cli.client.connection import Client
+    from actcd.cli.client.connection import CommandClient
     from actcd.cli.tools.commands import Given
     from actcd.client.items import Item
 
@@ -61,7 +61,7 @@ def _restore_keys(given: Given) -> None:
             put_line(f"nothing was written: add --yes to write {len(found.writes)} keys")
 
 
-def _leases(client: Client, archive: Archive, *, allows_other: bool) -> set[int]:
+def _leases(client: CommandClient, archive: Archive, *, allows_other: bool) -> set[int]:
     """Return the ids of all present leases, and 0. Raises CommandError if the archive is that of another cluster."""
     answer = client.call(LEASE_LEASES, LeaseLeasesRequest())
     source = read_identity(archive.objects).cluster_id
@@ -73,7 +73,7 @@ def _leases(client: Client, archive: Archive, *, allows_other: bool) -> set[int]
     return {0, *(lease.ID for lease in answer.leases)}
 
 
-def _present(client: Client, prefix: bytes) -> Iterator[Item]:
+def _present(client: CommandClient, prefix: bytes) -> Iterator[Item]:
     """Yield the present keys with *prefix*, all as of one revision."""
     key, revision = prefix or b"\0", 0
     while True:
@@ -102,7 +102,7 @@ def _show(found: Plan) -> None:
         put_line(f"{len(found.expired)} keys of ended leases are left out: --without-lease writes them")
 
 
-def _write(client: Client, batch: Sequence[Write]) -> list[Write]:
+def _write(client: CommandClient, batch: Sequence[Write]) -> list[Write]:
     """Write *batch*, and return the keys that were changed since the plan was made."""
     if client.call(TXN, transaction(batch)).succeeded:
         return []

@@ -84,7 +84,7 @@ class Settings(NamedTuple):
     user_agent: str = ""
 
 
-class Client:
+class CommandClient:
     """Sends calls to the first endpoint that responds, and to another one after a failure.  A context manager."""
 
     def __init__(self, settings: Settings) -> None:
@@ -248,3 +248,6 @@ def error_text(error: EtcdError) -> str:
         return _TIMED_OUT
     code = "".join(part.capitalize() for part in Code(error.code).name.split("_"))
     return f"rpc error: code = {code} desc = {error.server_text}"
+
+
+Client = CommandClient  # its former name

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.cli.client import connection
 from actcd.cli.client.calls import calling
-from actcd.cli.client.connection import Client, Method
+from actcd.cli.client.connection import CommandClient, Method
 from actcd.cli.client.errors import CallError, CommandError
 from actcd.cli.client.options import GLOBAL, client_of, print_options, settings_of
 from actcd.cli.client.printing import EndpointHash, EndpointHealth, EndpointStatus, print_response
@@ -48,7 +48,7 @@ def _endpoints(given: Given) -> list[Settings]:
     settings = settings_of(given)
     endpoints = list(settings.endpoints)
     if given[_WHOLE_CLUSTER]:
-        with Client(settings) as client:
+        with CommandClient(settings) as client:
             members = client.call(connection.MEMBER_LIST, MemberListRequest(linearizable=True)).members
         endpoints = [url for member in members for url in member.clientURLs]
     return [settings._replace(endpoints=(endpoint,)) for endpoint in endpoints]
@@ -69,7 +69,7 @@ def _ask_each(
     for settings in _endpoints(given):
         endpoint = settings.endpoints[0]
         try:
-            with Client(settings) as client:
+            with CommandClient(settings) as client:
                 found.append(kind(endpoint, client.call(method, request)))
         except CallError as error:
             sys.stderr.write(f"Failed to get the {what} of endpoint {endpoint} ({error})\n")
@@ -98,7 +98,7 @@ def health_of(settings: Settings) -> EndpointHealth:
     began_s = time.monotonic()
     error = ""
     try:
-        with Client(settings) as client:
+        with CommandClient(settings) as client:
             try:
                 client.call(connection.RANGE, RangeRequest(key=b"health"))
             except CallError as failed:
@@ -117,7 +117,7 @@ def _defragment(given: Given) -> None:
     for settings in _endpoints(given):
         member, began_s = f"etcd member[{settings.endpoints[0]}]", time.monotonic()
         try:
-            with Client(settings) as client:
+            with CommandClient(settings) as client:
                 client.call(_DEFRAGMENT, DefragmentRequest())
         except CallError as error:
             took = format_duration(time.monotonic() - began_s)

@@ -24,7 +24,7 @@ from actcd.proto.rpc_pb2 import (
 )
 
 if TYPE_CHECKING:
-    from actcd.cli.client.connection import Client
+    from actcd.cli.client.connection import CommandClient
     from actcd.cli.tools.commands import Given
 
 KEEP_ALIVES_PER_TTL: Final = 3
@@ -85,7 +85,7 @@ def _keep_alive(given: Given) -> None:
         put_line(f"lease {lease_id:016x} expired or revoked.")
 
 
-def _renew(client: Client, lease_id: int) -> LeaseKeepAliveResponse:
+def _renew(client: CommandClient, lease_id: int) -> LeaseKeepAliveResponse:
     """Renew the lease.  The TTL of the response is 0 if the lease does not exist.  Raises CallError."""
     with closing(client.stream(connection.LEASE_KEEP_ALIVE, LeaseKeepAliveRequest(ID=lease_id))) as answers:
         for answer in answers:
@@ -94,7 +94,7 @@ def _renew(client: Client, lease_id: int) -> LeaseKeepAliveResponse:
     raise CallError("the member has closed the stream without a response", may_pass=True)
 
 
-def renew_patiently(client: Client, lease_id: int, left_s: float) -> LeaseKeepAliveResponse:
+def renew_patiently(client: CommandClient, lease_id: int, left_s: float) -> LeaseKeepAliveResponse:
     """Renew the lease, if necessary at other members, for as long as it may still exist:
 
     *left_s*.  Raises CallError.

@@ -16,7 +16,7 @@ from queue import SimpleQueue
 from threading import Thread
 from typing import TYPE_CHECKING, Any, Final, Self
 
-from actcd.cli.client.connection import LEASE_GRANT, LEASE_REVOKE, RANGE, Client, Method
+from actcd.cli.client.connection import LEASE_GRANT, LEASE_REVOKE, RANGE, CommandClient, Method
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CallError, CommandError
 from actcd.cli.client.lease import KEEP_ALIVES_PER_TTL, renew_patiently
 from actcd.cli.client.options import GLOBAL, print_options, settings_of
@@ -74,7 +74,7 @@ class Session:
         self._news: SimpleQueue[Any] = SimpleQueue()
 
     def __enter__(self) -> Self:
-        with Client(self._settings) as client:
+        with CommandClient(self._settings) as client:
             self.lease = client.call(LEASE_GRANT, LeaseGrantRequest(TTL=self._ttl_s)).ID
         for number in (signal.SIGINT, signal.SIGTERM):
             signal.signal(number, self._interrupt)
@@ -84,10 +84,10 @@ class Session:
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        with suppress(CallError), Client(self._settings) as client:  # if this fails, the lease expires
+        with suppress(CallError), CommandClient(self._settings) as client:  # if this fails, the lease expires
             client.call(LEASE_REVOKE, LeaseRevokeRequest(ID=self.lease))
 
-    def do(self, act: Callable[[Client], Any]) -> Any:  # the return type of *act*
+    def do(self, act: Callable[[CommandClient], Any]) -> Any:  # the return type of *act*
         """Return the result of *act*.  Raises its exceptions, and those of wait()."""
         self._begin(act)
         return self.wait()
@@ -99,17 +99,17 @@ class Session:
             raise news
         return news
 
-    def _begin(self, act: Callable[[Client], Any]) -> None:
+    def _begin(self, act: Callable[[CommandClient], Any]) -> None:
         def run() -> None:
             try:
-                with Client(self._settings) as client:
+                with CommandClient(self._settings) as client:
                     self._news.put(act(client))
             except Exception as error:  # noqa: BLE001 - passed to the waiting thread
                 self._news.put(error)
 
         Thread(target=run, daemon=True).start()
 
-    def _renew(self, client: Client) -> None:
+    def _renew(self, client: CommandClient) -> None:
         pause_s = self._ttl_s / KEEP_ALIVES_PER_TTL
         with suppress(CallError):
             while renew_patiently(client, self.lease, self._ttl_s - pause_s).TTL > 0:
@@ -123,7 +123,9 @@ class Session:
 
 
 def carry_out(
-    client: Client, steps: Generator[Step, Message | None, Message | None], tell: Callable[[Any], None] | None = None
+    client: CommandClient,
+    steps: Generator[Step, Message | None, Message | None],
+    tell: Callable[[Any], None] | None = None,
 ) -> Any:
     """Execute *steps* and return their result.
 
@@ -159,7 +161,7 @@ def carry_out(
 def _lock(given: Given) -> None:
     options, settings = print_options(given), settings_of(given)
     name, *program = given.words
-    with Session(settings, given[_TTL]) as session, Client(settings) as client:
+    with Session(settings, given[_TTL]) as session, CommandClient(settings) as client:
         request = LockRequest(name=os.fsencode(name), lease=session.lease)
         held = session.do(lambda client: carry_out(client, lock(request)))
         if program:
@@ -200,7 +202,7 @@ def _elect(given: Given) -> None:
     def tell(leader: Any) -> None:  # a LeaderResponse, which mypy cannot see
         print_response(RangeResponse(header=leader.header, kvs=[leader.kv]), options)
 
-    with Session(settings, SESSION_TTL_S) as session, Client(settings) as client:
+    with Session(settings, SESSION_TTL_S) as session, CommandClient(settings) as client:
         if given[_LISTEN]:
             with suppress(Interrupted):
                 session.do(lambda client: carry_out(client, observe(LeaderRequest(name=name)), tell))

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.cli.client import connection
 from actcd.cli.client.calls import calling
-from actcd.cli.client.connection import Client, Method
+from actcd.cli.client.connection import CommandClient, Method
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
 from actcd.cli.client.kv import CONSISTENCY, hexadecimal
 from actcd.cli.client.options import GLOBAL, client_of, print_options, settings_of
@@ -82,7 +82,7 @@ def _added(answer: rpc_pb2.MemberAddResponse, name: str, urls: str) -> Iterator[
 def _move_leader(given: Given) -> None:
     options, settings, target = print_options(given), settings_of(given), _member_id(given)
     for endpoint in settings.endpoints:
-        with Client(settings._replace(endpoints=(endpoint,))) as client:
+        with CommandClient(settings._replace(endpoints=(endpoint,))) as client:
             status = client.call(connection.STATUS, StatusRequest())
             if status.leader == status.header.member_id:
                 answer = client.call(_MOVE_LEADER, MoveLeaderRequest(targetID=target))

@@ -9,7 +9,7 @@ from itertools import groupby
 from threading import Thread
 from typing import TYPE_CHECKING, Final
 
-from actcd.cli.client.connection import RANGE, TXN, Client, Settings, password_of
+from actcd.cli.client.connection import RANGE, TXN, CommandClient, Settings, password_of
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
 from actcd.cli.client.kv import FROM_KEY
 from actcd.cli.client.options import GLOBAL, settings_of
@@ -77,7 +77,7 @@ def _mirror(given: Given) -> None:
 
     Thread(target=tell, daemon=True).start()
     settings = settings_of(given)
-    with Client(settings) as source, Client(_destination(given, settings)) as destination:
+    with CommandClient(settings) as source, CommandClient(_destination(given, settings)) as destination:
         for changes in _changes(source, prefix, given[_REVISION]):
             written = [_written(each, there + each.kv.key.removeprefix(prefix)) for each in changes]
             for at in range(0, len(written), most):
@@ -85,7 +85,7 @@ def _mirror(given: Given) -> None:
             count += len(changes)
 
 
-def _changes(source: Client, prefix: bytes, revision: int) -> Iterator[list[Event]]:
+def _changes(source: CommandClient, prefix: bytes, revision: int) -> Iterator[list[Event]]:
     """Yield the existing keys one by one, and then the events of each revision, without end.
 
     With *revision* 2 or more, yield only the events from that revision on.  Raises CommandError.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
-from actcd.cli.client.connection import Client, Settings, password_of
+from actcd.cli.client.connection import CommandClient, Settings, password_of
 from actcd.cli.client.printing import FORMATS, PrintOptions
 from actcd.cli.tools.commands import duration_option, switch, text_option, write_out
 
@@ -62,9 +62,9 @@ def settings_of(given: Given) -> Settings:
     )
 
 
-def client_of(given: Given) -> Client:
+def client_of(given: Given) -> CommandClient:
     """Return a client according to the flags."""
-    return Client(settings_of(given))
+    return CommandClient(settings_of(given))
 
 
 def print_options(given: Given) -> PrintOptions:

@@ -31,7 +31,7 @@ def load(name: str) -> Command:
     """Return the command *name*, which must exist."""
     if name == SNAPSHOT:
         return import_module("actcd.cli.tools.snapshot").SNAPSHOT  # type: ignore[no-any-return]  # by its name
-    module = import_module(f"actcd.cli.client.{MODULES[name]}")
+    module = import_module("actcd.cli.archive" if name == "archive" else f"actcd.cli.client.{MODULES[name]}")
     found: Command = next(each for each in module.COMMANDS if each.name == _ALSO.get(name, name))
     return found
 

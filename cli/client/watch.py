@@ -25,7 +25,7 @@ from actcd.proto.rpc_pb2 import WatchCreateRequest, WatchRequest
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-    from actcd.cli.client.connection import Client
+    from actcd.cli.client.connection import CommandClient
     from actcd.cli.tools.commands import Given
     from actcd.proto.rpc_pb2 import WatchResponse
 
@@ -44,7 +44,7 @@ def _watch(given: Given) -> None:
         _follow(given, client)
 
 
-def _follow(given: Given, client: Client) -> None:
+def _follow(given: Given, client: CommandClient) -> None:
     options = print_options(given)
     given = with_words(given, os.environ)
     key, end = key_range(given)
@@ -99,7 +99,7 @@ def _run_for_each(answer: WatchResponse, program: Sequence[str]) -> None:
             raise CommandError(f"command {shlex.join(program)} error ({error})") from error
 
 
-def events(client: Client, create: WatchCreateRequest) -> Iterator[WatchResponse]:
+def events(client: CommandClient, create: WatchCreateRequest) -> Iterator[WatchResponse]:
     """Yield the responses of a watcher, over any number of streams.  The last one cancels it.
 
     Raises CallError if no member is reachable at the start, or later for errors that a retry cannot solve.

@@ -17,10 +17,10 @@ from actcd.proto.rpc_pb2 import WatchProgressRequest, WatchRequest
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from actcd.cli.client.connection import Client
+    from actcd.cli.client.connection import CommandClient
     from actcd.cli.tools.commands import Command, Given
 
-    Follow = Callable[[Given, Client], None]
+    Follow = Callable[[Given, CommandClient], None]
 
 PROGRESS: Final = "progress"
 
@@ -31,7 +31,7 @@ def run_session(given: Given, command: Command, follow: Follow) -> None:
     A line is the word ``watch`` with the arguments of *command*, or ``progress``, which requests a notification
     of each watch's progress.  Invalid lines are reported and skipped.
     """
-    clients: list[Client] = []
+    clients: list[CommandClient] = []
     while raw := sys.stdin.buffer.readline():
         try:
             words = split(os.fsdecode(raw).strip())
@@ -52,7 +52,7 @@ def run_session(given: Given, command: Command, follow: Follow) -> None:
     raise CommandError("error reading watch request line: EOF", EXIT_INVALID_INPUT)
 
 
-def _reported(follow: Follow, given: Given, clients: list[Client]) -> None:
+def _reported(follow: Follow, given: Given, clients: list[CommandClient]) -> None:
     try:
         with client_of(given) as client:
             clients.append(client)

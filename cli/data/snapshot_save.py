@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING
 
-from actcd.cli.client.connection import SNAPSHOT, Client
+from actcd.cli.client.connection import SNAPSHOT, CommandClient
 from actcd.cli.client.errors import CallError, CommandError
 from actcd.proto.rpc_pb2 import SnapshotRequest
 from actcd.storage.bbolt.pages import TRAILER_SIZE_BYTES
@@ -32,7 +32,7 @@ def save(path: Path, settings: Settings, timeout_s: float | None, progress: Prog
     part, (endpoint,) = path.with_name(path.name + ".part"), settings.endpoints
     try:
         descriptor = os.open(part, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
-        with os.fdopen(descriptor, "wb") as file, Client(settings) as client:
+        with os.fdopen(descriptor, "wb") as file, CommandClient(settings) as client:
             version = _receive(client, timeout_s, file.write, progress)
             file.flush()
             full_sync(file.fileno())
@@ -51,7 +51,7 @@ def save(path: Path, settings: Settings, timeout_s: float | None, progress: Prog
     return version
 
 
-def _receive(client: Client, timeout_s: float | None, write: Callable[[bytes], int], progress: Progress) -> str:
+def _receive(client: CommandClient, timeout_s: float | None, write: Callable[[bytes], int], progress: Progress) -> str:
     version = ""
     received_bytes = 0
     for chunk in client.stream(SNAPSHOT, SnapshotRequest(), last=True, timeout_s=timeout_s):

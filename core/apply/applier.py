@@ -10,40 +10,35 @@ raft_internal.proto; buckets as in etcd.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final
 
 from actcd.core.alarms.alarm_store import Alarm, AlarmStore
-from actcd.core.apply.alarm_entry import encode_activation
 from actcd.core.apply.auth import AuthApplier
-from actcd.core.apply.conf_state import decode_conf_state, encode_conf_state
 from actcd.core.apply.cost import put_cost, surely_fits_bytes, txn_cost
+from actcd.core.apply.effects import Effects, ScheduledCompaction
 from actcd.core.apply.fast_path import FastPathTxn, parse_entry
 from actcd.core.apply.kv import KvExecutor
-from actcd.core.apply.v2_request import Attributes, ClusterVersion, decode_v2_request, v2_request
+from actcd.core.apply.membership import MembershipApplier
+from actcd.core.apply.v2_request import v2_request
 from actcd.core.errors import EtcdError, LeaseExists, NoSpace, without_traceback
 from actcd.core.lease.lease_events import Checkpointed, Granted, Promote, Revoked
 from actcd.core.lease.lease_store import LeaseStore
 from actcd.core.membership import v2store
-from actcd.core.membership.cluster import DOWNGRADE_KEY, LEARNERS_MAX, Cluster
-from actcd.core.membership.downgrade import Downgrade
-from actcd.core.membership.member import MalformedMember
-from actcd.core.membership.version import is_lower
+from actcd.core.membership.cluster import LEARNERS_MAX
 from actcd.core.mvcc.hashing import CompactionHashes
 from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.varint import field as encode_field
-from actcd.core.raft.confchange import InvalidConfChangeError, apply_change, members, simplified
-from actcd.core.raft.messages import ConfChange, ConfChangeType, ConfChangeV2, EntryType, Snapshot, SnapshotMetadata
+from actcd.core.raft.messages import ConfChange, ConfChangeV2, EntryType, Snapshot, SnapshotMetadata
 from actcd.core.types import Index, LeaseId, MemberId, RequestId, Revision, Term
-from actcd.core.version import STORAGE_VERSION, UNNOTED_STORAGE_VERSION, keeps_checkpoints, storage_note
+from actcd.core.version import STORAGE_VERSION, UNNOTED_STORAGE_VERSION, keeps_checkpoints
 from actcd.proto.lease_pb2 import Lease
-from actcd.proto.raft_internal_pb2 import InternalRaftRequest
+from actcd.proto.raft_internal_pb2 import InternalRaftRequest, RequestHeader
 from actcd.proto.rpc_pb2 import (
     AlarmMember,
     AlarmRequest,
     AlarmResponse,
     AlarmType,
-    DowngradeResponse,
     LeaseGrantResponse,
 )
 from actcd.proto.rpc_pb2 import Member as ClientMember
@@ -55,8 +50,6 @@ if TYPE_CHECKING:
     from actcd.core.apply.fast_path import PlainPut
     from actcd.core.apply.header import ResponseHeaders
     from actcd.core.apply.metrics import OperationCounts
-    from actcd.core.apply.v2_request import V2Request
-    from actcd.core.lease.lease_events import LeaseEvent
     from actcd.core.membership.member import Member
     from actcd.core.mvcc.event import RevisionEvents
     from actcd.core.mvcc.hashing import HashKv
@@ -88,45 +81,6 @@ class UnknownEntry(Exception):
 
     Skipping it would make this member differ from those that support it, so the process must stop.
     """
-
-
-class ScheduledCompaction(NamedTuple):
-    """A compaction that was applied. The old revisions are removed in the background."""
-
-    revision: Revision
-    previous: int
-    """The compact revision before this compaction."""
-    asked: RequestId | None
-    """The request that waits until the old revisions are removed (``physical``), if any."""
-
-
-class Effects:
-    """The consequences of a batch outside the store. Each list is in the order of the entries."""
-
-    __slots__ = (
-        "cluster_changed",
-        "compactions",
-        "conf_changes",
-        "leases",
-        "outcomes",
-        "over_quota",
-        "version_fell",
-    )
-
-    def __init__(self) -> None:
-        self.outcomes: list[tuple[RequestId, bytes | EtcdError]] = []
-        self.leases: list[LeaseEvent] = []
-        self.conf_changes: list[ConfChange | ConfChangeV2 | None] = []
-        self.compactions: list[ScheduledCompaction] = []
-        self.cluster_changed = False
-        """Whether members, their attributes or the cluster's version have changed."""
-        self.version_fell = False
-        """Whether the cluster version was lowered, which makes a raft snapshot necessary.
-
-        When an older etcd starts on this data, it applies the log after the latest snapshot, and refuses to run if it
-        finds the higher version there."""
-        self.over_quota = False
-        """Whether a write exceeded the store's quota, so that the alarm must be raised."""
 
 
 class Applier:
@@ -178,13 +132,12 @@ class Applier:
         )
         self.leases.rebuild(store.attached_keys())
         self.leases.rebuilt()
-        self.cluster = Cluster.load(store.bucket_items, learners_max=self._learners_max)
         self.alarms = AlarmStore()
         for key, _ in store.bucket_items(Bucket.ALARM):
             stored = AlarmMember.FromString(key)
             self.alarms.activate(MemberId(stored.memberID), Alarm(stored.alarm))
-        self.conf_state = decode_conf_state(store.bucket_get(Bucket.META, b"confState"))
-        self._note_layout()  # a snapshot from another member has that member's layout version
+        self._membership = MembershipApplier(store, self._header, lambda: self._effects, self._learners_max)
+        self.cluster = self._membership.cluster
         store.flush()  # so that views include it before the next entry is applied
         self._kv = KvExecutor(store, self.leases, self.headers)
         self.auth = AuthApplier(store, self._header, self.lease_keys)
@@ -201,11 +154,7 @@ class Applier:
             "lease_revoke": self._revoke,
             "lease_checkpoint": self._checkpoint,
             "alarm": self._alarm,
-            "cluster_version_set": self._set_cluster_version,
-            "cluster_member_attr_set": self._set_attributes,
-            "downgrade_info_set": self._set_downgrade,
-            # only in logs that etcd's own tests have written
-            "downgrade_version_test": lambda _request: self._header(),
+            **self._membership.handlers,
             **self.auth.handlers,
         }
 
@@ -221,7 +170,7 @@ class Applier:
                 continue
             assert entry.index == store.applied_index + 1, (entry.index, store.applied_index)
             if entry.type != EntryType.NORMAL:
-                self._apply_conf_change(entry)
+                self._membership.apply_conf_change(self._decode_change(entry))
             elif entry.data:
                 self._apply_request(entry.data)
             else:
@@ -253,6 +202,11 @@ class Applier:
         return self._kv.counts
 
     # -- queries -----------------------------------------------------------------------------------------------------
+
+    @property
+    def conf_state(self) -> ConfState:
+        """Raft's configuration after the last applied entry."""
+        return self._membership.conf_state
 
     def lease_keys(self, lease: LeaseId) -> list[bytes]:
         """Return the keys attached to *lease*; none if it does not exist."""
@@ -317,7 +271,7 @@ class Applier:
                 return
         kind = _KIND_BY_FIRST_BYTE.get(data[0], "")
         if not kind and (old := v2_request(data)) is not None:
-            self._apply_v2(old)
+            self._membership.apply_v2(old)
             return
         request = InternalRaftRequest.FromString(data)
         self._size_bytes = len(data)
@@ -430,7 +384,7 @@ class Applier:
         stored = Lease(ID=lease, TTL=ttl_s, RemainingTTL=remaining_s)
         self.store.bucket_put(Bucket.LEASE, lease.to_bytes(8, signed=True), stored.SerializeToString())
 
-    # -- alarms and members ------------------------------------------------------------------------------------------
+    # -- alarms ------------------------------------------------------------------------------------------------------
 
     def _alarm(self, request: InternalRaftRequest) -> bytes:
         asked = request.alarm
@@ -450,103 +404,6 @@ class Applier:
                     answer.alarms.add(memberID=member, alarm=asked.alarm)
         return self._header() + answer.SerializeToString()
 
-    def _set_attributes(self, request: InternalRaftRequest) -> bytes:
-        asked = request.cluster_member_attr_set
-        attributes = asked.member_attributes
-        return self._note_attributes(MemberId(asked.member_ID), attributes.name, tuple(attributes.client_urls))
-
-    def _note_attributes(self, member_id: MemberId, name: str, client_urls: tuple[str, ...]) -> bytes:
-        member = self.cluster.set_attributes(member_id, name, client_urls)
-        if member is not None:
-            self._store_member(member)
-            self._effects.cluster_changed = True
-        return self._header()
-
-    def _set_cluster_version(self, request: InternalRaftRequest) -> bytes:
-        return self._note_version(request.cluster_version_set.ver)
-
-    def _note_version(self, version: str) -> bytes:
-        self._effects.version_fell |= is_lower(version, self.cluster.version)
-        self.cluster.version = version
-        self._effects.cluster_changed = True
-        self.store.bucket_put(Bucket.CLUSTER, b"clusterVersion", version.encode())
-        self._note_layout()
-        return self._header()
-
-    def _note_layout(self) -> None:
-        """Keep the stored layout version equal to the cluster version."""
-        wanted = storage_note(self.cluster.version)
-        if wanted is None or wanted == (self.store.bucket_get(Bucket.META, STORAGE_VERSION) or b""):
-            return
-        if wanted:
-            self.store.bucket_put(Bucket.META, STORAGE_VERSION, wanted)
-        else:
-            self.store.bucket_delete(Bucket.META, STORAGE_VERSION)
-
-    def _set_downgrade(self, request: InternalRaftRequest) -> bytes:
-        asked, cluster = request.downgrade_info_set, self.cluster
-        cluster.downgrade = Downgrade(asked.ver if asked.enabled else "")
-        self.store.bucket_put(Bucket.CLUSTER, DOWNGRADE_KEY, cluster.downgrade.to_json())
-        self._effects.cluster_changed = True
-        return self._header() + DowngradeResponse(version=cluster.version.rpartition(".")[0]).SerializeToString()
-
-    def _apply_v2(self, request: V2Request) -> None:
-        decoded = decode_v2_request(request)
-        if isinstance(decoded, Attributes):
-            self._note_attributes(decoded.member, decoded.name, decoded.client_urls)
-        elif isinstance(decoded, ClusterVersion):
-            self._note_version(decoded.version)
-
-    def _apply_conf_change(self, entry: Entry) -> None:
-        change = simplified(self._decode_change(entry))
-        if isinstance(change, ConfChangeV2):
-            self._apply_joint_change(change)
-            return
-        effects = self._effects
-        try:
-            conf_state = apply_change(self.conf_state, change)
-            member = self.cluster.apply(change)
-        except (EtcdError, MalformedMember, InvalidConfChangeError) as error:
-            # The change was validated before it was proposed. If it is not valid any more, it has no effect on any
-            # member.
-            effects.conf_changes.append(None)
-            if isinstance(error, EtcdError):
-                effects.outcomes.append((RequestId(change.id), without_traceback(error)))
-            return
-        if member is not None:
-            self._store_member(member)
-        elif change.type is ConfChangeType.REMOVE_NODE:
-            self._store_removed(change.node_id)
-        self._switch(conf_state, change)
-        effects.outcomes.append((RequestId(change.id), self._header()))
-
-    def _apply_joint_change(self, change: ConfChangeV2) -> None:
-        try:
-            conf_state = apply_change(self.conf_state, change)
-            settled, gone = self.cluster.settle(members(self.conf_state), members(conf_state), conf_state.learners)
-        except (EtcdError, InvalidConfChangeError):
-            self._effects.conf_changes.append(None)
-            return
-        for member in settled:
-            self._store_member(member)
-        for member_id in gone:
-            self._store_removed(member_id)
-        self._switch(conf_state, change)
-
-    def _switch(self, conf_state: ConfState, change: ConfChange | ConfChangeV2) -> None:
-        self.conf_state = conf_state
-        self.store.bucket_put(Bucket.META, b"confState", encode_conf_state(conf_state))
-        self._effects.conf_changes.append(change)
-        self._effects.cluster_changed = True
-
-    def _store_removed(self, member_id: MemberId) -> None:
-        key = f"{member_id:x}".encode()
-        self.store.bucket_delete(Bucket.MEMBERS, key)
-        self.store.bucket_put(Bucket.MEMBERS_REMOVED, key, b"removed")
-
-    def _store_member(self, member: Member) -> None:
-        self.store.bucket_put(Bucket.MEMBERS, member.hex_id.encode(), member.to_json())
-
     def _header(self) -> bytes:
         return self.headers.encode(self.store.revision, self._kv.term)
 
@@ -565,3 +422,13 @@ def encode_member(member: Member) -> bytes:
         clientURLs=member.client_urls,
         isLearner=member.is_learner,
     ).SerializeToString()
+
+
+def encode_activation(member: MemberId, alarm: AlarmType) -> bytes:
+    """Return the entry that activates *alarm* for *member*.
+
+    No request waits for the result, so the header has no id. The header itself is necessary: etcd panics when it
+    applies an entry without one, also after each restart.
+    """
+    request = AlarmRequest(action=AlarmRequest.ACTIVATE, memberID=member, alarm=alarm)
+    return InternalRaftRequest(header=RequestHeader(), alarm=request).SerializeToString()

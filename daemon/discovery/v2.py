@@ -20,7 +20,7 @@ from actcd.daemon.discovery.registry import (
     Unavailable,
 )
 from actcd.net.keep_alive import keep_alive
-from actcd.net.tls.trust import trusting_context
+from actcd.net.tls.context import trusting_context
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping

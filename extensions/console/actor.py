@@ -41,9 +41,8 @@ from actcd.extension import (
 from actcd.extensions.console.access import Denied, Sessions, check_origin
 from actcd.extensions.console.advice import notices
 from actcd.extensions.console.archived_history import ArchivedHistory, read_history
-from actcd.extensions.console.archives import archives_in
 from actcd.extensions.console.calls import as_json, filled, find_call
-from actcd.extensions.console.history import ROUND_TRIPS, SYNCS, LastMinute, MetricsHistory, Snapshot
+from actcd.extensions.console.history import ROUND_TRIPS, SYNCS, LastMinute, MetricsHistory, Snapshot, archives_in
 from actcd.extensions.console.members import Members, MemberTold
 from actcd.proto import rpc_pb2 as pb
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-    from actcd.extensions.console.archives import ArchiveState
+    from actcd.extensions.console.history import ArchiveState
 
 SYNC_SLOW_S: Final = 0.1
 """With slower syncs, heartbeats are late, and the leader may lose its leadership."""

@@ -18,6 +18,7 @@ from actcd.net.tls.session import Session, allow_short_keys
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
+    from os import PathLike
     from pathlib import Path
 
     from actcd.net.tls.chains import Chain, Use
@@ -367,3 +368,15 @@ def _stamp(path: Path) -> tuple[int, int, int] | None:
     except OSError:
         return None
     return found.st_mtime_ns, found.st_ino, found.st_size
+
+
+def trusting_context(authorities: str | PathLike[str] | None = None) -> ssl.SSLContext:
+    """Return a client context that trusts the authorities in a file, or by default those of the system.
+
+    It accepts the certificates that etcd and its clients accept.  Python's default, from 3.13 on, rejects authorities
+    whose certificates lack certain extensions, as many self-made ones do.  Raises OSError if the file cannot be used.
+    """
+    context = ssl.create_default_context(cafile=authorities)
+    context.minimum_version = ssl.TLSVersion.TLSv1_2
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    return context

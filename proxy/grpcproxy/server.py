@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from functools import partial
 from itertools import count
-from typing import TYPE_CHECKING, Final, final
+from typing import TYPE_CHECKING, Final, cast, final
 
 from google.protobuf.message import DecodeError
 
@@ -141,7 +141,7 @@ class ProxyServerActor(NodeActor[FrontMessage], Registered, Probes):
         self._opened = opened
         self._logger = logger
         self._numbers = count(1)
-        self._jobs: dict[int, Callable[..., None]] = {}
+        self._jobs: dict[int, Callable[[object], None]] = {}
         self._streams: dict[int, SharedStream | OwnStream | WatchProbe] = {}
         self._probes: dict[int, WatchProbe] = {}
         self._cache = RangeCache(clock.monotonic_s)
@@ -344,7 +344,7 @@ class ProxyServerActor(NodeActor[FrontMessage], Registered, Probes):
     @override
     def gather(self, then: Callable[[Sequence[Sample]], None]) -> None:
         token = next(self._numbers)
-        self._jobs[token] = then
+        self._jobs[token] = lambda samples: then(cast("Sequence[Sample]", samples))
         self._metrics.tell(Gather(token, self.actor_ref))
 
     @override

@@ -34,7 +34,7 @@ BEHIND_ENTRIES: Final = 2100
 
 
 @dataclass
-class Member(Server):
+class MemberProcess(Server):
     """A member whose peer URL leads through a proxy."""
 
     proxy: Proxy | None = None
@@ -60,7 +60,7 @@ class Cluster:
     directory: Path
     programs: Sequence[Program] = ()
     settings: Mapping[str, object] = field(default_factory=dict)
-    members: list[Member] = field(default_factory=list)
+    members: list[MemberProcess] = field(default_factory=list)
     proxied: bool = True
     """Whether proxies connect the members. Without proxies, members cannot be isolated."""
 
@@ -80,13 +80,13 @@ class Cluster:
         for member in self.members:
             member.wait_until_ready(FOUND_TIMEOUT_S)
 
-    def join(self, *, learner: bool = False, program: Program | None = None) -> Member:
+    def join(self, *, learner: bool = False, program: Program | None = None) -> MemberProcess:
         """Add a member through the first one, and launch it."""
         member = self.add(learner=learner, program=program)
         member.launch()
         return member
 
-    def add(self, *, learner: bool = False, program: Program | None = None) -> Member:
+    def add(self, *, learner: bool = False, program: Program | None = None) -> MemberProcess:
         """Add a member through the first one. The caller launches it."""
         member = self._make(program or actcd())
         request = rpc_pb2.MemberAddRequest(peerURLs=[member.peer_url], isLearner=learner)
@@ -104,16 +104,16 @@ class Cluster:
         self._configure("existing", [member])
         return member
 
-    def _make(self, program: Program) -> Member:
+    def _make(self, program: Program) -> MemberProcess:
         number = self._made
         self._made += 1
-        member = Member(program, self.directory / f"member{number}", name=f"member{number}")
+        member = MemberProcess(program, self.directory / f"member{number}", name=f"member{number}")
         if self.proxied:
             member.proxy = Proxy(self._loop, member.peer_port)
         self.members.append(member)
         return member
 
-    def _configure(self, state: str, members: Sequence[Member]) -> None:
+    def _configure(self, state: str, members: Sequence[MemberProcess]) -> None:
         initial = ",".join(f"{member.name}={member.peer_url}" for member in self.members)
         for member in members:
             member.settings = {
@@ -125,14 +125,14 @@ class Cluster:
                 "log-level": "info",
             }
 
-    def restart(self, member: Member) -> None:
+    def restart(self, member: MemberProcess) -> None:
         """Restart *member*, and wait until it is ready."""
         member.launch()
         member.wait_until_ready()
 
-    def leader(self) -> Member:
+    def leader(self) -> MemberProcess:
         """Wait until the running members agree on a leader, and return it."""
-        found: list[Member] = []
+        found: list[MemberProcess] = []
 
         def agreed() -> bool:
             leaders = {self._leader_id(member) for member in self.running}
@@ -143,40 +143,40 @@ class Cluster:
         wait_for(agreed, 20.0, "one leader")
         return found[0]
 
-    def leaders(self) -> list[Member]:
+    def leaders(self) -> list[MemberProcess]:
         """Return the running members that currently claim to lead: none, one or several."""
         return [member for member in self.running if self.member_id(member) == self._leader_id(member) != 0]
 
-    def followers(self) -> list[Member]:
+    def followers(self) -> list[MemberProcess]:
         """Return the running members except the leader."""
         leader = self.leader()
         return [member for member in self.running if member is not leader]
 
     @property
-    def running(self) -> list[Member]:
+    def running(self) -> list[MemberProcess]:
         """Members whose process is running."""
         return [member for member in self.members if member.process is not None and member.process.poll() is None]
 
-    def member_id(self, member: Member) -> int:
+    def member_id(self, member: MemberProcess) -> int:
         """Return the id of *member*; 0 before its first answer."""
         member.id = member.id or self._status(member).header.member_id
         return member.id
 
-    def isolate(self, member: Member) -> None:
+    def isolate(self, member: MemberProcess) -> None:
         """Cut *member* off from the others in both directions."""
         own = f"{self.member_id(member):x}"
         for other in self.members:
             assert other.proxy is not None
             other.proxy.block([own], everybody=other is member)
 
-    def cut(self, one: Sequence[Member], other: Sequence[Member]) -> None:
+    def cut(self, one: Sequence[MemberProcess], other: Sequence[MemberProcess]) -> None:
         """Cut all connections between two parts of the cluster."""
         for part, rest in ((one, other), (other, one)):
             for member in part:
                 assert member.proxy is not None
                 member.proxy.block([f"{self.member_id(each):x}" for each in rest])
 
-    def silence(self, sender: Member, receivers: Sequence[Member]) -> None:
+    def silence(self, sender: MemberProcess, receivers: Sequence[MemberProcess]) -> None:
         """Hold back the messages of *sender* to *receivers*. It still receives theirs, and no connection ends."""
         assert sender.proxy is not None
         sender.proxy.hold(to_members=[f"{self.member_id(each):x}" for each in receivers])
@@ -214,7 +214,7 @@ class Cluster:
         self.leader()
         self.wait_until_equal()
 
-    def forget(self, members: Sequence[Member]) -> None:
+    def forget(self, members: Sequence[MemberProcess]) -> None:
         """Kill *members* for good, and leave them out of later configurations."""
         for member in members:
             member.close()
@@ -234,16 +234,16 @@ class Cluster:
         self._thread.join()
         self._loop.close()
 
-    def _leader_id(self, member: Member) -> int:
+    def _leader_id(self, member: MemberProcess) -> int:
         return int(self._status(member).leader)
 
-    def _status(self, member: Member) -> rpc_pb2.StatusResponse:
+    def _status(self, member: MemberProcess) -> rpc_pb2.StatusResponse:
         with suppress(grpc.RpcError), connect(member.endpoint) as client:
             answer: rpc_pb2.StatusResponse = client.maintenance.Status(rpc_pb2.StatusRequest(), timeout=2.0)
             return answer
         return rpc_pb2.StatusResponse()
 
-    def _hash(self, member: Member) -> tuple[int, int, int]:
+    def _hash(self, member: MemberProcess) -> tuple[int, int, int]:
         with suppress(grpc.RpcError), connect(member.endpoint) as client:
             answer = client.maintenance.HashKV(rpc_pb2.HashKVRequest(), timeout=5.0)
             return answer.hash, answer.compact_revision, answer.header.revision
@@ -340,7 +340,7 @@ class Writer:
                 number += 1
 
 
-def make_leader(cluster: Cluster, member: Member) -> None:
+def make_leader(cluster: Cluster, member: MemberProcess) -> None:
     """Transfer the leadership to *member*."""
     leader = cluster.leader()
     if leader is not member:
@@ -350,7 +350,7 @@ def make_leader(cluster: Cluster, member: Member) -> None:
         wait_for(lambda: cluster.leader() is member, 20.0, "leadership has moved")
 
 
-def expect_all(member: Member, acknowledged: Mapping[bytes, int]) -> None:
+def expect_all(member: MemberProcess, acknowledged: Mapping[bytes, int]) -> None:
     """Assert that *member* holds every acknowledged key at its acknowledged revision or a later one."""
     with connect(member.endpoint) as client:
         answer = client.kv.Range(rpc_pb2.RangeRequest(key=b"\0", range_end=b"\0"), timeout=CALL_TIMEOUT_S)
@@ -359,13 +359,13 @@ def expect_all(member: Member, acknowledged: Mapping[bytes, int]) -> None:
     assert not lost, (member.name, len(lost), lost[:3])
 
 
-def members_of(member: Member) -> list[Any]:
+def members_of(member: MemberProcess) -> list[Any]:
     """Return the members of the cluster as *member* lists them."""
     with connect(member.endpoint) as client:
         return list(client.cluster.MemberList(rpc_pb2.MemberListRequest(), timeout=CALL_TIMEOUT_S).members)
 
 
-def lengthen_log(member: Member, count: int, in_flight: int = 50) -> None:
+def lengthen_log(member: MemberProcess, count: int, in_flight: int = 50) -> None:
     """Have *count* entries applied that change no key. Calls that fail during an election are repeated."""
     revoke = rpc_pb2.LeaseRevokeRequest(ID=1)  # no such lease exists, which is found out only when the entry is applied
     with connect(member.endpoint) as client:

@@ -20,7 +20,7 @@ from tests.e2e.client import CALL_TIMEOUT_S, Stubs, connect
 from tests.e2e.cluster import (
     ELECTION_MS,
     Cluster,
-    Member,
+    MemberProcess,
     SharedCluster,
     Writer,
     cluster_of,
@@ -337,7 +337,7 @@ def test_only_the_leader_transfers_leadership(cluster: Cluster) -> None:
     assert cluster.leader() is target
 
 
-def move_leader(cluster: Cluster, target: Member) -> None:
+def move_leader(cluster: Cluster, target: MemberProcess) -> None:
     """Transfer the leadership to *target*, and retry until it leads."""
 
     def moved() -> bool:
@@ -352,7 +352,7 @@ def move_leader(cluster: Cluster, target: Member) -> None:
     wait_for(moved, 30.0, f"{target.name} leads")
 
 
-def get_all(member: Member) -> list[Any]:
+def get_all(member: MemberProcess) -> list[Any]:
     """Return all keys and values of *member*."""
     with connect(member.endpoint) as client:
         return list(client.kv.Range(rpc_pb2.RangeRequest(key=b"\0", range_end=b"\0"), timeout=CALL_TIMEOUT_S).kvs)

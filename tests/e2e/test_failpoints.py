@@ -10,7 +10,7 @@ import pytest
 
 from actcd.proto import rpc_pb2
 from tests.e2e.client import CALL_TIMEOUT_S, connect
-from tests.e2e.cluster import BEHIND_ENTRIES, Cluster, Member, Writer, expect_all, lengthen_log
+from tests.e2e.cluster import BEHIND_ENTRIES, Cluster, MemberProcess, Writer, expect_all, lengthen_log
 from tests.e2e.failpoints import set_point, wait_for_panic
 from tests.e2e.harness import SHORT_TIMEOUTS, Server, actcd, reserve_port, wait_for
 
@@ -54,7 +54,7 @@ def test_a_panic_at_any_write_loses_no_acknowledged_write(tmp_path: Path, addres
     The writes are those of the log, the raft snapshot, the store, a compaction, and a defragmentation.
     """
     settings = {**SHORT_TIMEOUTS, "snapshot-count": 20, "compaction-batch-limit": 2}
-    server = Member(actcd(), tmp_path, settings, environment={"GOFAIL_HTTP": address})
+    server = MemberProcess(actcd(), tmp_path, settings, environment={"GOFAIL_HTTP": address})
     with ExitStack() as stack:
         stack.callback(server.close)
         server.start()
@@ -102,7 +102,7 @@ def test_a_panic_during_the_installation_of_a_snapshot_is_recovered(tmp_path: Pa
         cluster.wait_until_equal()
 
 
-def dies(member: Member, name: str, terms: str = "panic") -> bool:
+def dies(member: MemberProcess, name: str, terms: str = "panic") -> bool:
     """Start *member* with a failpoint. Returns whether it panics there instead of serving."""
     member.environment = {"GOFAIL_FAILPOINTS": f"{name}={terms}"}
     process = member.launch()

@@ -7,31 +7,31 @@ import pytest
 
 from actcd.proto import rpc_pb2
 from tests.e2e.client import CALL_TIMEOUT_S, connect
-from tests.e2e.cluster import Cluster, Member, cluster_of
+from tests.e2e.cluster import Cluster, MemberProcess, cluster_of
 
 pytestmark = pytest.mark.e2e
 
 FORCED = {"force-new-cluster": True}
 
 
-def members_of(member: Member) -> dict[str, bool]:
+def members_of(member: MemberProcess) -> dict[str, bool]:
     with connect(member.endpoint) as client:
         answer = client.cluster.MemberList(rpc_pb2.MemberListRequest(linearizable=True), timeout=CALL_TIMEOUT_S)
     return {each.name: each.isLearner for each in answer.members}
 
 
-def values(member: Member) -> dict[bytes, bytes]:
+def values(member: MemberProcess) -> dict[bytes, bytes]:
     with connect(member.endpoint) as client:
         answer = client.kv.Range(rpc_pb2.RangeRequest(key=b"\0", range_end=b"\0"), timeout=CALL_TIMEOUT_S)
     return {kv.key: kv.value for kv in answer.kvs}
 
 
-def put(member: Member, key: bytes, timeout_s: float = CALL_TIMEOUT_S) -> None:
+def put(member: MemberProcess, key: bytes, timeout_s: float = CALL_TIMEOUT_S) -> None:
     with connect(member.endpoint) as client:
         client.kv.Put(rpc_pb2.PutRequest(key=key, value=b"v"), timeout=timeout_s)
 
 
-def restarted_alone(cluster: Cluster, member: Member) -> None:
+def restarted_alone(cluster: Cluster, member: MemberProcess) -> None:
     member.settings = {**member.settings, **FORCED}
     cluster.restart(member)
 
@@ -70,7 +70,7 @@ def test_the_last_member_continues_alone(tmp_path: Path) -> None:
         assert values(joined) == values(leader)
 
 
-def status(member: Member) -> rpc_pb2.StatusResponse:
+def status(member: MemberProcess) -> rpc_pb2.StatusResponse:
     with connect(member.endpoint) as client:
         answer: rpc_pb2.StatusResponse = client.maintenance.Status(rpc_pb2.StatusRequest(), timeout=CALL_TIMEOUT_S)
     return answer

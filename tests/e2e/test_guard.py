@@ -13,7 +13,7 @@ import pytest
 
 from actcd.proto import rpc_pb2
 from tests.e2e.client import CALL_TIMEOUT_S, connect
-from tests.e2e.cluster import Cluster, Member, Writer, cluster_of
+from tests.e2e.cluster import Cluster, MemberProcess, Writer, cluster_of
 from tests.e2e.conftest import MakeServer
 from tests.e2e.corrupt import change_one_byte, lose_live_key
 from tests.e2e.harness import Program, Server, actcd, real_etcd, wait_for
@@ -73,7 +73,7 @@ def corrupt_alarms(member: Server) -> list[int]:
     return [alarm.memberID for alarm in alarms]
 
 
-def damage(member: Member) -> None:
+def damage(member: MemberProcess) -> None:
     """Stop *member* and change one byte of a stored value."""
     member.stop()  # which writes its last changes
     assert change_one_byte(member.data_dir, b"right", b"wrong") == 1

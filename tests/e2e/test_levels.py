@@ -17,7 +17,7 @@ import pytest
 
 from actcd.proto import rpc_pb2
 from tests.e2e.client import CALL_TIMEOUT_S, connect
-from tests.e2e.cluster import Cluster, Member, Writer, expect_all, make_leader, members_of, put_many
+from tests.e2e.cluster import Cluster, MemberProcess, Writer, expect_all, make_leader, members_of, put_many
 from tests.e2e.harness import Program, Server, actcd, real_etcd, run_etcdctl, running, wait_for
 from tests.e2e.releases import RELEASES, etcd, tool
 from tests.e2e.test_snapshots import fill, restored, saved, state
@@ -210,7 +210,7 @@ def test_a_cluster_migrates_member_by_member(tmp_path: Path, release: str) -> No
         cluster.close()
 
 
-def start_as(cluster: Cluster, member: Member, release: str) -> None:
+def start_as(cluster: Cluster, member: MemberProcess, release: str) -> None:
     """Restart *member* as another release of the same program."""
     member.stop()
     if member.program.name != "actcd":
@@ -230,7 +230,7 @@ def expect_equal_so_far(cluster: Cluster) -> None:
     assert len(hashes()) == 1
 
 
-def hash_at(member: Member, revision: int) -> tuple[int, int] | None:
+def hash_at(member: MemberProcess, revision: int) -> tuple[int, int] | None:
     """The hash of the keys up to *revision*, and the compact revision; None if *member* has not reached *revision*."""
     try:
         with connect(member.endpoint) as client:
@@ -292,7 +292,7 @@ def test_a_cluster_is_upgraded_and_downgraded_under_load(tmp_path: Path) -> None
         cluster.close()
 
 
-def downgrades(member: Member) -> bool:
+def downgrades(member: MemberProcess) -> bool:
     """Whether *member* reports a downgrade in progress."""
     with connect(member.endpoint) as client:
         status = client.maintenance.Status(rpc_pb2.StatusRequest(), timeout=CALL_TIMEOUT_S)

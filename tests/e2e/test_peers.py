@@ -12,7 +12,7 @@ from actcd.core.types import Index, MemberId, Term
 from actcd.net.rafthttp.messages import EntryEncoder, encode_message
 from actcd.proto import rpc_pb2
 from tests.e2e.client import CALL_TIMEOUT_S, connect
-from tests.e2e.cluster import Cluster, Member, cluster_of, put_many
+from tests.e2e.cluster import Cluster, MemberProcess, cluster_of, put_many
 from tests.e2e.harness import wait_for
 
 pytestmark = pytest.mark.e2e
@@ -25,7 +25,9 @@ def cluster(tmp_path: Path) -> Iterator[Cluster]:
         yield started
 
 
-def ask(member: Member, method: str, path: str, headers: Mapping[str, str], body: bytes = b"") -> tuple[int, bytes]:
+def ask(
+    member: MemberProcess, method: str, path: str, headers: Mapping[str, str], body: bytes = b""
+) -> tuple[int, bytes]:
     """Send a request to the peer listener of *member*. Returns status and body of the response."""
     connection = http.client.HTTPConnection("127.0.0.1", member.peer_port, timeout=10.0)
     try:
@@ -36,7 +38,7 @@ def ask(member: Member, method: str, path: str, headers: Mapping[str, str], body
         connection.close()
 
 
-def status(member: Member) -> rpc_pb2.StatusResponse:
+def status(member: MemberProcess) -> rpc_pb2.StatusResponse:
     with connect(member.endpoint) as client:
         answer: rpc_pb2.StatusResponse = client.maintenance.Status(rpc_pb2.StatusRequest(), timeout=CALL_TIMEOUT_S)
         return answer

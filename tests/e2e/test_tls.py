@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any
 import grpc
 import pytest
 
-from actcd.net.tls.trust import trusting_context
+from actcd.net.tls.context import trusting_context
 from actcd.proto import rpc_pb2
 from tests.e2e.client import CALL_TIMEOUT_S, CHANNEL_OPTIONS, connect, stubs
 from tests.e2e.grpc_proxies import GrpcProxy, actcd_proxy

@@ -11,7 +11,7 @@ import grpc
 import pytest
 
 from actcd.cli.client import watch
-from actcd.cli.client.connection import Client, Settings
+from actcd.cli.client.connection import CommandClient, Settings
 from actcd.daemon.discovery.cancellation import StopToken
 from actcd.daemon.discovery.v3 import Secure, Service, V3Registry
 from actcd.proto.kv_pb2 import Event, KeyValue
@@ -56,7 +56,7 @@ def test_watchers_of_commands_resume(endpoint: str, monkeypatch: pytest.MonkeyPa
     monkeypatch.setattr(watch, "RETRY_S", 0.0)
     received: list[int] = []
     with (
-        Client(Settings((endpoint,))) as client,
+        CommandClient(Settings((endpoint,))) as client,
         closing(watch.events(client, WatchCreateRequest(start_revision=2))) as responses,
     ):
         while NEWEST not in received:

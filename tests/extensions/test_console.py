@@ -17,9 +17,8 @@ from actcd.extension import PageRequest
 from actcd.extensions.console.access import IDLE_S, Denied, Sessions, check_origin
 from actcd.extensions.console.actor import ASSETS, described
 from actcd.extensions.console.advice import notices
-from actcd.extensions.console.archives import archives_in
 from actcd.extensions.console.calls import CHANGES, READS, find_call
-from actcd.extensions.console.history import KEPT_S, MetricsHistory, Snapshot, quantile
+from actcd.extensions.console.history import KEPT_S, MetricsHistory, Snapshot, archives_in, quantile
 from actcd.extensions.console.members import read_syncs
 from actcd.net.rpc import HttpRequest
 from actcd.services.http.access_control import ListenerRole

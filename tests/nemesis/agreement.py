@@ -30,7 +30,7 @@ from actcd.core.auth.permissions import is_valid_range
 from actcd.proto import auth_pb2
 from actcd.proto import rpc_pb2 as pb
 from tests.e2e.client import CALL_TIMEOUT_S, connect
-from tests.e2e.cluster import Cluster, Member
+from tests.e2e.cluster import Cluster, MemberProcess
 from tests.e2e.differential import operations
 from tests.e2e.harness import ROOT, wait_for
 from tests.e2e.kv_requests import LEASE_IDS, RequestMaker
@@ -163,7 +163,7 @@ class Agreement:
             self._switch_auth()
         self._check(f"round {number}")
 
-    def _burst(self, members: Sequence[Member]) -> None:
+    def _burst(self, members: Sequence[MemberProcess]) -> None:
         in_flight_max = self._random.choice((1, 8, 40))
         in_flight: deque[Any] = deque()
         for _ in range(self._random.choice((20, 60, 150))):
@@ -183,7 +183,7 @@ class Agreement:
                 self._tokens = {owner: token for owner, token in self._tokens.items() if owner[0] != request.name}
         _wait(in_flight)
 
-    def _renew_leases(self, member: Member) -> None:
+    def _renew_leases(self, member: MemberProcess) -> None:
         """Revoke leases and grant their ids again.  A paused member later applies this in one batch."""
         for lease in LEASE_IDS[:3]:
             with suppress(grpc.RpcError):  # there may be none
@@ -362,9 +362,9 @@ class Agreement:
         self._keeps_members = False
         self._tokens.clear()
 
-    def _leader(self) -> Member:
+    def _leader(self) -> MemberProcess:
         """Return the leader, as soon as the running members agree on one."""
-        found: list[Member] = []
+        found: list[MemberProcess] = []
         statuses: dict[str, Any] = {}
 
         def agreed() -> bool:
@@ -384,7 +384,7 @@ class Agreement:
             raise Disagreement(f"no leader: {statuses}") from None
         return found[0]
 
-    def _lead(self, member: Member) -> None:
+    def _lead(self, member: MemberProcess) -> None:
         def leads() -> bool:
             leader = self._leader()
             if leader is not member:
@@ -397,7 +397,7 @@ class Agreement:
         wait_for(leads, SETTLE_S, f"{member.name} leads")
 
     @staticmethod
-    def _signal(member: Member, number: signal.Signals) -> None:
+    def _signal(member: MemberProcess, number: signal.Signals) -> None:
         os.kill(member.pid, number)
 
     # -- the comparison ----------------------------------------------------------------------------------------------
@@ -415,7 +415,7 @@ class Agreement:
             raise Disagreement(f"{when}: alarms {alarms}")
         self._check_tokens(when)
 
-    def _wait_until_equal(self, when: str, read: Callable[[Member], dict[str, Any]]) -> dict[str, Any]:
+    def _wait_until_equal(self, when: str, read: Callable[[MemberProcess], dict[str, Any]]) -> dict[str, Any]:
         """Wait until *read* returns the same for all members, and return that."""
         states: dict[str, dict[str, Any]] = {}
 
@@ -437,13 +437,13 @@ class Agreement:
             raise Disagreement(f"{when}: {_differences(states)}") from None
         return next(iter(states.values()))
 
-    def _hash(self, member: Member, revision: int) -> dict[str, Any]:
+    def _hash(self, member: MemberProcess, revision: int) -> dict[str, Any]:
         # An old etcd refuses the compact revision, which may be the newest, too.
         request = pb.HashKVRequest(revision=0 if self._is_old else revision)
         made = self._call(member, "maintenance", "HashKV", request)
         return {"hash": made.hash, "compact revision": made.compact_revision, "revision": made.header.revision}
 
-    def _state(self, member: Member) -> dict[str, Any]:
+    def _state(self, member: MemberProcess) -> dict[str, Any]:
         """Return the local state of *member*."""
 
         def call(service: str, method: str, request: Any) -> Any:
@@ -480,7 +480,7 @@ class Agreement:
             token = self._client(issuer).auth.Authenticate(request, timeout=CALL_TIMEOUT_S).token
             for member in self._members:
 
-                def accepted(member: Member = member, token: str = token) -> bool:
+                def accepted(member: MemberProcess = member, token: str = token) -> bool:
                     metadata = (("token", token),)
                     try:
                         self._client(member).kv.Range(
@@ -507,7 +507,7 @@ class Agreement:
             member.name: self._connections.enter_context(connect(member.endpoint)) for member in self._members
         }
 
-    def _client(self, member: Member) -> Stubs:
+    def _client(self, member: MemberProcess) -> Stubs:
         return self._clients[member.name]
 
     def _ask(self, service: str, method: str, request: Any) -> Any:
@@ -520,7 +520,7 @@ class Agreement:
                 if error.code() is not grpc.StatusCode.UNAVAILABLE or time.monotonic() > end_s:
                     raise
 
-    def _call(self, member: Member, service: str, method: str, request: Any) -> Any:
+    def _call(self, member: MemberProcess, service: str, method: str, request: Any) -> Any:
         """Make a call as root, with a new token if the last one has ended."""
         call = getattr(getattr(self._client(member), service), method)
         for _ in range(3):
@@ -532,7 +532,7 @@ class Agreement:
                 self._tokens.clear()
         return call(request, timeout=CALL_TIMEOUT_S, metadata=self._metadata(ROOT_USER, member))
 
-    def _metadata(self, user: str, member: Member) -> tuple[tuple[str, str], ...]:
+    def _metadata(self, user: str, member: MemberProcess) -> tuple[tuple[str, str], ...]:
         """Return the token of *user*, logging in at *member* if there is none."""
         if not self._auth_is_on:
             return ()

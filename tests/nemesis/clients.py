@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from actcd.testing.history.answers import Operation
-    from tests.e2e.cluster import Member
+    from tests.e2e.cluster import MemberProcess
 
 KEYS: Final = (b"a", b"b", b"c/1", b"c/2", b"c/3", b"d")
 RANGES: Final = ((b"a", b"b"), (b"c/", b"c0"), (b"a", b"e"))
@@ -62,7 +62,7 @@ class Workload:
     """The shared state of all clients and watchers of a run."""
 
     seed: int
-    members: list[Member]
+    members: list[MemberProcess]
     think_s: float
     truth: Model = field(default_factory=Model)
     history: list[Asked] = field(default_factory=list)
@@ -72,7 +72,7 @@ class Workload:
     """The last revision of each recorder."""
     ended: bool = False
 
-    def life_of(self, member: Member) -> str:
+    def life_of(self, member: MemberProcess) -> str:
         """Return a name for the current process of *member*."""
         return f"{member.name} in life {self.lives.get(member.name, 0)}"
 

@@ -21,7 +21,7 @@ from tests.e2e.harness import reserve_port, wait_for
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from tests.e2e.cluster import Cluster, Member
+    from tests.e2e.cluster import Cluster, MemberProcess
     from tests.nemesis.clients import Workload
     from tests.nemesis.disks import SmallDisk
 
@@ -106,17 +106,17 @@ class Nemesis:
     def _wait(self, bounds_s: tuple[float, float]) -> None:
         self._stop.wait(self._random.uniform(*bounds_s))
 
-    def _any(self) -> Member:
+    def _any(self) -> MemberProcess:
         return self._random.choice(self._cluster.members)
 
-    def _leader(self) -> Member:
+    def _leader(self) -> MemberProcess:
         leaders = self._cluster.leaders()
         return self._random.choice(leaders) if leaders else self._any()
 
-    def _others(self, member: Member) -> list[Member]:
+    def _others(self, member: MemberProcess) -> list[MemberProcess]:
         return [other for other in self._cluster.members if other is not member]
 
-    def _minority(self) -> list[Member]:
+    def _minority(self) -> list[MemberProcess]:
         members = self._cluster.members
         return self._random.sample(members, self._random.randint(1, max(1, (len(members) - 1) // 2)))
 
@@ -131,7 +131,7 @@ class Nemesis:
     def _kill_all(self) -> None:
         self._kill(self._cluster.members)
 
-    def _kill(self, victims: list[Member]) -> None:
+    def _kill(self, victims: list[MemberProcess]) -> None:
         self._say(f"kill -9 {names(victims)}")
         for victim in victims:
             self._end_life(victim)
@@ -141,7 +141,7 @@ class Nemesis:
         for victim in victims:
             victim.wait_until_ready()
 
-    def _end_life(self, victim: Member) -> None:
+    def _end_life(self, victim: MemberProcess) -> None:
         self._workload.lives[victim.name] = self._workload.lives.get(victim.name, 0) + 1
         victim.kill()
 
@@ -184,7 +184,7 @@ class Nemesis:
         victim.environment = {}
         self._cluster.restart(victim)
 
-    def _wait_during_stall(self, victim: Member) -> None:
+    def _wait_during_stall(self, victim: MemberProcess) -> None:
         role = "leader" if victim in self._cluster.leaders() else "follower"
         self._say(f"stall the store of the {role} {victim.name}")
         self._stop.wait(STORE_STALL_S)
@@ -217,7 +217,7 @@ class Nemesis:
     def _pause_leader(self) -> None:
         self._pause(self._leader())
 
-    def _pause(self, victim: Member) -> None:
+    def _pause(self, victim: MemberProcess) -> None:
         self._say(f"stop {victim.name}")
         os.kill(victim.pid, signal.SIGSTOP)
         try:
@@ -233,7 +233,7 @@ class Nemesis:
         part = self._minority()
         self._cut(part, [member for member in self._cluster.members if member not in part])
 
-    def _cut(self, one: list[Member], other: list[Member]) -> None:
+    def _cut(self, one: list[MemberProcess], other: list[MemberProcess]) -> None:
         self._say(f"partition {names(one)} from {names(other)}")
         self._cluster.cut(one, other)
         self._wait(LASTS_S)
@@ -264,13 +264,13 @@ class Nemesis:
         leader = self._leader()
         self._transfer(leader, self._random.choice(self._others(leader)))
 
-    def _transfer(self, leader: Member, target: Member) -> None:
+    def _transfer(self, leader: MemberProcess, target: MemberProcess) -> None:
         self._say(f"transfer leadership from {leader.name} to {target.name}")
         request = MoveLeaderRequest(targetID=self._cluster.member_id(target))
         with suppress(grpc.RpcError), connect(leader.endpoint) as client:
             client.maintenance.MoveLeader(request, timeout=LASTS_S[1])
 
 
-def names(members: list[Member]) -> str:
+def names(members: list[MemberProcess]) -> str:
     """Return the names of *members*."""
     return ", ".join(member.name for member in members)

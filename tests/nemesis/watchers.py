@@ -20,7 +20,7 @@ from tests.nemesis.clients import RANGES
 from tests.sim.watching import Watched
 
 if TYPE_CHECKING:
-    from tests.e2e.cluster import Member
+    from tests.e2e.cluster import MemberProcess
     from tests.nemesis.clients import Workload
 
 WATCH: Final = "/etcdserverpb.Watch/Watch"
@@ -32,7 +32,7 @@ STAY_S: Final = (1.0, 5.0)
 class Watcher:
     """Follows one range, through any member."""
 
-    def __init__(self, number: int, workload: Workload, *, recorded: Member | None = None) -> None:
+    def __init__(self, number: int, workload: Workload, *, recorded: MemberProcess | None = None) -> None:
         """With *recorded*, follow all keys at that member from the first revision on, and record the true history."""
         self.name = f"w{number}" if recorded is None else f"recorder at {recorded.name}"
         self.last = 0

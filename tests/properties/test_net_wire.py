@@ -16,7 +16,7 @@ from actcd.net.http2.frames import ConnectionFaultError
 from actcd.net.http2.grpc_framing import MessageFaultError, MessageReader, percent_encode
 from actcd.net.http2.headers import HeaderDecoder
 from actcd.net.rpc import HttpRequest, HttpResponder, Limits
-from tests.unit.net_harness import Client, FakeTransport, Recorder, World, data
+from tests.unit.net_harness import FakeTransport, FrameClient, Recorder, World, data
 
 unhurried = settings(deadline=None)
 """Slow machines must not fail these tests. Pytest's own timeout remains."""
@@ -107,7 +107,7 @@ def test_percent_encoding_is_printable_and_reversible(text: str) -> None:
     assert unquote_to_bytes(encoded) == text.encode("utf-8", "replace")
 
 
-def check_alive_or_ended(client: Client) -> None:
+def check_alive_or_ended(client: FrameClient) -> None:
     """Check that a connection either works or has reported its end, and that its counters are consistent."""
     connection = client.connection
     if connection.ended:
@@ -133,7 +133,7 @@ def assert_notified_of_the_end_once(recorder: Recorder) -> None:
 @unhurried
 @given(pieces=st.lists(st.binary(max_size=100), max_size=5), greet=st.booleans())
 def test_http2_accepts_any_bytes(pieces: list[bytes], *, greet: bool) -> None:
-    client = Client(greet=greet, limits=LIMITS)
+    client = FrameClient(greet=greet, limits=LIMITS)
     for piece in pieces:
         client.feed(piece)
     check_alive_or_ended(client)
@@ -157,7 +157,7 @@ def calls(draw: st.DrawFn) -> list[bytes]:
     changes = draw(
         st.sampled_from([[], [("grpc-timeout", "1S")], [("grpc-encoding", "gzip")], [("content-length", "9")]])
     )
-    head = Client(greet=False, obedient=False)
+    head = FrameClient(greet=False, obedient=False)
     pieces = [head.headers(stream_id, *changes, path=path)]
     pieces += [data(stream_id, message, end=False) for message in draw(st.lists(st.binary(max_size=20), max_size=3))]
     pieces.append(draw(st.sampled_from([data(stream_id, b"x"), frames.reset_frame(stream_id, 8), b""])))
@@ -179,7 +179,7 @@ window_changes = st.one_of(
 )
 def test_http2_accepts_any_frames(sequences: list[list[bytes]], choices: st.DataObject) -> None:
     """Valid calls are mixed with random frames and split anywhere, while services respond and windows change."""
-    client = Client(obedient=choices.draw(st.booleans()), limits=LIMITS)
+    client = FrameClient(obedient=choices.draw(st.booleans()), limits=LIMITS)
     for piece in (piece for sequence in sequences for piece in sequence):
         cut = choices.draw(st.integers(0, len(piece)))
         client.feed(piece[:cut])
@@ -198,7 +198,7 @@ def test_http2_accepts_any_frames(sequences: list[list[bytes]], choices: st.Data
 @given(st.data())
 def test_http2_accepts_mutated_sessions(choices: st.DataObject) -> None:
     """Some bytes of a valid session are changed, omitted or repeated."""
-    peer = Client(greet=False)
+    peer = FrameClient(greet=False)
     session = bytearray(frames.PREFACE + frames.settings_frame({}) + frames.SETTINGS_ACK)
     for number in range(5):
         path = ["Echo", "Stream"][number % 2]
@@ -208,7 +208,7 @@ def test_http2_accepts_mutated_sessions(choices: st.DataObject) -> None:
         at = choices.draw(st.integers(0, len(session) - 1))
         end = at + choices.draw(st.integers(0, 3))
         session[at:end] = choices.draw(st.binary(max_size=4))
-    client = Client(greet=False, limits=LIMITS)
+    client = FrameClient(greet=False, limits=LIMITS)
     size = choices.draw(st.integers(1, 200))
     for start in range(0, len(session), size):
         client.feed(bytes(session[start : start + size]))

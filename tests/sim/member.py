@@ -16,8 +16,7 @@ import structlog
 
 from actcd.actors.messages.serve import StartServing
 from actcd.actors.raft import RaftActor
-from actcd.config.schema import Auth, Clustering, Config, Features, Security
-from actcd.config.schema import Member as MemberSection
+from actcd.config.schema import Auth, Clustering, Config, Features, MemberSettings, Security
 from actcd.config.urls import InitialMember, parse_urls
 from actcd.core.membership.member import Member as StoredMember
 from actcd.daemon.bootstrap.datadir import Content, DataDirectory
@@ -146,7 +145,7 @@ class SimMember:
     def _configure(self, members: Iterable[int]) -> Config:
         settings = self._cluster.settings
         return Config(
-            member=MemberSection(
+            member=MemberSettings(
                 name=self.name,
                 data_dir=str(self._directory.path),
                 wal_dir=str(self._directory.wal),

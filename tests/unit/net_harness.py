@@ -204,7 +204,7 @@ class World:
         )
 
 
-class Client:
+class FrameClient:
     """The client side of one HTTP/2 connection."""
 
     def __init__(

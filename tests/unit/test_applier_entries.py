@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from google.protobuf.message import DecodeError
 
-from actcd.core.apply.applier import Applier, Effects, UnknownEntry
+from actcd.core.apply.applier import Applier, UnknownEntry
 from actcd.core.errors import EtcdError
 from actcd.core.lease.lease_events import Checkpointed, Promote
 from actcd.core.membership.change import (
@@ -56,6 +56,7 @@ from actcd.proto.rpc_pb2 import Member as ClientMember
 from tests.entries import CLUSTER, MEMBER, MINIMUM_TTL_S, Log, make_applier
 
 if TYPE_CHECKING:
+    from actcd.core.apply.effects import Effects
     from actcd.core.raft.messages import Entry
 
 TERM = Term(3)

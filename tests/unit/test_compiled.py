@@ -36,7 +36,8 @@ def test_the_library_depends_on_all_imported_packages() -> None:
 def tree(tmp_path: Path) -> Path:
     """Return a copy of the packages that the library is made from, with an empty file as the library."""
     (tmp_path / "actcd").mkdir()
-    shutil.copy(ROOT / "__init__.py", tmp_path / "actcd")
+    for module in ROOT.glob("*.py"):
+        shutil.copy(module, tmp_path / "actcd")
     for package in (*PACKAGES, "daemon"):
         shutil.copytree(ROOT / package, tmp_path / package, ignore=shutil.ignore_patterns("__pycache__", "*.so"))
         (tmp_path / "actcd" / package).symlink_to(f"../{package}")

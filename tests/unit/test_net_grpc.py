@@ -11,10 +11,10 @@ from actcd.net.http2 import frames
 from actcd.net.http2.frames import END_HEADERS, END_STREAM, ErrorCode, frame
 from actcd.net.http2.grpc_framing import STATUS_MESSAGE_BYTES_MAX, percent_encode
 from actcd.net.rpc import OK, Code, HttpRequest, HttpResponder, Limits, Status
-from tests.unit.net_harness import Client, World, data
+from tests.unit.net_harness import FrameClient, World, data
 
 
-def status_of(client: Client, stream_id: int = 1) -> tuple[Code, str]:
+def status_of(client: FrameClient, stream_id: int = 1) -> tuple[Code, str]:
     """Return the received gRPC status, with its message still percent-encoded."""
     fields = client.outcome(stream_id)[1]
     return Code(int(fields["grpc-status"])), fields.get("grpc-message", "")
@@ -22,7 +22,7 @@ def status_of(client: Client, stream_id: int = 1) -> tuple[Code, str]:
 
 def test_reply_on_the_wire() -> None:
     """The reply consists of headers, one DATA frame and trailers. No field is added to the client's table."""
-    client = Client()
+    client = FrameClient()
     client.feed(client.headers(1), data(1, b"hello"))
     headers, body, trailers = client.received()
     assert (headers.kind, headers.flags, body.kind, body.flags) == (frames.HEADERS, END_HEADERS, frames.DATA, 0)
@@ -35,7 +35,7 @@ def test_reply_on_the_wire() -> None:
 
 def test_failure_is_trailers_only() -> None:
     """An error is a single HEADERS frame."""
-    client = Client()
+    client = FrameClient()
     client.feed(client.headers(1, path="Hold"), data(1, b""))
     client.service.held[0][0].fail(Status(Code.NOT_FOUND, "lease 100 % gone: ü"))
     client.world.loop.turn()
@@ -106,7 +106,7 @@ REFUSALS: dict[str, tuple[list[tuple[str, str]], int, Code, str]] = {
 def test_refusals(name: str) -> None:
     """Headers that name no method are rejected immediately, in grpc-go's words. The rest of the request is ignored."""
     changes, http_status, code, text = REFUSALS[name]
-    client = Client()
+    client = FrameClient()
     # Twice, because the second block may be found by its bytes, and must not count as a valid one.
     for stream_id in (1, 3):
         client.feed(client.headers(stream_id, *changes), data(stream_id, b"x"))
@@ -120,7 +120,7 @@ def test_refusals(name: str) -> None:
 @pytest.mark.parametrize("content_type", ["text/html", "application/grpcweb"])
 def test_refused_content_types_are_read_to_their_end(content_type: str) -> None:
     """Such a request may come from a browser or curl, which cannot read a response while they send."""
-    client = Client()
+    client = FrameClient()
     client.feed(client.headers(1, ("content-type", content_type)))
     assert client.received() == []
     client.feed(data(1, b"x"))
@@ -132,7 +132,7 @@ def test_refused_content_types_are_read_to_their_end(content_type: str) -> None:
 @pytest.mark.parametrize("content_type", ["application/grpc+proto", "application/grpc;charset=utf-8"])
 def test_content_subtypes(content_type: str) -> None:
     """Clients may name the codec."""
-    client = Client()
+    client = FrameClient()
     client.feed(client.headers(1, ("content-type", content_type)), data(1, b"x"))
     assert status_of(client) == (Code.OK, "")
 
@@ -198,7 +198,7 @@ BAD_MESSAGES: dict[str, tuple[bytes, str, Code, str]] = {
 def test_bad_messages(name: str, path: str) -> None:
     """Requests without exactly one valid message end with grpc-go's status."""
     payload, encoding, code, text = BAD_MESSAGES[name]
-    client = Client()
+    client = FrameClient()
     changes = [("grpc-encoding", encoding)] if encoding != "identity" else []
     client.feed(client.headers(1, *changes, path=path), frame(frames.DATA, END_STREAM, 1, payload))
     assert status_of(client) == (code, text)
@@ -214,7 +214,7 @@ def test_rejected_calls_are_reported() -> None:
     world.commons.routes = replace(
         world.commons.routes, on_refused=lambda call, status: told.append((call.method, call.peer, status))
     )
-    client = Client(world)
+    client = FrameClient(world)
     client.feed(client.headers(1, path="Hold"), frame(frames.DATA, END_STREAM, 1, TOO_LARGE))
     client.feed(client.headers(3, (":path", "/a.B/C")), data(3, b"x"))
     client.feed(client.headers(5, path="Hold"), frame(frames.DATA, END_STREAM, 5, b""))
@@ -229,7 +229,7 @@ def test_rejected_calls_are_reported() -> None:
 
 def test_gzip() -> None:
     """Unary and streaming requests may be compressed. A stream may also contain uncompressed messages."""
-    client = Client()
+    client = FrameClient()
     payload = gzipped(gzip.compress(b"hello" * 1000)) + b"\0\0\0\0\x01x"
     client.feed(client.headers(1, ("grpc-encoding", "gzip"), path="Stream"), frame(frames.DATA, 0, 1, payload))
     assert client.service.streams[0].told == [b"hello" * 1000, b"x"]
@@ -248,7 +248,7 @@ def test_request_in_pieces(cut: int) -> None:
         (3, frame(frames.DATA, 0, 3, body[cut:]) + frame(frames.DATA, END_STREAM, 3, b"")),
         (5, frame(frames.DATA, 0, 5, body[cut:]) + frame(frames.HEADERS, END_HEADERS | END_STREAM, 5, b"")),
     ):
-        client = Client()
+        client = FrameClient()
         client.feed(client.headers(stream_id), frame(frames.DATA, 0, stream_id, body[:cut]))
         assert client.received() == []
         client.feed(last)
@@ -257,7 +257,7 @@ def test_request_in_pieces(cut: int) -> None:
 
 def test_unary_waits_for_the_end() -> None:
     """A second message may follow until the client ends its side, so the first one is not handled earlier."""
-    client = Client()
+    client = FrameClient()
     client.feed(client.headers(1, path="Hold"), data(1, b"x", end=False))
     assert client.service.held == []
     client.feed(frame(frames.DATA, END_STREAM, 1, b""))
@@ -269,7 +269,7 @@ def test_unary_waits_for_the_end() -> None:
 )
 def test_deadline(timeout: str, seconds: float) -> None:
     """A call ends at its deadline. A late response is ignored."""
-    client = Client()
+    client = FrameClient()
     for stream_id in (1, 3):  # the second block is found by the bytes around its timeout
         client.feed(client.headers(stream_id, ("grpc-timeout", timeout), path="Hold"), data(stream_id, b"x"))
         call = client.service.held[-1][0]
@@ -286,7 +286,7 @@ def test_deadline(timeout: str, seconds: float) -> None:
 
 def test_deadline_of_an_unfinished_request() -> None:
     """The deadline counts from the headers on, even before the message has arrived."""
-    client = Client()
+    client = FrameClient()
     for stream_id, path in ((1, "Echo"), (3, "Echo"), (5, "Stream")):
         client.feed(client.headers(stream_id, ("grpc-timeout", "1S"), path=path))
         client.world.loop.advance(1.1)
@@ -296,7 +296,7 @@ def test_deadline_of_an_unfinished_request() -> None:
 
 def test_finished_calls_leave_the_timer_wheel() -> None:
     """A timeout of five seconds must not keep a finished call in memory for five seconds."""
-    client = Client()
+    client = FrameClient()
     for number in range(10):
         stream_id = 2 * number + 1
         client.feed(client.headers(stream_id, ("grpc-timeout", "5S"), path="Hold"), data(stream_id, b"x"))
@@ -309,7 +309,7 @@ def test_finished_calls_leave_the_timer_wheel() -> None:
 
 def test_metadata_is_what_the_client_sent() -> None:
     """Protocol fields are omitted, repeated ones stay in order, and bytes outside of UTF-8 become surrogates."""
-    client = Client()
+    client = FrameClient()
     block = client.headers(1, ("token", "t"), path="Hold")[9:] + b"\x00\x05token\x01u" + b"\x00\x01a\x01\xff"
     client.feed(frame(frames.HEADERS, END_HEADERS, 1, block), data(1, b""))
     call = client.service.held[0][0]
@@ -324,7 +324,7 @@ def test_metadata_is_what_the_client_sent() -> None:
 
 def test_stream_both_ways() -> None:
     """Messages arrive one by one, in order. Headers are sent with the first response, and the end is reported once."""
-    client = Client()
+    client = FrameClient()
     client.feed(client.headers(1, path="Stream"), frame(frames.DATA, 0, 1, b"\0\0\0\0\x01a\0\0\0\0\x01b\0\0"))
     recorder = client.service.streams[0]
     assert recorder.told == [b"a", b"b"]
@@ -348,7 +348,7 @@ def test_stream_both_ways() -> None:
 
 def test_finish_before_the_client_has_ended() -> None:
     """The response is complete, so the client is asked to stop sending, without an error (RFC 9113, section 8.1)."""
-    client = Client()
+    client = FrameClient()
     client.feed(client.headers(1, path="Stream"))
     client.service.streams[0].stream.finish()
     client.world.loop.turn()
@@ -362,7 +362,7 @@ def test_finish_before_the_client_has_ended() -> None:
 
 def test_finish_waits_for_what_is_queued() -> None:
     """The status follows the last byte. A deadline or an abort does not wait."""
-    client = Client()
+    client = FrameClient()
     client.feed(frames.settings_frame({frames.SETTINGS_INITIAL_WINDOW_SIZE: 3}), client.headers(1, path="Stream"))
     recorder = client.service.streams[0]
     recorder.stream.send(b"abc")
@@ -381,7 +381,7 @@ def test_paused_stream() -> None:
 
     Later it delivers everything.
     """
-    client = Client()
+    client = FrameClient()
     client.feed(client.headers(1, path="Stream"))
     recorder = client.service.streams[0]
     recorder.stream.pause_reading()
@@ -397,7 +397,7 @@ def test_paused_stream() -> None:
 
 def test_cancel() -> None:
     """A client's RST_STREAM ends unary calls and streams, and drops their queued data."""
-    client = Client()
+    client = FrameClient()
     client.feed(frames.settings_frame({frames.SETTINGS_INITIAL_WINDOW_SIZE: 0}))
     client.feed(client.headers(1, path="Hold"), data(1, b""), client.headers(3, path="Stream"))
     recorder = client.service.streams[0]
@@ -412,7 +412,7 @@ def test_cancel() -> None:
 
 def test_handler_that_raises() -> None:
     """The client gets INTERNAL without details, and the fault is reported."""
-    client = Client()
+    client = FrameClient()
     client.feed(client.headers(1, path="Raise"), data(1, b"secret"))
     assert status_of(client) == (Code.INTERNAL, "internal error")
     assert [type(fault) for fault in client.service.faults] == [ValueError]
@@ -430,7 +430,7 @@ def answer(request: HttpRequest, responder: HttpResponder) -> None:
     responder.reply(202, [("Content-Type", "text/plain")], text.encode())
 
 
-def plain(client: Client, stream_id: int, method: str, path: str, body: bytes = b"") -> bytes:
+def plain(client: FrameClient, stream_id: int, method: str, path: str, body: bytes = b"") -> bytes:
     fields = [(":method", method), (":scheme", "http"), (":path", path), (":authority", "h"), ("a", "b")]
     head = frame(frames.HEADERS, END_HEADERS | (0 if body else END_STREAM), stream_id, client.encoder.encode(fields))
     return head + frame(frames.DATA, END_STREAM, stream_id, body) if body else head
@@ -438,7 +438,7 @@ def plain(client: Client, stream_id: int, method: str, path: str, body: bytes = 
 
 def test_plain_http() -> None:
     """Requests other than gRPC reach the HTTP handler, over the same connection."""
-    client = Client(World(http=answer))
+    client = FrameClient(World(http=answer))
     client.feed(plain(client, 1, "PUT", "/a%20b?c=%20", b"body"))
     assert client.outcome(1) == (
         b"PUT /a b c=%20 h body",
@@ -454,7 +454,7 @@ def test_plain_http() -> None:
 
 def test_plain_http_body_limit() -> None:
     """A body above the limit is rejected with 413 before it is complete."""
-    client = Client(World(Limits(http_body_bytes_max=10), http=answer))
+    client = FrameClient(World(Limits(http_body_bytes_max=10), http=answer))
     client.feed(plain(client, 1, "PUT", "/", bytes(11)))
     assert client.outcome(1)[1][":status"] == "413"
     assert client.connection.buffered_bytes == 0

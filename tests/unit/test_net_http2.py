@@ -18,7 +18,7 @@ from actcd.net.http2.stream import STREAM_WINDOW_BYTES
 from actcd.net.http2.writer import QUEUED_BYTES_MAX, TURN_BYTES_MAX
 from actcd.net.lingering_close import LINGER_S
 from actcd.net.rpc import Call, Limits, Status
-from tests.unit.net_harness import Client, Frame, World, data
+from tests.unit.net_harness import Frame, FrameClient, World, data
 
 PREFACE = frames.PREFACE
 SETTINGS = frames.settings_frame({})
@@ -30,7 +30,7 @@ def uint32(number: int) -> bytes:
 
 def test_greeting() -> None:
     """The server sends its SETTINGS first. They disable the dynamic table and open a large window."""
-    client = Client(greet=False)
+    client = FrameClient(greet=False)
     client.feed(PREFACE + SETTINGS)
     first, second, third = client.received()
     assert first.kind == frames.SETTINGS
@@ -41,7 +41,7 @@ def test_greeting() -> None:
 
 def test_bytes_may_come_one_by_one() -> None:
     """Reads may end anywhere: within the preface, a frame's header or its payload."""
-    client = Client(greet=False)
+    client = FrameClient(greet=False)
     for byte in PREFACE + SETTINGS + client.headers(1) + data(1, b"hello"):
         client.feed(bytes([byte]))
     body, fields = client.outcome(1)
@@ -50,7 +50,7 @@ def test_bytes_may_come_one_by_one() -> None:
 
 def test_an_ended_connection_is_freed_immediately() -> None:
     """Otherwise the garbage collector would free a thousand of them at once, and stall the loop for 50 ms."""
-    client = Client()
+    client = FrameClient()
     client.feed(client.headers(1) + data(1, b"hello"))
     world, held = (
         client.world,
@@ -69,14 +69,14 @@ def test_an_ended_connection_is_freed_immediately() -> None:
 @pytest.mark.parametrize("first", [b"GET / HTTP/1.1\r\n", b"PRI * HTTP/2.0\r\n\r\nXX\r\n\r\n", b"\x00"])
 def test_bad_preface(first: bytes) -> None:
     """A connection without the preface of section 3.4 is closed."""
-    client = Client(greet=False)
+    client = FrameClient(greet=False)
     client.feed(first)
     assert client.transport.sent_eof
 
 
 def test_a_large_response_is_sent_in_several_turns() -> None:
     """A client that reads as fast as the server sends must not block the loop for the others."""
-    client = Client()
+    client = FrameClient()
     room = 8 * TURN_BYTES_MAX
     client.feed(
         frames.settings_frame({frames.SETTINGS_INITIAL_WINDOW_SIZE: room}),
@@ -105,7 +105,7 @@ def test_a_large_response_is_sent_in_several_turns() -> None:
 
 def test_one_write_per_read() -> None:
     """All responses to one read are sent together. A system call for each would cost more than the response."""
-    client = Client()
+    client = FrameClient()
     writes = client.transport.writes
     client.feed(*(client.headers(number) + data(number, b"x") for number in range(1, 41, 2)))
     assert client.transport.writes == writes + 1
@@ -114,7 +114,7 @@ def test_one_write_per_read() -> None:
 
 def test_batch_end_comes_once_after_all_messages() -> None:
     """Services collect a batch and send it at its end, once per turn of the loop."""
-    client = Client()
+    client = FrameClient()
     before = client.service.batches
     pieces = [client.headers(number, path="Hold") + data(number, b"x") for number in range(1, 21, 2)]
     client.connection.data_received(b"".join(pieces[:5]))
@@ -127,7 +127,7 @@ def test_batch_end_comes_once_after_all_messages() -> None:
 @pytest.mark.parametrize("path", ["Echo", "Raise", "Hold"])
 def test_every_batch_of_calls_has_an_end(path: str) -> None:
     """Services rely on it instead of scheduling a turn of their own, so without an end they would hang."""
-    client = Client()
+    client = FrameClient()
     commons, before = client.world.commons, client.service.batches
     seen: list[bool] = []
     unary = dict(commons.routes.unary)
@@ -206,7 +206,7 @@ CONNECTION_FAULTS: dict[str, tuple[bytes, ErrorCode]] = {
 def test_connection_faults(name: str) -> None:
     """A connection error leads to GOAWAY, after the pending responses. Then the connection ends."""
     piece, code = CONNECTION_FAULTS[name]
-    client = Client()
+    client = FrameClient()
     client.feed(client.headers(1), data(1, b"x"), client.headers(3, path="Hold"), piece)
     received = client.received()
     assert client.outcome(1, received)[1]["grpc-status"] == "0"
@@ -221,7 +221,7 @@ def test_connection_faults(name: str) -> None:
 
 def test_first_frame_must_be_settings() -> None:
     """Section 3.4."""
-    client = Client(greet=False)
+    client = FrameClient(greet=False)
     client.feed(PREFACE, frame(frames.PING, 0, 0, bytes(8)))
     goaway = client.goaway()
     assert goaway is not None
@@ -252,7 +252,7 @@ STREAM_FAULTS: dict[str, tuple[list[bytes], ErrorCode]] = {
 def test_stream_faults(name: str) -> None:
     """A stream error resets the stream and ends its call. The others continue."""
     pieces, code = STREAM_FAULTS[name]
-    client = Client()
+    client = FrameClient()
     client.feed(client.headers(1, path="Stream"), *pieces)
     assert client.reset_code(1) == code
     assert isinstance(client.service.streams[0].told[-1], Status)
@@ -280,7 +280,7 @@ MALFORMED: dict[str, list[tuple[str, str]]] = {
 @pytest.mark.parametrize("name", MALFORMED)
 def test_malformed_requests(name: str) -> None:
     """Section 8.1.1: a malformed request is a stream error of type PROTOCOL_ERROR."""
-    client = Client()
+    client = FrameClient()
     client.feed(client.headers(1, *MALFORMED[name]))
     assert client.reset_code(1) == ErrorCode.PROTOCOL_ERROR
     client.feed(client.headers(3), data(3, b"x"))
@@ -300,19 +300,19 @@ def test_malformed_requests(name: str) -> None:
 )
 def test_pseudo_fields_missing_repeated_or_late(fields: list[tuple[str, str]]) -> None:
     """Section 8.3."""
-    client = Client()
+    client = FrameClient()
     client.feed(frame(frames.HEADERS, END_HEADERS, 1, client.encoder.encode(fields)))
     assert client.reset_code(1) == ErrorCode.PROTOCOL_ERROR
 
 
 def test_stream_ids() -> None:
     """A closed stream stays closed (5.1). A skipped one cannot be opened later (5.1.1)."""
-    reused = Client()
+    reused = FrameClient()
     reused.feed(reused.headers(1), data(1, b""), reused.headers(1))
     goaway = reused.goaway()
     assert goaway is not None
     assert goaway[:2] == (ErrorCode.STREAM_CLOSED, 1)
-    skipped = Client()
+    skipped = FrameClient()
     skipped.feed(skipped.headers(5), data(5, b""), skipped.headers(3))
     goaway = skipped.goaway()
     assert goaway is not None
@@ -321,7 +321,7 @@ def test_stream_ids() -> None:
 
 def test_late_frames_of_a_stream_that_we_reset_are_ignored() -> None:
     """The client may have sent them before it received the RST_STREAM (section 5.1)."""
-    client = Client()
+    client = FrameClient()
     client.feed(client.headers(1, ("te", "gzip")), data(1, b"x", end=False), client.headers(1, flags=5))
     kinds = [received.kind for received in client.received()]
     assert kinds == [frames.RST_STREAM]
@@ -331,7 +331,7 @@ def test_late_frames_of_a_stream_that_we_reset_are_ignored() -> None:
 
 def test_padding_priority_and_reserved_bits() -> None:
     """Parts of frames without a meaning for the server are skipped, wherever they are valid."""
-    client = Client()
+    client = FrameClient()
     block = client.headers(1)[9:]
     padded = b"\x03" + bytes(5) + block + b"\0\0\0"
     flags = END_HEADERS | frames.PADDED | frames.PRIORITIZED
@@ -347,7 +347,7 @@ def test_padding_priority_and_reserved_bits() -> None:
 
 def test_continuation() -> None:
     """A block may be split anywhere, even into empty pieces. END_STREAM belongs to the HEADERS frame."""
-    client = Client()
+    client = FrameClient()
     block = client.headers(1)[9:]
     pieces = [block[:1], b"", block[1:7], block[7:]]
     client.feed(frame(frames.HEADERS, END_STREAM, 1, pieces[0]))
@@ -362,7 +362,7 @@ def test_a_client_may_use_the_table_before_it_receives_our_settings() -> None:
 
     They must be decoded correctly, cached or not.
     """
-    client = Client(obedient=False)
+    client = FrameClient(obedient=False)
     for number in range(1, 41, 2):
         changes = [("grpc-timeout", f"{number}S")] if number % 3 else []
         client.feed(client.headers(number, *changes, path="Hold"), data(number, b"%d" % number))
@@ -373,7 +373,7 @@ def test_a_client_may_use_the_table_before_it_receives_our_settings() -> None:
 
 def test_content_length_must_agree() -> None:
     """Section 8.1.1, on the fast path and beside it."""
-    client = Client()
+    client = FrameClient()
     for stream_id, length, pieces in (
         (1, "7", [data(1, b"x")]),
         (3, "7", [data(3, b"x")]),
@@ -388,7 +388,7 @@ def test_content_length_must_agree() -> None:
 
 def test_answers_wait_for_the_windows() -> None:
     """Responses stay within both windows and MAX_FRAME_SIZE, and continue when the windows open."""
-    client = Client()
+    client = FrameClient()
     client.feed(frames.settings_frame({frames.SETTINGS_INITIAL_WINDOW_SIZE: 10}))
     client.feed(client.headers(1), *_in_pieces(1, bytes(40_000)))
     sent = [received for received in client.received() if received.kind == frames.DATA]
@@ -405,7 +405,7 @@ def test_answers_wait_for_the_windows() -> None:
 
 def test_settings_may_make_windows_negative() -> None:
     """Section 6.9.2: a smaller INITIAL_WINDOW_SIZE also reduces open windows, which may become negative."""
-    client = Client()
+    client = FrameClient()
     client.feed(client.headers(1, path="Stream"))
     stream = client.service.streams[0].stream
     stream.send(bytes(995))
@@ -424,7 +424,7 @@ def test_settings_may_make_windows_negative() -> None:
 
 def test_connection_window_is_shared_fairly() -> None:
     """Streams that wait for the connection's window take turns, one frame each."""
-    client = Client()
+    client = FrameClient()
     client.feed(frames.settings_frame({frames.SETTINGS_INITIAL_WINDOW_SIZE: 1 << 30}))
     for stream_id in (1, 3, 5):
         client.feed(client.headers(stream_id, path="Stream"))
@@ -441,7 +441,7 @@ def test_connection_window_is_shared_fairly() -> None:
 
 def test_large_frames_if_the_client_takes_them() -> None:
     """With the client's larger MAX_FRAME_SIZE, a large response needs few frames."""
-    client = Client()
+    client = FrameClient()
     client.feed(frames.settings_frame({4: 1 << 30, 5: 1 << 20}), frames.window_update_frame(0, 1 << 30))
     client.received()
     client.feed(client.headers(1), *_in_pieces(1, bytes(500_000)))
@@ -457,7 +457,7 @@ def _in_pieces(stream_id: int, message: bytes) -> list[bytes]:
 
 def test_receive_windows_are_opened_again() -> None:
     """A client that respects the windows can send forever. The connection's window also covers closed streams."""
-    client = Client()
+    client = FrameClient()
     window = CONNECTION_WINDOW_BYTES
     streams = {}
     for number in range(40):
@@ -481,7 +481,7 @@ def test_receive_windows_are_opened_again() -> None:
 
 def test_client_that_exceeds_the_stream_window() -> None:
     """Section 6.9.1: this is a stream error if the handler does not read."""
-    client = Client()
+    client = FrameClient()
     client.feed(client.headers(1, path="Stream"))
     client.service.streams[0].stream.pause_reading()
     for _ in range(STREAM_WINDOW_BYTES // 16_384):
@@ -493,7 +493,7 @@ def test_client_that_exceeds_the_stream_window() -> None:
 
 def test_client_that_exceeds_the_connection_window() -> None:
     """Memory for unread data is bounded: above the limit the window stays closed, and exceeding it is an error."""
-    client = Client()
+    client = FrameClient()
     count = (BUFFERED_BYTES_MAX + 2 * CONNECTION_WINDOW_BYTES) // STREAM_WINDOW_BYTES + 2
     for number in range(count):
         stream_id = 2 * number + 1
@@ -510,7 +510,7 @@ def test_client_that_exceeds_the_connection_window() -> None:
 
 def test_concurrent_streams_limit() -> None:
     """Above SETTINGS_MAX_CONCURRENT_STREAMS, a stream is refused, and the client may retry elsewhere."""
-    client = Client(limits=Limits(concurrent_streams_max=2))
+    client = FrameClient(limits=Limits(concurrent_streams_max=2))
     for stream_id in (1, 3, 5):
         client.feed(client.headers(stream_id, path="Hold"), data(stream_id, b"x"))
     assert client.reset_code(5) == ErrorCode.REFUSED_STREAM
@@ -521,7 +521,7 @@ def test_concurrent_streams_limit() -> None:
 
 def test_rapid_reset() -> None:
     """CVE-2023-44487: a client that opens and resets streams without end loses its connection."""
-    client = Client()
+    client = FrameClient()
     for number in range(2 * guard.PATIENCE_MAX):
         stream_id = 2 * number + 1
         client.feed(client.headers(stream_id, path="Hold"), data(stream_id, b""), frames.reset_frame(stream_id, 8))
@@ -536,7 +536,7 @@ def test_rapid_reset() -> None:
 
 def test_mass_cancel_is_no_attack() -> None:
     """A client may cancel thousands of calls at once from time to time."""
-    client = Client()
+    client = FrameClient()
     next_id = 1
     for _ in range(3):
         for stream_id in range(next_id, next_id + 6000, 2):
@@ -564,7 +564,7 @@ FLOODS: dict[str, bytes] = {
 @pytest.mark.parametrize("name", FLOODS)
 def test_floods(name: str) -> None:
     """Frames that cost the server time without a purpose are tolerated only in small numbers."""
-    client = Client()
+    client = FrameClient()
     client.feed(client.headers(1, path="Stream"), client.headers(3), data(3, b""))
     for _ in range(guard.PATIENCE_MAX // 100 + 2):
         client.feed(FLOODS[name] * 100)
@@ -575,7 +575,7 @@ def test_floods(name: str) -> None:
 
 def test_settings_cost_more_with_many_streams() -> None:
     """Each change of the window affects all streams. With thousands of them, a few dozen changes are too many."""
-    client = Client()
+    client = FrameClient()
     count = 4000
     client.feed(*(client.headers(2 * number + 1, path="Stream") for number in range(count)))
     change = frames.settings_frame({frames.SETTINGS_INITIAL_WINDOW_SIZE: 1})
@@ -590,7 +590,7 @@ def test_settings_cost_more_with_many_streams() -> None:
 
 def test_continuation_flood() -> None:
     """A block without end is cut off at twice the limit of the header list."""
-    client = Client()
+    client = FrameClient()
     client.feed(frame(frames.HEADERS, 0, 1, b""))
     for _ in range(2 * Limits().header_list_bytes_max // 16_000 + 1):
         client.feed(frame(frames.CONTINUATION, 0, 1, bytes(16_000)))
@@ -601,7 +601,7 @@ def test_continuation_flood() -> None:
 
 def test_header_bomb() -> None:
     """A small block that decodes to a list above the limit gets 431. The connection continues."""
-    client = Client(obedient=False)
+    client = FrameClient(obedient=False)
     bomb = b"\x40\x01a\x7f\xa1\x1e" + b"x" * 4000 + b"\xbe" * 20
     client.feed(frame(frames.HEADERS, END_HEADERS | END_STREAM, 1, bomb))
     assert client.outcome(1)[1] == {":status": "431"}
@@ -611,7 +611,7 @@ def test_header_bomb() -> None:
 
 def test_oversized_headers_without_end() -> None:
     """Reading them is expensive, so a client that keeps sending them loses its connection."""
-    client = Client()
+    client = FrameClient()
     large = encode_literal(b"a", b"b" * 16_000) * 4 + encode_literal(b"a", b"b" * 2000)
     first, rest = large[:16_000], [large[at : at + 16_000] for at in range(16_000, len(large), 16_000)]
     allowed = (guard.PATIENCE_MAX - guard.SETTINGS_COST - 1) // (guard.OVERSIZED_COST + len(rest))
@@ -632,7 +632,7 @@ def test_oversized_headers_without_end() -> None:
 
 def test_provoked_resets_count_as_the_clients() -> None:
     """CVE-2025-8671: provoking the server's resets without end has the same consequence as sending resets."""
-    client = Client()
+    client = FrameClient()
     nothing = frame(frames.WINDOW_UPDATE, 0, 1, bytes(4))
     for number in range(guard.PATIENCE_MAX // 100 + 1):
         ids = range(200 * number + 1, 200 * (number + 1), 2)
@@ -644,7 +644,7 @@ def test_provoked_resets_count_as_the_clients() -> None:
 
 def test_slow_header_block() -> None:
     """The rest of a header block must arrive in time, because the connection can do nothing else until then."""
-    client = Client()
+    client = FrameClient()
     client.feed(frame(frames.HEADERS, 0, 1, b"\x82"))
     client.world.loop.advance(Limits().header_timeout_s + 0.1)
     goaway = client.goaway()
@@ -654,21 +654,21 @@ def test_slow_header_block() -> None:
 
 def test_client_that_never_greets() -> None:
     """Without SETTINGS the connection ends after the header timeout. With them it may stay idle."""
-    silent = Client(greet=False)
+    silent = FrameClient(greet=False)
     silent.feed(PREFACE)
     silent.world.loop.advance(Limits().header_timeout_s + 0.1)
     assert silent.transport.aborted
-    assert not _aborted_within(Client(), 3600)
+    assert not _aborted_within(FrameClient(), 3600)
 
 
-def _aborted_within(client: Client, seconds: float) -> bool:
+def _aborted_within(client: FrameClient, seconds: float) -> bool:
     client.world.loop.advance(seconds)
     return client.transport.aborted
 
 
 def test_a_closed_window_bounds_waiting_responses() -> None:
     """If a client never opens its windows, its requests are refused above a limit, until it has read enough."""
-    client = Client()
+    client = FrameClient()
     client.feed(frames.settings_frame({frames.SETTINGS_INITIAL_WINDOW_SIZE: 0}))
     size = 2_000_000
     asked = 0
@@ -690,7 +690,7 @@ def test_a_closed_window_bounds_waiting_responses() -> None:
 
 def test_slow_reader_is_not_read() -> None:
     """While the socket is full, no request is read, and responses wait in their streams."""
-    client = Client()
+    client = FrameClient()
     client.feed(client.headers(1, path="Hold"), data(1, b""))
     client.connection.pause_writing()
     assert not client.transport.is_reading()
@@ -708,14 +708,14 @@ def ping(payload: bytes = b"12345678") -> bytes:
 
 def test_ping_is_answered() -> None:
     """The response has the same payload."""
-    client = Client()
+    client = FrameClient()
     client.feed(ping())
     assert client.received() == [Frame(frames.PING, frames.ACK, 0, b"12345678")]
 
 
 def test_ping_strikes_with_streams() -> None:
     """As in grpc-go, pings closer than the minimum are strikes. Two are allowed, and the third ends the connection."""
-    client = Client()
+    client = FrameClient()
     client.feed(client.headers(1, path="Hold"))
     client.feed(ping())
     for _ in range(5):
@@ -731,7 +731,7 @@ def test_ping_strikes_with_streams() -> None:
 
 def test_ping_strikes_without_streams() -> None:
     """Without streams, pings must be two hours apart."""
-    client = Client()
+    client = FrameClient()
     for _ in range(3):
         client.feed(ping())
         client.world.loop.advance(60)
@@ -744,7 +744,7 @@ def test_ping_strikes_without_streams() -> None:
 
 def test_responses_reset_the_count_of_pings() -> None:
     """Clients that measure bandwidth send pings with their data. Each response resets the count."""
-    client = Client()
+    client = FrameClient()
     for number in range(50):
         client.feed(client.headers(2 * number + 1), data(2 * number + 1, b""), ping(), ping(), ping())
     assert client.goaway() is None
@@ -753,7 +753,7 @@ def test_responses_reset_the_count_of_pings() -> None:
 def test_keepalive() -> None:
     """A silent connection gets a ping, and is cut without a response."""
     limits = Limits(keepalive_interval_s=100, keepalive_timeout_s=20)
-    client = Client(limits=limits)
+    client = FrameClient(limits=limits)
     client.world.loop.advance(99)
     assert client.received() == []
     client.world.loop.advance(2)
@@ -766,7 +766,7 @@ def test_keepalive() -> None:
 
 def test_drain() -> None:
     """As in grpc-go, two GOAWAYs with a ping between them: streams in flight are served, later ones are not."""
-    client = Client()
+    client = FrameClient()
     client.feed(client.headers(1, path="Hold"), data(1, b""))
     client.received()
     client.connection.drain()
@@ -788,7 +788,7 @@ def test_drain() -> None:
 
 def test_drain_without_streams_closes_at_once() -> None:
     """No stream is in flight after the response to the ping."""
-    client = Client()
+    client = FrameClient()
     client.connection.drain()
     client.world.loop.turn()
     sent_ping = client.received()[-1]
@@ -798,7 +798,7 @@ def test_drain_without_streams_closes_at_once() -> None:
 
 def test_nothing_is_sent_after_the_end() -> None:
     """The last response of a drain closes the connection during a read. The rest of that read is ignored."""
-    client = Client()
+    client = FrameClient()
     client.feed(client.headers(1))
     client.connection.drain()
     client.world.loop.turn()
@@ -814,7 +814,7 @@ def test_nothing_is_sent_after_the_end() -> None:
 def test_lost_connection_ends_every_call() -> None:
     """Services are notified that their client is gone. Later responses have no effect."""
     world = World()
-    client = Client(world)
+    client = FrameClient(world)
     client.feed(client.headers(1, path="Hold"), data(1, b""), client.headers(3, path="Stream"))
     client.connection.connection_lost(ConnectionResetError())
     world.loop.turn()
@@ -832,7 +832,7 @@ def test_lost_connection_ends_every_call() -> None:
 
 def test_reset_memory_is_bounded() -> None:
     """The ids of streams that were reset by the server are remembered up to a limit."""
-    client = Client()
+    client = FrameClient()
     for number in range(RESET_IDS_MAX + 50):
         client.feed(client.headers(2 * number + 1, path="Nope"))
     assert len(client.connection.reset_ids) == RESET_IDS_MAX

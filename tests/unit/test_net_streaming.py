@@ -12,7 +12,7 @@ import pytest
 from actcd.net.http1.connection import Http1Connection
 from actcd.net.http2 import frames
 from actcd.net.rpc import Code, HttpRequest, HttpResponder, Limits, Routes, Status
-from tests.unit.net_harness import Client, FakeTransport, World, data
+from tests.unit.net_harness import FakeTransport, FrameClient, World, data
 
 if TYPE_CHECKING:
     from actcd.net.rpc import Call
@@ -99,7 +99,7 @@ class Http2Browser:
 
     def __init__(self) -> None:
         self.service = Endless()
-        self.client = Client(World(Limits(), self.service.handle))
+        self.client = FrameClient(World(Limits(), self.service.handle))
         headers = self.client.headers(
             1, ("content-type", "text/plain"), (":method", "GET"), flags=frames.END_HEADERS | frames.END_STREAM
         )
@@ -138,7 +138,7 @@ def test_calls_are_counted_once_each() -> None:
 
     world = World()
     world.commons.routes = routes = Routes({"/test.Echo/Hold": hold}, {})
-    client = Client(world)
+    client = FrameClient(world)
     for stream_id in (1, 3, 5):
         client.feed(client.headers(stream_id, ("client-api-version", "3.5"), path="Hold"), data(stream_id, b"12345"))
     held[0].reply(b"123")

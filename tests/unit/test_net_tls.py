@@ -17,9 +17,8 @@ from structlog.testing import CapturingLogger
 from actcd.net.listener import NativeListener
 from actcd.net.rpc import Call, HttpRequest, HttpResponder, Limits, Routes
 from actcd.net.tls import handshake as door
-from actcd.net.tls.context import ClientTls, ServerTls, TlsConfigurationError, TlsFiles
+from actcd.net.tls.context import ClientTls, ServerTls, TlsConfigurationError, TlsFiles, trusting_context
 from actcd.net.tls.handshake import NOT_TLS, TlsPolicy
-from actcd.net.tls.trust import trusting_context
 from tests.pki import Authority, Issued, replace
 
 if TYPE_CHECKING:

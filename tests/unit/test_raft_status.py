@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 
-from actcd.core.raft.status import status
+from actcd.actors.serving.queries import status
 from tests.unit.raft_nodes import make_leader, make_node
 
 

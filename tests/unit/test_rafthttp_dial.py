@@ -10,8 +10,7 @@ import pytest
 import structlog
 
 from actcd.config.feature_gates import parse_gates
-from actcd.config.schema import Clustering, Config
-from actcd.config.schema import Member as MemberSettings
+from actcd.config.schema import Clustering, Config, MemberSettings
 from actcd.config.urls import parse_urls
 from actcd.core.raft.messages import Message, MessageType
 from actcd.core.types import MemberId, Term

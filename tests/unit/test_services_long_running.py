@@ -14,7 +14,7 @@ from actcd.services.gateway.calls import GatewayStream
 from actcd.services.interceptors.long_running import LONG_RUNNING_METHODS, LongRunningStreams
 from actcd.services.routes import client_routes
 from tests.fake_node import FakeNode
-from tests.unit.net_harness import Client, Recorder, World, data
+from tests.unit.net_harness import FrameClient, Recorder, World, data
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -69,7 +69,7 @@ class Watched:
 
         world = World(Limits(receive_message_bytes_max=1000))
         world.commons.routes = self.endless.followed(Routes({}, {WATCH: opened}))
-        self.client = Client(world)
+        self.client = FrameClient(world)
         deadline = () if timeout is None else (("grpc-timeout", timeout),)
         self.client.feed(self.client.headers(1, (":path", WATCH), *deadline))
 

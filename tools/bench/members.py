@@ -13,7 +13,7 @@ from typing import Final
 
 from actcd.proto import rpc_pb2
 from tests.e2e.client import connect
-from tests.e2e.cluster import Cluster, Member, Writer
+from tests.e2e.cluster import Cluster, MemberProcess, Writer
 from tools.bench import h2load, load
 from tools.bench.rows import PUT, READ_KEY, Bench, Row
 
@@ -89,7 +89,7 @@ def _drive(
     endpoint: str,
     method: str,
     request: rpc_pb2.PutRequest | rpc_pb2.RangeRequest,
-    members: Sequence[Member],
+    members: Sequence[MemberProcess],
 ) -> tuple[h2load.Run, Mapping[str, float]]:
     """Run h2load; return also each member's processor time for a request, in microseconds."""
     before_s = {member.name: processor_s(member.pid) for member in members}
