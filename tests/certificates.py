@@ -85,7 +85,7 @@ class Row(NamedTuple):
     """Positions of the certificates that the client sends.  None: all but the last."""
     trusted: tuple[int, ...] = (-1,)
     twist: str = ""
-    """What else is special: see `made`."""
+    """What else is special: see `make`."""
 
 
 class Made(NamedTuple):
@@ -98,6 +98,7 @@ class Made(NamedTuple):
 
 ROOT: Final = Spec(is_ca=True)
 BETWEEN: Final = Spec(is_ca=True)
+FOR_ANY: Final = Spec(is_ca=True, uses=(ANY,))
 ENCIPHERMENT: Final = ("key_encipherment", "data_encipherment")
 
 
@@ -151,6 +152,13 @@ ROWS: Final = (
     Row("intermediate for any use", True, Spec(), (Spec(is_ca=True, uses=(ANY,)), ROOT)),
     Row("two intermediates for any use", True, Spec(), (*[Spec(is_ca=True, uses=(ANY,))] * 2, ROOT)),
     Row("all for any use", True, Spec(uses=(ANY,)), (Spec(is_ca=True, uses=(ANY,)), ROOT)),
+    Row("three for any use", True, Spec(uses=(ANY,)), (FOR_ANY, FOR_ANY, ROOT)),
+    Row("for any use, authority sent", True, Spec(uses=(ANY,)), (FOR_ANY,), sent=(0, 1)),
+    Row("encipherment below any use", True, Spec(usage=ENCIPHERMENT), (FOR_ANY, ROOT)),
+    Row("servers below any use", False, Spec(uses=(SERVER,)), (FOR_ANY, ROOT)),
+    Row("any use below servers", False, Spec(uses=(ANY,)), (FOR_ANY, Spec(is_ca=True, uses=(SERVER,)), ROOT)),
+    Row("all for any use, expired", False, Spec(uses=(ANY,), days=(-2, -1)), (FOR_ANY, ROOT)),
+    Row("all for any use, other authority", False, Spec(uses=(ANY,)), (FOR_ANY, ROOT), twist="impostor"),
     Row("intermediate for clients", True, Spec(uses=(ANY,)), (Spec(is_ca=True, uses=(CLIENT,)), ROOT)),
     Row("intermediate for servers", False, Spec(uses=(CLIENT,)), (Spec(is_ca=True, uses=(SERVER,)), ROOT)),
     Row("authority for servers", False, Spec(uses=(CLIENT,)), (Spec(is_ca=True, uses=(SERVER,)),)),

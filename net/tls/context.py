@@ -13,6 +13,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeVar
 
 from actcd.net.tls.certificates import NOT_ALLOWED, RevocationList, UnreadableList, is_allowed
+from actcd.net.tls.leniency import allow_ecdsa_suites
 from actcd.net.tls.pem import Pair
 from actcd.net.tls.session import Session, allow_short_keys
 
@@ -268,6 +269,7 @@ def _server_context(check: _Check, files: TlsFiles) -> tuple[ssl.SSLContext, Dec
     def make() -> ssl.SSLContext:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         _apply_settings(context, files)
+        allow_ecdsa_suites(context, pair)
         _load(context, pair, files.certificate, files.key)
         return context
 

@@ -4,9 +4,6 @@ Python's ssl cannot replace OpenSSL's rules by those of chains.py.  But it shows
 the certificate in it, and OpenSSL has "trusted certificates", which are accepted or rejected for the purposes that they
 name, whatever else they contain.  The handshake continues with a context that has such a decision about the other
 side's certificate.  OpenSSL checks that the other side has the private key, and sends the alert after a rejection.
-
-Chains are rejected, unlike by etcd, if OpenSSL finds fault both with the certificate and with an intermediate that was
-sent with it.
 """
 
 from __future__ import annotations
@@ -20,6 +17,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from actcd.net.tls.chains import Authorities, Certificate, Chain, Rejected
+from actcd.net.tls.leniency import ignore_purposes
 from actcd.net.tls.pem import CERTIFICATE, blocks, in_memory
 
 if TYPE_CHECKING:
@@ -82,7 +80,7 @@ class Decision:
                 if self._authorities is None:
                     self._authorities = system_authorities()
                 chain = self._authorities.verify(shown, self._use, now)
-                context = anchored(self._make(), _anchor(chain, self._use).der, is_accepted=True)
+                context = _accepting(self._make(), chain, self._use)
                 while len(self._accepted) >= ACCEPTED_MAX:
                     del self._accepted[next(iter(self._accepted))]
                 self._accepted[shown] = (chain, context)
@@ -96,13 +94,18 @@ class Decision:
                 connection.context = anchored(self._make(), shown[0], is_accepted=error.fault == "expired")
 
 
-def _anchor(chain: Chain, use: Use) -> Certificate:
-    """Return the certificate that OpenSSL has to trust to accept the *chain*.
+def _accepting(context: ssl.SSLContext, chain: Chain, use: Use) -> ssl.SSLContext:
+    """Return *context*, which now accepts the *chain*.
 
-    For the first one, OpenSSL also checks the intermediates that were sent.  For its issuer, it checks the first one.
+    If OpenSSL trusts the leaf, it still checks the intermediates that were sent.  If it trusts the issuer, it still
+    checks the leaf.
     """
     leaf, *above = chain.certificates
-    return above[0] if above and len(chain.shown) > 1 and leaf.is_plain(use, above[0]) else leaf
+    if len(chain.shown) > 1:
+        if above and leaf.is_plain(use, above[0]):
+            return anchored(context, above[0].der, is_accepted=True)
+        ignore_purposes(context)
+    return anchored(context, leaf.der, is_accepted=True)
 
 
 def certificates_in(message: bytes, version: int) -> tuple[bytes, ...]:

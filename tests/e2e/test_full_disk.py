@@ -16,7 +16,6 @@ from itertools import count
 from pathlib import Path
 from typing import Final
 
-import grpc
 import pytest
 
 from actcd.proto import rpc_pb2
@@ -126,13 +125,7 @@ def fill_with_keys(server: Server, value_bytes: int) -> dict[bytes, int]:
 
 def revisions(client: Stubs) -> dict[bytes, int]:
     """The existing keys with their revisions."""
-    try:
-        found = client.kv.Range(EVERYTHING, timeout=CALL_TIMEOUT_S)
-    except grpc.RpcError as error:  # an idle channel may notice only now that its server was killed
-        if error.code() is not grpc.StatusCode.UNAVAILABLE:
-            raise
-        found = client.kv.Range(EVERYTHING, timeout=CALL_TIMEOUT_S, wait_for_ready=True)
-    return {kv.key: kv.mod_revision for kv in found.kvs}
+    return {kv.key: kv.mod_revision for kv in client.kv.Range(EVERYTHING, timeout=CALL_TIMEOUT_S).kvs}
 
 
 def stale(client: Stubs) -> dict[bytes, int]:

@@ -14,16 +14,13 @@ import structlog
 
 from actcd.client import tls
 from actcd.net.tls.context import ClientTls, ServerTls, TlsFiles
-from tests.certificates import CLIENT, ROWS, SERVER, Made, Row, Spec, make, showing
+from tests.certificates import ANY, CLIENT, FOR_ANY, ROOT, ROWS, SERVER, Made, Row, Spec, make, showing
 from tests.pki import Authority
 
 if TYPE_CHECKING:
     from pathlib import Path
 
 LOG = structlog.get_logger()
-
-STRICTER = {"all for any use"}
-"""Accepted by etcd, but not by actcd: see net/tls/decision.py."""
 
 
 def shakes_hands(server: ssl.SSLContext, client: ssl.SSLContext, version: ssl.TLSVersion) -> bool:
@@ -44,21 +41,21 @@ def shakes_hands(server: ssl.SSLContext, client: ssl.SSLContext, version: ssl.TL
     return True
 
 
-def expected(row: Row) -> bool:
-    return row.accepted and row.title not in STRICTER
+def exchanged(row: Row, version: ssl.TLSVersion) -> Row:
+    """Return the row for a server: the uses for clients and for servers are exchanged.
 
-
-def exchanged(row: Row) -> Row:
-    """Return the row for a server: what was for clients is for servers.
-
-    A server that uses OpenSSL cannot show a certificate with an EC key that is not for signatures.
+    In TLS 1.2, OpenSSL's clients reject an EC key that is not for signatures, so those rows get an RSA key.
     """
     swap = {CLIENT: SERVER, SERVER: CLIENT}
 
     def of(spec: Spec) -> Spec:
         return replace(spec, uses=tuple(swap.get(use, use) for use in spec.uses))
 
-    leaf = of(row.leaf) if row.leaf.usage is None else replace(of(row.leaf), key="RSA2048")
+    leaf = (
+        of(row.leaf)
+        if row.leaf.usage is None or version is ssl.TLSVersion.TLSv1_3
+        else replace(of(row.leaf), key="RSA2048")
+    )
     return row._replace(leaf=leaf, above=tuple(map(of, row.above)))
 
 
@@ -73,15 +70,23 @@ def authorities(made: Made, folder: Path) -> Path:
 def test_clients(row: Row, version: ssl.TLSVersion, tmp_path: Path) -> None:
     made, own = make(row), Authority(tmp_path).issue("server")
     server = ServerTls(TlsFiles(own.pem, own.key, trusted_ca=authorities(made, tmp_path)), LOG)
-    assert shakes_hands(server.context(len), showing(made, tmp_path), version) == expected(row)
+    assert shakes_hands(server.context(len), showing(made, tmp_path), version) == row.accepted
 
 
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: row.title)
 def test_servers(row: Row, version: ssl.TLSVersion, tmp_path: Path) -> None:
     """Members dial each other with ClientTls; programs and actcd's commands use the Python client."""
-    made = make(exchanged(row))
+    made = make(exchanged(row, version))
     trusted = authorities(made, tmp_path)
     for client in (ClientTls(TlsFiles(trusted_ca=trusted), LOG).context(), tls.make_context(tls.TlsFiles(ca=trusted))):
         client.check_hostname = False
-        assert shakes_hands(showing(made, tmp_path, ssl.PROTOCOL_TLS_SERVER), client, version) == expected(row)
+        assert shakes_hands(showing(made, tmp_path, ssl.PROTOCOL_TLS_SERVER), client, version) == row.accepted
+
+
+@pytest.mark.parametrize("name", ["localhost", "other.test"])
+def test_the_name_of_a_server_for_any_use_is_checked(name: str, tmp_path: Path) -> None:
+    made = make(Row("named", True, Spec(uses=(ANY,), dns=(name,)), (FOR_ANY, ROOT)))
+    client = ClientTls(TlsFiles(trusted_ca=authorities(made, tmp_path)), LOG).context()
+    server = showing(made, tmp_path, ssl.PROTOCOL_TLS_SERVER)
+    assert shakes_hands(server, client, ssl.TLSVersion.TLSv1_3) == (name == "localhost")
