@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 _BUCKET: Final = re.compile(rf'^{SYNCS}_bucket{{le="([^"]+)"}} (\S+)$', re.MULTILINE)
 
 
-class MemberTold(NamedTuple):
+class MemberState(NamedTuple):
     """The state of a member, or the reason why it is unknown."""
 
     id: str
@@ -35,7 +35,7 @@ class MemberTold(NamedTuple):
 class Members:
     """Queries other members, each on its own thread."""
 
-    def __init__(self, tell: Callable[[MemberTold], None], *files: str) -> None:
+    def __init__(self, tell: Callable[[MemberState], None], *files: str) -> None:
         """*tell* receives each result, on another thread; *files* are the paths of the CA, certificate and key."""
         self._tell = tell
         self._files = files
@@ -48,7 +48,7 @@ class Members:
             # A daemon thread, so that an unresponsive member does not keep this process alive.
             Thread(target=self._ask, args=(member, urls), name="Console", daemon=True).start()
 
-    def told(self, member: str) -> None:
+    def finished(self, member: str) -> None:
         """Mark the query of *member* as finished."""
         self._asked.discard(member)
 
@@ -64,9 +64,9 @@ class Members:
             except (OSError, ValueError) as failure:
                 error = f"{url}: {getattr(failure, 'reason', failure)}"
             else:
-                self._tell(MemberTold(member, status, syncs))
+                self._tell(MemberState(member, status, syncs))
                 return
-        self._tell(MemberTold(member, {}, None, error))
+        self._tell(MemberState(member, {}, None, error))
 
 
 def read_syncs(metrics: str) -> Distribution | None:

@@ -15,11 +15,12 @@ from actcd.core.metrics import Distribution, Sample
 from actcd.daemon.listeners.engines import http_options
 from actcd.extension import PageRequest
 from actcd.extensions.console.access import IDLE_S, Denied, Sessions, check_origin
-from actcd.extensions.console.actor import ASSETS, described
+from actcd.extensions.console.actor import ASSETS
 from actcd.extensions.console.advice import notices
 from actcd.extensions.console.calls import CHANGES, READS, find_call
 from actcd.extensions.console.history import KEPT_S, MetricsHistory, Snapshot, archives_in, quantile
 from actcd.extensions.console.members import read_syncs
+from actcd.extensions.console.pages import described
 from actcd.net.rpc import HttpRequest
 from actcd.services.http.access_control import ListenerRole
 from actcd.services.routes import client_routes

@@ -1,0 +1,128 @@
+"""The data of the overview page: metrics of the last ten minutes, the members, and current problems."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from typing import TYPE_CHECKING, Final, cast
+
+from actcd.extensions.console.access import Denied
+from actcd.extensions.console.advice import notices
+from actcd.extensions.console.calls import as_json
+from actcd.extensions.console.history import ROUND_TRIPS, SYNCS, LastMinute, MetricsHistory, Snapshot, archives_in
+from actcd.extensions.console.pending import PendingRequests, Visitor, reply_to
+from actcd.proto import rpc_pb2 as pb
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from actcd.extension import (
+        Metrics,
+        NodeApi,
+        SlowRequest,
+    )
+    from actcd.extensions.console.history import ArchiveState
+    from actcd.extensions.console.members import Members, MemberState
+    from actcd.extensions.console.pending import Answer, Question
+
+WATCHED_S: Final = 1.5
+UNWATCHED_S: Final = 10.0
+"""Intervals between points of the history, while the overview is open and while it is not."""
+
+
+class Overview:
+    """Samples this member's metrics, and collects the state of the other members."""
+
+    def __init__(self, node: NodeApi, pending: PendingRequests, members: Members) -> None:
+        self._node = node
+        self._pending = pending
+        self._members = members
+        self._history = MetricsHistory()
+        self._metrics = Snapshot(())
+        self._slow: Sequence[SlowRequest] = ()
+        self._others: dict[str, MemberState] = {}
+        self._times: defaultdict[tuple[str, ...], LastMinute] = defaultdict(LastMinute)
+        """Durations of disk syncs by member id (none for this member), and of round trips by member id in
+        hexadecimal."""
+        self._sampled_s = float("-inf")
+
+    def update_member(self, message: MemberState) -> None:
+        self._members.finished(message.id)
+        self._others[message.id] = message
+        if message.syncs is not None:
+            self._times[SYNCS, message.id].add(self._node.clock.monotonic_s(), message.syncs)
+
+    async def sample(self, age_s: float) -> None:
+        """Read the metrics of this member, unless the last ones are less than *age_s* old."""
+        now_s = self._node.clock.monotonic_s()
+        if now_s - self._sampled_s < age_s:
+            return
+        self._sampled_s = now_s
+        token = self._pending.ask(self._node.metrics)
+        metrics = cast("Metrics", await reply_to(token))
+        clock = self._node.clock
+        self._metrics = Snapshot(metrics.samples)
+        self._slow = metrics.slow_requests
+        now_s = clock.monotonic_s()
+        self._history.add(now_s, clock.wall_s(), self._metrics)
+        for family in (SYNCS, ROUND_TRIPS):
+            for labels, times in self._metrics.times(family).items():
+                self._times[family, *labels].add(now_s, times)
+
+    async def archives(self) -> list[ArchiveState]:
+        """Return the archives that this member is configured to write."""
+        await self.sample(WATCHED_S)
+        return archives_in(self._metrics)
+
+    async def answer(self, _visitor: Visitor, question: Question) -> Answer:
+        """Return the members, current problems, and the points of the history after *since*."""
+        since = question.get("since", 0)
+        if not isinstance(since, int | float):
+            raise Denied(400, "since is not a number")
+        await self.sample(WATCHED_S)
+        status = await self._pending.call("/etcdserverpb.Maintenance/Status", pb.StatusRequest(), pb.StatusResponse)
+        listed = await self._pending.call(
+            "/etcdserverpb.Cluster/MemberList", pb.MemberListRequest(), pb.MemberListResponse
+        )
+        members = [self._member(each, status) for each in sorted(listed.members, key=lambda each: each.name)]
+        archives = archives_in(self._metrics)
+        found = notices(
+            [each.labels for each in self._metrics.of("etcd_debugging_server_alarms")],
+            members,
+            disk_full=self._metrics.total("actcd_disk_refuses_growth") > 0,
+            archives=archives,
+        )
+        return {
+            "member": self._node.member_name,
+            "revision": str(status.header.revision),
+            "members": members,
+            "notices": [each._asdict() for each in found],
+            "archives": [each._asdict() for each in archives],
+            "points": self._history.since(since),
+            "slow": [
+                {**each._asdict(), "waited_for": self._history.cause(each.ended_s, each.took_s)}
+                for each in reversed(self._slow)
+            ],
+        }
+
+    def _member(self, member: pb.Member, own: pb.StatusResponse) -> dict[str, object]:
+        """Return the state of *member*.  *own* is the status of this member."""
+        number = str(member.ID)
+        error = ""
+        if self._node.member_id == member.ID:
+            status, syncs = as_json(own), self._times[(SYNCS,)]
+        else:
+            self._members.ask(number, member.clientURLs)
+            state = self._others.get(number)
+            status, error = ({}, "") if state is None else (state.status, state.error)
+            syncs = self._times[SYNCS, number]
+        leads = status.get("leader") == number
+        return {
+            "id": number,
+            "name": member.name or "(not started)",
+            "urls": list(member.clientURLs),
+            "role": "leader" if leads else "learner" if member.isLearner else "follower" if status else "unknown",
+            "status": status,
+            "error": error,
+            "round_trip_s": self._times[ROUND_TRIPS, f"{member.ID:x}"].quantile(0.5) if status else None,
+            "sync_s": syncs.quantile(0.99),
+        }

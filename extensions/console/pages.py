@@ -1,0 +1,167 @@
+"""The data of pages that need more than one call of etcd's API: actors, leases, archived and live changes."""
+
+from __future__ import annotations
+
+import re
+from base64 import b64encode
+from functools import cache
+from inspect import cleandoc
+from pathlib import Path
+from threading import Thread
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
+
+from actcd.core.watch_position import WatchPosition
+from actcd.extension import (
+    Actors,
+    StreamEnded,
+    WatchUpdate,
+)
+from actcd.extensions.console.access import Denied
+from actcd.extensions.console.archived_history import ArchivedHistory, read_history
+from actcd.extensions.console.pending import STATUSES, PendingRequests, Visitor, binary, reply_to, whole
+from actcd.proto import rpc_pb2 as pb
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from actcd.extension import NodeApi
+    from actcd.extensions.console.overview import Overview
+    from actcd.extensions.console.pending import Answer, Question
+
+TAIL_S: Final = 20.0
+"""How long a request for changes waits for one."""
+
+ARCHIVE_TOKENS: Final = (-1, -2)
+"""One for each concurrent read of the archive.  The node's tokens are positive."""
+
+LEASES_MAX: Final = 100
+KEYS_MAX: Final = 10
+VALUE_BYTES_MAX: Final = 400
+"""Limits of lists and values in a response: leases, keys of a lease, bytes of a changed value."""
+
+ROOT: Final = Path(__file__).parents[2]
+"""Directory of the package actcd."""
+
+
+class TailTimeout(NamedTuple):
+    """Sent to ConsoleActor by a timer: the request that waits for the watch *token* has reached its time limit."""
+
+    token: int
+
+
+@cache
+def described(module: str, actor: str) -> str:
+    """Return the docstring of the class *actor*, from the source of *module*, because compiled classes have none."""
+    source = ROOT.joinpath(*module.split(".")[1:]).with_suffix(".py").read_text("utf-8")
+    found = re.search(rf'^class {actor.split(maxsplit=1)[0]}\b.*?"""(.*?)"""', source, re.MULTILINE | re.DOTALL)
+    return "" if found is None else cleandoc(found[1])
+
+
+class Pages:
+    """Each method answers the request of its name below /console/api/."""
+
+    def __init__(
+        self, node: NodeApi, pending: PendingRequests, overview: Overview, tell: Callable[[ArchivedHistory], None]
+    ) -> None:
+        """*tell* sends a message to ConsoleActor, from any thread."""
+        self._node = node
+        self._pending = pending
+        self._overview = overview
+        self._tell = tell
+
+    async def actors(self, _visitor: Visitor, _question: Question) -> Answer:
+        """Return the statistics of actors and extensions.  Counts are totals."""
+        found = cast("Actors", await reply_to(self._pending.ask(self._node.actors)))
+        actors = [{**each._asdict(), "text": described(each.module, each.name)} for each in found.actors]
+        return {"actors": actors, "extensions": found.extensions}
+
+    async def leases(self, visitor: Visitor, _question: Question) -> Answer:
+        """Return the leases that expire first, with some of their keys if the user can read those."""
+        caller = visitor.caller
+        path = "/etcdserverpb.Lease/"
+        found = await self._pending.call(path + "LeaseLeases", pb.LeaseLeasesRequest(), pb.LeaseLeasesResponse, caller)
+        leases: list[dict[str, Any]] = []
+        for lease in found.leases[:LEASES_MAX]:
+            request = pb.LeaseTimeToLiveRequest(ID=lease.ID, keys=True)
+            try:
+                left = await self._pending.call(path + "LeaseTimeToLive", request, pb.LeaseTimeToLiveResponse, caller)
+            except Denied:  # the user cannot read their keys
+                continue
+            if left.TTL > 0:
+                keys = [b64encode(key).decode() for key in left.keys[:KEYS_MAX]]
+                leases.append(
+                    {
+                        "id": str(lease.ID),
+                        "ttl": left.TTL,
+                        "granted_ttl": left.grantedTTL,
+                        "keys": keys,
+                        "key_count": len(left.keys),
+                    }
+                )
+        return {"count": len(found.leases), "leases": sorted(leases, key=lambda each: each["ttl"])}
+
+    async def archives(self, _visitor: Visitor, _question: Question) -> Answer:
+        """Return the number of archives that this member is configured to write."""
+        return {"count": len(await self._overview.archives())}
+
+    async def archived(self, visitor: Visitor, question: Question) -> Answer:
+        """Return archived changes of *key* before the revision *before*, if the user can read the key."""
+        key, before = binary(question, "key"), whole(question, "before")
+        request = pb.RangeRequest(key=key, count_only=True, serializable=True)
+        header = (await self._pending.call("/etcdserverpb.KV/Range", request, pb.RangeResponse, visitor.caller)).header
+        archives = await self._overview.archives()
+        if not archives:
+            raise Denied(404, "This member has no archive.")
+        token = next((each for each in ARCHIVE_TOKENS if each not in self._pending.waiting), 0)
+        if not token:
+            raise Denied(429, "The archive is busy. Please try again.")
+
+        def read() -> None:
+            result = ArchivedHistory(token, error="The archive cannot be read.")
+            try:
+                result = read_history(token, archives[0].url, header.cluster_id, key, before)
+            finally:
+                self._tell(result)
+
+        Thread(target=read, name="Console", daemon=True).start()
+        found = cast("ArchivedHistory", await reply_to(token))
+        if found.error:
+            raise Denied(503, found.error)
+        return {"changes": found.changes, "more": found.has_more}
+
+    async def tail(self, visitor: Visitor, question: Question) -> Answer:
+        """Return the changes in a range from *revision* on (0: now), once there are any or TAIL_S have passed."""
+        position = WatchPosition(whole(question, "revision"))
+        token = self._pending.ask(
+            lambda: self._node.watch(
+                binary(question, "key"),
+                binary(question, "range_end"),
+                start_revision=position.next_revision,
+                caller=visitor.caller,
+            )
+        )
+        self._node.later(TAIL_S, TailTimeout(token))
+        while True:
+            match await reply_to(token):
+                case WatchUpdate(response=response) if response.events:
+                    self._node.close(token)
+                    position.take(response)
+                    events = [
+                        {
+                            "type": "DELETE" if event.type == event.DELETE else "PUT",
+                            "key": b64encode(event.kv.key).decode(),
+                            "value": b64encode(event.kv.value[:VALUE_BYTES_MAX]).decode(),
+                            "revision": str(event.kv.mod_revision),
+                        }
+                        for event in response.events
+                    ]
+                    return {"events": events, "revision": str(position.next_revision)}
+                case WatchUpdate(response=response):
+                    position.take(response)
+                case StreamEnded(status=status, compact_revision=compacted):
+                    if compacted:
+                        return {"events": [], "revision": str(compacted)}
+                    raise Denied(STATUSES.get(status.code, 503), status.message)
+                case _:
+                    self._node.close(token)
+                    return {"events": [], "revision": str(position.next_revision)}
