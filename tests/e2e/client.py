@@ -4,7 +4,8 @@ The generated stubs have no types. Only this module uses them directly; tests se
 """
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
+from threading import Lock
 from typing import Any, Final, NamedTuple
 
 import grpc
@@ -54,11 +55,40 @@ def stubs(channel: grpc.Channel | grpc.aio.Channel) -> Stubs:
     )
 
 
+_open: dict[ExitStack, tuple[str, Stubs]] = {}
+"""The endpoint and stubs of each open `connect`, by the stack that closes its channels."""
+_open_lock: Final = Lock()
+
+
 @contextmanager
 def connect(endpoint: str) -> Iterator[Stubs]:
-    """Return blocking stubs on a new connection, which is closed at the end."""
-    with grpc.insecure_channel(endpoint, options=CHANNEL_OPTIONS) as channel:
-        yield stubs(channel)
+    """Return blocking stubs on a new connection, which is closed at the end. They survive restarts of the server."""
+    with ExitStack() as channels:
+        client = _dial(endpoint, channels)
+        with _open_lock:
+            _open[channels] = (endpoint, client)
+        try:
+            yield client
+        finally:
+            with _open_lock:
+                del _open[channels]
+
+
+def renew_channels(endpoint: str) -> None:
+    """Give all stubs of *endpoint* new channels. The harness calls this when it starts a server.
+
+    An idle channel notices the end of its server only by a failed call, and one that has noticed it rejects calls until
+    its next attempt to connect.
+    """
+    with _open_lock:
+        for channels, (target, client) in _open.items():
+            if target == endpoint:
+                for stub, new in zip(client, _dial(endpoint, channels), strict=True):
+                    vars(stub).update(vars(new))
+
+
+def _dial(endpoint: str, channels: ExitStack) -> Stubs:
+    return stubs(channels.enter_context(grpc.insecure_channel(endpoint, options=CHANNEL_OPTIONS)))
 
 
 def aio_channel(endpoint: str) -> grpc.aio.Channel:

@@ -22,6 +22,7 @@ from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from typing import ClassVar, Final, NamedTuple
 
+from tests.e2e.client import renew_channels
 from tests.e2e.forked import ForkedProcess, may_fork
 
 Process = subprocess.Popen[bytes] | ForkedProcess
@@ -158,6 +159,7 @@ class Server:
         return self.process
 
     def _run(self, *arguments: str) -> Process:
+        renew_channels(self.endpoint)
         inherited = {name: value for name, value in os.environ.items() if not name.startswith(("ETCD", "GRPC"))}
         environment = {**inherited, **self.environment}
         command = (*self.program.command, *arguments)
@@ -192,6 +194,7 @@ class Server:
                 self.kill()
                 raise AssertionError(f"{self.program.name} not ready within {timeout_s} s:\n{self.log_tail()}")
             time.sleep(POLL_INTERVAL_S)
+        renew_channels(self.endpoint)
 
     def kill(self) -> None:
         """Kill the process with SIGKILL and wait for its end. Does nothing if it has already ended."""
