@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 EVERY_S: Final = 1.0
 BASE_EVERY_S: Final = 3600.0
-"""An hour, the shortest period of which retention keeps a base."""
+"""An hour: the shortest interval between the bases that retention keeps."""
 
 
 class Options(NamedTuple):

@@ -1,7 +1,7 @@
 """A client of any etcd: blocking, and for asyncio (docs/client.md).
 
-``Client`` and ``AsyncClient`` are alike but for ``await``.  The names here stay as they are from one version to the
-next; the modules below are internal.
+``Client`` and ``AsyncClient`` differ only in ``await``.  The names here are stable across versions; the submodules are
+internal.
 """
 
 from __future__ import annotations
@@ -141,7 +141,7 @@ _LATER: Final = {
 
 
 def __getattr__(name: str) -> object:
-    """Load a module when one of its names is asked for: each form of the client does without the other."""
+    """Import names on first use, so that neither form of the client loads the other."""
     if name in _LATER:
         return getattr(import_module(f"actcd.client.{_LATER[name]}"), name)
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -21,7 +21,7 @@ _CODES: Final = {"InvalidArgument": 3, "PermissionDenied": 7, "Unauthenticated":
 
 
 class Watched(NamedTuple):
-    """What a watch is for."""
+    """The keys and options of a watch."""
 
     key: bytes
     end: bytes = b""
@@ -41,14 +41,14 @@ class Cursor:
         """The newest revision in a response."""
 
     def request(self) -> rpc.WatchRequest:
-        """Return what begins or resumes the watch."""
+        """Return the request that creates or resumes the watch."""
         watched = self.watched
         create = rpc.WatchCreateRequest(
             key=watched.key,
             range_end=watched.end,
             start_revision=self.next_revision,
             prev_kv=watched.with_previous,
-            # A watch of quiet keys learns from time to time how far it is, and survives compactions.
+            # Progress notifications advance an idle watch, so that it survives compactions.
             progress_notify=True,
         )
         if watched.without_puts:
@@ -69,7 +69,7 @@ class Cursor:
         return events
 
     def take(self, response: rpc.WatchResponse) -> None:
-        """Take what *response* says about the watch itself, such as its progress; raises Compacted.
+        """Process the status in *response*, such as the watch's progress; raises Compacted.
 
         For a response that cancels the watch, see ended().
         """

@@ -21,10 +21,10 @@ class Endpoint(NamedTuple):
     port: int | None
     tls: bool
     server_name: str = ""
-    """What the member's certificate must name, if not *host*."""
+    """The name that the member's certificate must contain, if not *host*."""
 
     def __str__(self) -> str:
-        """Return it as people write it."""
+        """Return the endpoint as text for messages."""
         if self.port is None:
             return f"unix{'s' if self.tls else ''}://{self.host}"
         host = f"[{self.host}]" if ":" in self.host else self.host
@@ -32,7 +32,7 @@ class Endpoint(NamedTuple):
 
     @property
     def authority(self) -> str:
-        """What HTTP/2 calls the server."""
+        """The value of HTTP/2's ``:authority``."""
         if self.port is None:
             return "localhost"
         return str(self).rpartition("/")[2]
@@ -82,7 +82,7 @@ class Candidates:
         """In the order in which they are tried.  The list is replaced, never changed, so threads need no lock."""
 
     def replace(self, endpoints: list[Endpoint]) -> None:
-        """Use these from now on, and go on with the present one if it is among them."""
+        """Replace the endpoints.  The current one stays first if it is among them."""
         present, self.all = self.all[0], endpoints
         self.prefer(present)
 

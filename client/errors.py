@@ -25,16 +25,16 @@ class EtcdError(Exception):
 
 
 class Unavailable(EtcdError, ConnectionError):
-    """No endpoint could be asked, or none had an answer.  The call has had no effect."""
+    """No endpoint was reachable, or none responded.  The call has had no effect."""
 
     may_pass = True
-    """Whether the same call may go well later, with nothing changed in the program."""
+    """Whether a later retry of the same call may succeed."""
     reasons: Mapping[str, str] = MappingProxyType({})
     """Why each endpoint could not be reached; empty if one was."""
 
 
 class TimedOut(Unavailable, TimeoutError):
-    """A read had no answer within its time."""
+    """A read has timed out."""
 
 
 class OutcomeUnknown(EtcdError):
@@ -57,7 +57,7 @@ class FutureRevision(EtcdError):
 
 
 class LeaseNotFound(EtcdError):
-    """There is no such lease: it has ended, or never was."""
+    """The lease has ended, or has never existed."""
 
 
 class LeaseLost(EtcdError):
@@ -69,15 +69,15 @@ class NotHeld(EtcdError):
 
 
 class Conflict(EtcdError):
-    """Other clients changed the same keys, again and again."""
+    """Other clients changed the same keys during every attempt."""
 
 
 class Unauthenticated(EtcdError):
-    """The user or the password is wrong, or the server wants one."""
+    """The user name or password is wrong or missing."""
 
 
 class PermissionDenied(EtcdError):
-    """The user may not do this."""
+    """The user lacks a permission."""
 
 
 class NoSpace(EtcdError):
@@ -85,7 +85,7 @@ class NoSpace(EtcdError):
 
 
 class TooManyRequests(EtcdError):
-    """The server has more to do than it can."""
+    """The server is overloaded."""
 
 
 class RequestTooLarge(EtcdError):

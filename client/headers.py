@@ -1,4 +1,4 @@
-"""Header blocks of gRPC calls: those of requests, and what those of responses mean.  Pure."""
+"""Header blocks of gRPC calls: encodes those of requests, and decodes those of responses.  Pure."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def _decode(block: bytes) -> dict[bytes, bytes]:
 
 
 def _outcome(fields: dict[bytes, bytes]) -> Outcome:
-    """Return what a call's last header block says."""
+    """Return the outcome in a call's last header block."""
     status = fields.get(b"grpc-status", b"")
     if status.isdigit():
         message = fields.get(b"grpc-message", b"").decode(errors="replace")

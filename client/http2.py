@@ -63,7 +63,7 @@ _GZIP_WINDOW: Final = 16 + zlib.MAX_WBITS
 
 
 class Limits(NamedTuple):
-    """What one connection expects of its server."""
+    """The limits and keep-alive settings of a connection."""
 
     ping_after_s: float = 1.0
     """Seconds of silence before a connection with open calls sends a PING.  Checked once per second."""
@@ -178,7 +178,7 @@ class Connection:
         self.progressed: list[Call] = []
         """Calls that have progressed since the driver cleared the list."""
         self.is_ready = False
-        """Whether the server has greeted."""
+        """Whether the server's SETTINGS have arrived."""
         self.is_open = True
         """Whether new calls may begin."""
         self.closed = ""
@@ -242,14 +242,14 @@ class Connection:
         self._send_data(call)
 
     def cancel(self, call: Call) -> None:
-        """End *call*, whatever has become of it; its outcome is CANCELLED unless it has one."""
+        """End *call* in any state; its outcome is CANCELLED unless it has one."""
         if call.outcome is None:
             if call.id:
                 self.output.append(_RESET.pack(4 << 8 | RST_STREAM, 0, call.id, CANCEL))
             self._end(call, CANCELLED)
 
     def grant(self, call: Call) -> None:
-        """Let the server send as much more as has been received."""
+        """Extend the flow control window by the received bytes."""
         if call.outcome is None and call.held_bytes < CALL_WINDOW_BYTES // 2:
             self.output.append(_RESET.pack(4 << 8 | WINDOW_UPDATE, 0, call.id, call.owed_bytes))
             call.owed_bytes = 0
@@ -286,7 +286,7 @@ class Connection:
         return self.limits.ping_timeout_s
 
     def receive(self, data: bytes) -> None:
-        """Take what the server has sent; raises WireError if that is not HTTP/2."""
+        """Process received bytes; raises WireError if they are not HTTP/2."""
         self._quiet_since_s = None
         self._awaits_ping = self._awaits_input = False
         if self._rest:

@@ -33,11 +33,11 @@ class Item(NamedTuple):
     version: int
     """How often the key was put since it was created."""
     lease: int
-    """The id of the lease that the key ends with; 0 for none."""
+    """The id of the key's lease; 0 for none."""
 
     @property
     def text(self) -> str:
-        """The value as text; UnicodeDecodeError if it is none."""
+        """The value as text; raises UnicodeDecodeError if it is not UTF-8."""
         return self.value.decode()
 
 
@@ -57,7 +57,7 @@ class Event(NamedTuple):
 
     @property
     def text(self) -> str:
-        """The new value as text; UnicodeDecodeError if it is none."""
+        """The new value as text; raises UnicodeDecodeError if it is not UTF-8."""
         return self.value.decode()
 
     @property
@@ -79,7 +79,7 @@ class Reload(NamedTuple):
 
 
 def encode(text: Value) -> bytes:
-    """Return what etcd stores for *text*."""
+    """Encode a key or value as bytes."""
     if isinstance(text, str):
         return text.encode("utf-8", "surrogateescape")
     if isinstance(text, bytes | bytearray | memoryview):
@@ -90,7 +90,7 @@ def encode(text: Value) -> bytes:
 
 
 def item_of(kv: KeyValue) -> Item:
-    """Return *kv* as programs see it."""
+    """Convert a KeyValue to an Item."""
     fields = (
         kv.key.decode("utf-8", "surrogateescape"),
         kv.value,
@@ -103,7 +103,7 @@ def item_of(kv: KeyValue) -> Item:
 
 
 def events_of(events: Iterable[WireEvent], *, with_previous: bool) -> list[Event]:
-    """Return *events* as programs see them.  Each event of each watch passes this loop."""
+    """Convert protobuf events to Events.  This loop runs for each event of each watch."""
     made = []
     for event in events:
         kv = event.kv
@@ -138,13 +138,13 @@ def interval(key: Text | None, prefix: Text | None, end: Text | None = None) -> 
 
 
 def prefix_end(prefix: bytes) -> bytes:
-    """Return the first key behind those of *prefix*; a zero byte, which is the end of all keys, if there is none."""
+    """Return the range end of *prefix*; a zero byte if the range extends to the end of all keys."""
     stem = prefix.rstrip(b"\xff")
     return stem[:-1] + bytes((stem[-1] + 1,)) if stem else b"\0"
 
 
 def name_of(key: bytes, range_end: bytes = b"") -> str:
-    """Return how messages name a key or a range."""
+    """Describe a key or a range for error messages."""
     text = key.decode("utf-8", "backslashreplace")
     if not range_end:
         return text

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 RENEWALS: Final = 3
-"""In each time to live: two may fail."""
+"""Renewals per time to live, so that two may fail."""
 RETRY_S_MAX: Final = 0.5
 """Seconds after a failed renewal until the next attempt, as in Go's client."""
 
@@ -18,14 +18,14 @@ class LeaseClock:
     """The times of one lease."""
 
     def __init__(self, ttl_s: float, sent_s: float) -> None:
-        """*ttl_s* was answered to a request that was sent at *sent_s*."""
+        """*ttl_s* is from the response to a request that was sent at *sent_s*."""
         self.ends_s = sent_s + ttl_s
-        """From here on the lease may have ended."""
+        """The earliest time at which the lease may expire."""
         self.due_s = sent_s + ttl_s / RENEWALS
-        """When it is to be renewed."""
+        """The time of the next renewal."""
 
     def renewed(self, ttl_s: float, sent_s: float) -> None:
-        """Take an answer; one that says that there is no such lease ends it."""
+        """Process the response to a renewal.  If the lease was not found, it has ended."""
         if ttl_s <= 0:
             self.ends_s = min(self.ends_s, sent_s)
         else:
@@ -33,9 +33,9 @@ class LeaseClock:
             self.due_s = sent_s + ttl_s / RENEWALS
 
     def failed(self, now_s: float) -> None:
-        """Try again soon: the closer the end, the sooner."""
+        """Schedule a retry, sooner if the lease is about to expire."""
         self.due_s = now_s + min(max((self.ends_s - now_s) / 8, 0.05), RETRY_S_MAX)
 
     def is_over(self, now_s: float) -> bool:
-        """Whether it may have ended."""
+        """Whether the lease may have expired."""
         return now_s >= self.ends_s

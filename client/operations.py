@@ -18,7 +18,7 @@ Condition: TypeAlias = rpc.Compare
 
 
 class _Number:
-    """A number of a key that can be compared; of a key that does not exist it is 0."""
+    """A numeric field of a key, for comparisons; 0 if the key does not exist."""
 
     __hash__ = None  # type: ignore[assignment]  # == makes a condition
 
@@ -96,17 +96,17 @@ class Key:
 
     @property
     def lease(self) -> _Number:
-        """The id of the lease that it ends with."""
+        """The id of the key's lease."""
         return _Number(self._key, self._end, rpc.Compare.LEASE, "lease")
 
     @property
     def exists(self) -> rpc.Compare:
-        """The condition that it is there."""
+        """The condition that the key exists."""
         return self.create_revision > 0
 
     @property
     def is_missing(self) -> rpc.Compare:
-        """The condition that it is not there."""
+        """The condition that the key does not exist."""
         return self.create_revision == 0
 
 
@@ -118,7 +118,7 @@ class Put(NamedTuple):
     lease: SupportsIndex = 0
 
     def encoded(self) -> rpc.RequestOp:
-        """Return it as etcd wants it."""
+        """Return the operation as a RequestOp."""
         put = rpc.PutRequest(key=encode(self.key), value=encode(self.value), lease=index(self.lease))
         return rpc.RequestOp(request_put=put)
 
@@ -130,19 +130,19 @@ class Get(NamedTuple):
     prefix: Text | None = None
 
     def encoded(self) -> rpc.RequestOp:
-        """Return it as etcd wants it."""
+        """Return the operation as a RequestOp."""
         start, end = interval(self.key, self.prefix)
         return rpc.RequestOp(request_range=rpc.RangeRequest(key=start, range_end=end))
 
 
 class Delete(NamedTuple):
-    """Delete a key, or all of a prefix; the result is how many there were."""
+    """Delete a key or a prefix; the result is the number of deleted keys."""
 
     key: Text | None = None
     prefix: Text | None = None
 
     def encoded(self) -> rpc.RequestOp:
-        """Return it as etcd wants it."""
+        """Return the operation as a RequestOp."""
         start, end = interval(self.key, self.prefix)
         return rpc.RequestOp(request_delete_range=rpc.DeleteRangeRequest(key=start, range_end=end))
 
@@ -155,7 +155,7 @@ class Txn(NamedTuple):
     otherwise: Iterable[Operation] = ()
 
     def encoded(self) -> rpc.RequestOp:
-        """Return it as etcd wants it."""
+        """Return the operation as a RequestOp."""
         return rpc.RequestOp(request_txn=request_of(self))
 
 
@@ -163,20 +163,20 @@ Operation: TypeAlias = Put | Get | Delete | Txn
 
 
 class TxnResult(NamedTuple):
-    """What became of a transaction.  It is true if the conditions held."""
+    """The result of a transaction.  It is true if the conditions held."""
 
     succeeded: bool
     revision: int
     """The store's revision after it."""
     results: list[object]
-    """Of each operation that was done, in their order."""
+    """The results of the executed operations, in order."""
 
     def __bool__(self) -> bool:
         return self.succeeded
 
 
 def request_of(txn: Txn) -> rpc.TxnRequest:
-    """Return *txn* as etcd wants it."""
+    """Convert *txn* to a TxnRequest."""
     return rpc.TxnRequest(
         compare=list(txn.when),
         success=[operation.encoded() for operation in txn.then],
@@ -185,7 +185,7 @@ def request_of(txn: Txn) -> rpc.TxnRequest:
 
 
 def result_of(txn: Txn, response: rpc.TxnResponse) -> TxnResult:
-    """Return what *response* says of *txn*."""
+    """Convert the *response* to *txn* to its result."""
     done = list(txn.then if response.succeeded else txn.otherwise)
     results = [_result(operation, answer) for operation, answer in zip(done, response.responses, strict=True)]
     return TxnResult(response.succeeded, response.header.revision, results)

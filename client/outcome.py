@@ -30,7 +30,7 @@ class WireError(Exception):
 
 
 class MismatchError(WireError):
-    """The server is none for this client, and will be none when it is asked again."""
+    """The server is incompatible with this client, so a retry cannot help."""
 
 
 def may_be_settings(data: bytes) -> bool:

@@ -20,7 +20,7 @@ class Queueing(NamedTuple):
     rivals: bytes
     """Prefix of the keys that must go before a younger one is served."""
     places_count: int = 1
-    """How many may be served at once."""
+    """Maximum number of concurrent holders."""
 
     def key(self, lease_id: int) -> bytes:
         """Return the key of the holder or waiter with this lease."""
@@ -76,7 +76,7 @@ def semaphore_queue(name: str | bytes, places_count: int) -> Queueing:
 
 
 def revision_of(answer: rpc.TxnResponse) -> int:
-    """Return when the key of Queueing.enqueue() was created."""
+    """Return the create revision of the key of Queueing.enqueue()."""
     if answer.succeeded:
         return answer.header.revision
     return answer.responses[0].response_range.kvs[0].create_revision

@@ -25,9 +25,9 @@ class Settings(NamedTuple):
     user: str
     password: str
     timeout_s: float
-    """For each call that has none of its own."""
+    """Default timeout of calls."""
     connect_timeout_s: float
-    """For one endpoint, while others may be tried."""
+    """Timeout for connecting to one endpoint, before the next is tried."""
     ca: str | PathLike[str] | None
     cert: str | PathLike[str] | None
     key: str | PathLike[str] | None
@@ -39,7 +39,7 @@ class Settings(NamedTuple):
     limits: Limits = LIMITS
 
     def context(self, endpoint: Endpoint) -> ssl.SSLContext | None:
-        """Return how TLS is made on the next connection to *endpoint*, from the files as they are now."""
+        """Return the TLS context for the next connection to *endpoint*, from the current files."""
         if not endpoint.tls:
             return None
         from actcd.client.tls import TlsFiles, make_context
@@ -64,7 +64,7 @@ def read_settings(
     *,
     verify: bool,
 ) -> Settings:
-    """Check what a program has given; raises ValueError."""
+    """Validate the arguments of a client; raises ValueError."""
     wants_tls = ca is not None or cert is not None or not verify
     found = read_endpoints(endpoints, os.environ, tls=wants_tls, server_name=server_name)
     if user and password is None:

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class TlsFiles(NamedTuple):
-    """The files that a client knows servers by, and shows itself with."""
+    """A client's TLS files: trusted authorities, and its own certificate and key."""
 
     ca: str | PathLike[str] | None = None
     cert: str | PathLike[str] | None = None
@@ -26,7 +26,7 @@ class TlsFiles(NamedTuple):
 
 
 def make_context(files: TlsFiles) -> ssl.SSLContext:
-    """Return how the next connection is made; raises ValueError for files that cannot be used."""
+    """Return the context for one connection; raises ValueError for files that cannot be used."""
     pair = _read_pair(files)
     context = _context(pair, files)
     if not files.verify:

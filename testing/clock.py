@@ -77,7 +77,7 @@ class SharedClock(Clock):
         return time.time() + self._ahead_s
 
     def advance(self, duration_s: float, *, keep_leases: bool) -> None:
-        """Let *duration_s* pass, and enough time for the nodes to notice what has expired."""
+        """Let *duration_s* pass, and enough time for the nodes to process expirations."""
         running = [each for node in self._nodes if (each := node.running) is not None]
         tick_s = min((each.ticker.period_s for each in running), default=duration_s)
         step_s_max = STEP_S_MAX if keep_leases or len(running) > 1 else inf

@@ -20,7 +20,7 @@ _PLENTY_BYTES = 1 << 40
 
 
 class _MemoryContent:
-    """The contents of a file, and what would remain of them after a power failure."""
+    """The contents of a file, and the part that survives a power failure."""
 
     def __init__(self) -> None:
         self.data = bytearray()

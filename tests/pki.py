@@ -88,7 +88,7 @@ class Authority:
         if for_encipherment:
             usages = [usage in {"key_encipherment", "data_encipherment"} for usage in KEY_USAGES]
             builder = builder.add_extension(x509.KeyUsage(*usages), critical=False)
-        # It tells which of two authorities with the same name has signed the certificate.
+        # It identifies the signer among two authorities with the same name.
         if key_id:
             signer = x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key())
             builder = builder.add_extension(signer, critical=False)

@@ -1,1 +1,1 @@
-"""The parts of CorruptionActor: one module for each check, and what they share."""
+"""The parts of CorruptionActor: one module for each check, and their shared code."""

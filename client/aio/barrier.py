@@ -1,4 +1,4 @@
-"""Barriers: one that holds clients up, and one at which a number of clients wait for each other."""
+"""Barriers: one that blocks clients, and one at which a number of clients wait for each other."""
 
 from __future__ import annotations
 
@@ -100,7 +100,7 @@ class AsyncDoubleBarrier:
         await self.leave()
 
     async def _place(self, key: bytes) -> int:
-        """Return which client has *key*, by arrival; raises Conflict if the barrier has had its number."""
+        """Return the position of *key* in the order of arrival; raises Conflict if the barrier is full."""
         place = [kv.key for kv in await self._entered()].index(key) + 1
         if place > self._count:
             raise Conflict(f"{name_of(self._ready[:-6])}: {self._count} other clients have entered")
@@ -118,7 +118,7 @@ class AsyncDoubleBarrier:
 
 
 async def delete(connections: Connections, key: bytes) -> None:
-    """Delete *key*, also if it is gone already."""
+    """Delete *key* if it exists."""
     await connections.calls.call(DELETE_REPEATABLY, rpc.DeleteRangeRequest(key=key), key)
 
 

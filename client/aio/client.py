@@ -109,7 +109,7 @@ class AsyncClient:
         lease: SupportsIndex = 0,
         timeout: float | None = None,
     ) -> int:
-        """Put *value*, to end with *lease* if there is one; return the store's new revision."""
+        """Put *value*, attached to *lease* if given; return the store's new revision."""
         name = encode(key)
         request = rpc.PutRequest(key=name, value=encode(value), lease=lease.__index__())
         answer = await self._caller.call(PUT, request, name, b"", timeout)
@@ -173,7 +173,7 @@ class AsyncClient:
         end: Text | None = None,
         timeout: float | None = None,
     ) -> int:
-        """Return how many keys there are."""
+        """Return the number of keys."""
         start, stop = interval(key, prefix, end)
         request = rpc.RangeRequest(key=start, range_end=stop, count_only=True)
         return int((await self._caller.call(RANGE, request, start, stop, timeout)).count)
@@ -186,7 +186,7 @@ class AsyncClient:
         end: Text | None = None,
         timeout: float | None = None,
     ) -> int:
-        """Delete a key, or all of a prefix or a range; return how many there were."""
+        """Delete a key, a prefix or a range; return the number of deleted keys."""
         start, stop = interval(key, prefix, end)
         request = rpc.DeleteRangeRequest(key=start, range_end=stop)
         return int((await self._caller.call(DELETE, request, start, stop, timeout)).deleted)
@@ -214,7 +214,7 @@ class AsyncClient:
         *,
         timeout: float | None = None,
     ) -> V:
-        """Replace the value by what *change* returns for it, and return the new value.
+        """Replace the value by the result of *change*, and return the new value.
 
         *change* gets None if the key does not exist.  After a conflict with another client it is called again.  The key
         keeps its lease.

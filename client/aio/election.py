@@ -33,7 +33,7 @@ class AsyncElection(AsyncTurn):
             raise LeaseLost(f"{name_of(key)} no longer leads")
 
     async def resign(self) -> None:
-        """Let the next candidate lead; harmless for a client that is none."""
+        """Give up the leadership.  Does nothing if this client is not a candidate."""
         await self._end()
 
     async def leader(self) -> Item | None:

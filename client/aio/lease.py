@@ -65,7 +65,7 @@ class AsyncLease(Startable):
             raise LeaseLost(f"lease {self.id:x} may have ended: it was not renewed within its {self.ttl:g} s")
 
     async def start(self) -> None:
-        """Request the lease; harmless when it was granted."""
+        """Request the lease, unless it is already granted."""
         if self.id:
             return
         deadline_s = self._caller.deadline(None)
@@ -95,7 +95,7 @@ class AsyncLease(Startable):
                 raise
 
     def abandon(self) -> None:
-        """Renew the lease no longer, and let it expire."""
+        """Stop renewing the lease, so that it expires."""
         self._renewer.remove(self)
         self._is_reported = True
         self.clock.renewed(0.0, now())
@@ -143,7 +143,7 @@ class Renewer:
                 self._workers.start(self._report, "etcd lost leases")
 
     def remove(self, lease: AsyncLease) -> None:
-        """Renew it no longer."""
+        """Stop renewing a lease."""
         self._leases.pop(lease.id, None)
         self._changed.set()
 

@@ -18,7 +18,7 @@ class AsyncLock(AsyncTurn):
         return await self._begin(b"", timeout)
 
     async def release(self) -> None:
-        """Let the next client have the lock; harmless when it is not held."""
+        """Release the lock.  Does nothing if it is not held."""
         await self._end()
 
     async def __aenter__(self) -> Self:

@@ -41,7 +41,7 @@ class AsyncTurn:
 
     @property
     def lease(self) -> AsyncLease:
-        """The lease that the turn ends with, for further keys that are to end with it; raises NotHeld."""
+        """The lease of this turn.  Other keys can be attached to it.  Raises NotHeld."""
         return self._held_lease()
 
     @property
@@ -65,7 +65,7 @@ class AsyncTurn:
         self._held_lease().check()
 
     async def _begin(self, value: Value, timeout_s: float | None) -> bool:
-        """Queue, and wait to be served; return False if that was not in time."""
+        """Join the queue, and wait for the turn; return False after a timeout."""
         if self._lease is not None:
             raise RuntimeError(f"{name_of(self._queue.own[:-1])}: this object is in use; each holder needs its own")
         deadline_s = None if timeout_s is None else now() + timeout_s
@@ -86,7 +86,7 @@ class AsyncTurn:
         return is_served
 
     async def _end(self) -> None:
-        """Leave the queue; harmless outside of it."""
+        """Leave the queue, if this client is in it."""
         lease, self._lease, self._revision = self._lease, None, 0
         if lease is not None:
             await lease.close()

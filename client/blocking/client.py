@@ -110,7 +110,7 @@ class Client:
         lease: SupportsIndex = 0,
         timeout: float | None = None,
     ) -> int:
-        """Put *value*, to end with *lease* if there is one; return the store's new revision."""
+        """Put *value*, attached to *lease* if given; return the store's new revision."""
         name = encode(key)
         request = rpc.PutRequest(key=name, value=encode(value), lease=lease.__index__())
         answer = self._caller.call(PUT, request, name, b"", timeout)
@@ -174,7 +174,7 @@ class Client:
         end: Text | None = None,
         timeout: float | None = None,
     ) -> int:
-        """Return how many keys there are."""
+        """Return the number of keys."""
         start, stop = interval(key, prefix, end)
         request = rpc.RangeRequest(key=start, range_end=stop, count_only=True)
         return int((self._caller.call(RANGE, request, start, stop, timeout)).count)
@@ -187,7 +187,7 @@ class Client:
         end: Text | None = None,
         timeout: float | None = None,
     ) -> int:
-        """Delete a key, or all of a prefix or a range; return how many there were."""
+        """Delete a key, a prefix or a range; return the number of deleted keys."""
         start, stop = interval(key, prefix, end)
         request = rpc.DeleteRangeRequest(key=start, range_end=stop)
         return int((self._caller.call(DELETE, request, start, stop, timeout)).deleted)
@@ -215,7 +215,7 @@ class Client:
         *,
         timeout: float | None = None,
     ) -> V:
-        """Replace the value by what *change* returns for it, and return the new value.
+        """Replace the value by the result of *change*, and return the new value.
 
         *change* gets None if the key does not exist.  After a conflict with another client it is called again.  The key
         keeps its lease.

@@ -34,7 +34,7 @@ class Election(Turn):
             raise LeaseLost(f"{name_of(key)} no longer leads")
 
     def resign(self) -> None:
-        """Let the next candidate lead; harmless for a client that is none."""
+        """Give up the leadership.  Does nothing if this client is not a candidate."""
         self._end()
 
     def leader(self) -> Item | None:

@@ -66,7 +66,7 @@ class Lease(Startable):
             raise LeaseLost(f"lease {self.id:x} may have ended: it was not renewed within its {self.ttl:g} s")
 
     def start(self) -> None:
-        """Request the lease; harmless when it was granted."""
+        """Request the lease, unless it is already granted."""
         if self.id:
             return
         deadline_s = self._caller.deadline(None)
@@ -96,7 +96,7 @@ class Lease(Startable):
                 raise
 
     def abandon(self) -> None:
-        """Renew the lease no longer, and let it expire."""
+        """Stop renewing the lease, so that it expires."""
         self._renewer.remove(self)
         self._is_reported = True
         self.clock.renewed(0.0, now())
@@ -144,7 +144,7 @@ class Renewer:
                 self._workers.start(self._report, "etcd lost leases")
 
     def remove(self, lease: Lease) -> None:
-        """Renew it no longer."""
+        """Stop renewing a lease."""
         self._leases.pop(lease.id, None)
         self._changed.set()
 

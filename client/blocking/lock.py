@@ -19,7 +19,7 @@ class Lock(Turn):
         return self._begin(b"", timeout)
 
     def release(self) -> None:
-        """Let the next client have the lock; harmless when it is not held."""
+        """Release the lock.  Does nothing if it is not held."""
         self._end()
 
     def __enter__(self) -> Self:

@@ -18,11 +18,11 @@ PAGE_KEYS: Final = 1000
 
 
 class Page(NamedTuple):
-    """Some of the keys."""
+    """One page of a range."""
 
     items: list[Item]
     revision: int
-    """That all pages show."""
+    """The revision of all pages."""
 
 
 def read_pages(

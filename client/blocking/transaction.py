@@ -32,7 +32,7 @@ class Transaction:
         self._written: dict[bytes, rpc.PutRequest | None] = {}
 
     def get(self, key: Text) -> Item | None:
-        """Return what *key* holds."""
+        """Read *key* within this transaction."""
         name = encode(key)
         if name in self._written:
             put = self._written[name]
@@ -54,7 +54,7 @@ class Transaction:
         self._written[encode(key)] = None
 
     def request(self) -> rpc.TxnRequest | None:
-        """Return what commits the writes if the reads still hold; None if nothing was written."""
+        """Return the transaction that commits the writes if the reads are current; None without writes."""
         if not self._written:
             return None
         request = rpc.TxnRequest()

@@ -42,7 +42,7 @@ class Turn:
 
     @property
     def lease(self) -> Lease:
-        """The lease that the turn ends with, for further keys that are to end with it; raises NotHeld."""
+        """The lease of this turn.  Other keys can be attached to it.  Raises NotHeld."""
         return self._held_lease()
 
     @property
@@ -66,7 +66,7 @@ class Turn:
         self._held_lease().check()
 
     def _begin(self, value: Value, timeout_s: float | None) -> bool:
-        """Queue, and wait to be served; return False if that was not in time."""
+        """Join the queue, and wait for the turn; return False after a timeout."""
         if self._lease is not None:
             raise RuntimeError(f"{name_of(self._queue.own[:-1])}: this object is in use; each holder needs its own")
         deadline_s = None if timeout_s is None else now() + timeout_s
@@ -87,7 +87,7 @@ class Turn:
         return is_served
 
     def _end(self) -> None:
-        """Leave the queue; harmless outside of it."""
+        """Leave the queue, if this client is in it."""
         lease, self._lease, self._revision = self._lease, None, 0
         if lease is not None:
             lease.close()

@@ -46,14 +46,14 @@ async def complete(result: object) -> None:
 
 
 class Startable:
-    """Something that begins when it is awaited or entered, and ends with its ``async with`` block or by close()."""
+    """A resource that starts when it is awaited or entered, and ends with its ``async with`` block or by close()."""
 
     async def start(self) -> None:
-        """Begin; harmless when it has begun."""
+        """Start, unless already started."""
         raise NotImplementedError
 
     async def close(self) -> None:
-        """End."""
+        """Release the resource."""
         raise NotImplementedError
 
     def __await__(self) -> Generator[Any, None, Self]:
@@ -79,7 +79,7 @@ class Signal:
         self._waiting: set[asyncio.Future[None]] = set()
 
     def set(self) -> None:
-        """Wake all."""
+        """Wake all waiting tasks."""
         self.count += 1
         for each in self._waiting:
             if not each.done():
@@ -148,7 +148,7 @@ class Background:
         return self._task is asyncio.current_task()
 
     async def join(self) -> None:
-        """Wait until it has returned, unless it is the caller's own."""
+        """Wait until the task has ended, unless it is the calling task."""
         if self.is_running and not self.is_current:
             await asyncio.wait([self._task])
 
@@ -176,7 +176,7 @@ class _Turn:
         self.result()
 
     def end(self, error: BaseException | None = None, *, at_once: bool = False) -> bool:
-        """Let the task go on; *at_once* only from a callback of the loop.  Return False if it went on already."""
+        """Resume the task; *at_once* only from a callback of the loop.  Return False if it was already resumed."""
         if self._is_done:
             return False
         self._is_done, self._error = True, error
@@ -229,7 +229,7 @@ class Channel:
     async def connect(
         cls, endpoint: Endpoint, context: ssl.SSLContext | None, limits: Limits, timeout_s: float
     ) -> Channel:
-        """Return a connection on which the server has greeted; raises WireError and OSError."""
+        """Connect, and wait for the server's SETTINGS; raises WireError and OSError."""
         channel = None
         try:
             async with asyncio.timeout(timeout_s):
@@ -305,7 +305,7 @@ class Channel:
         return message
 
     async def cancel(self, call: Call) -> None:
-        """End *call*; a task that waits for it goes on."""
+        """Cancel *call*, and wake the task that waits for it."""
         if call.outcome is None:
             self._http2.cancel(call)
             self._notify()

@@ -40,7 +40,7 @@ def now() -> float:
 
 
 def opened(thing: Startable) -> Any:
-    """Return *thing*, started: a blocking program may go on at once."""
+    """Start *thing*, and return it."""
     thing.start()
     return thing
 
@@ -53,14 +53,14 @@ def complete(result: object) -> None:
 
 
 class Startable:
-    """Something that begins when it is made, and ends with its ``with`` block or by close()."""
+    """A resource that starts when it is created, and ends with its ``with`` block or by close()."""
 
     def start(self) -> None:
-        """Begin; harmless when it has begun."""
+        """Start, unless already started."""
         raise NotImplementedError
 
     def close(self) -> None:
-        """End."""
+        """Release the resource."""
         raise NotImplementedError
 
     def __enter__(self) -> Self:
@@ -86,7 +86,7 @@ class Signal:
         return self._count
 
     def set(self) -> None:
-        """Wake all."""
+        """Wake all waiting threads."""
         with self._condition:
             self._count += 1
             self._condition.notify_all()
@@ -106,7 +106,7 @@ class Background:
 
     @property
     def is_running(self) -> bool:
-        """Whether the function has not returned yet; after a fork it has, in the child."""
+        """Whether the function is running.  False in a forked child."""
         return self._thread.is_alive()
 
     @property
@@ -115,7 +115,7 @@ class Background:
         return self._thread is threading.current_thread()
 
     def join(self) -> None:
-        """Wait until it has returned, unless it is the caller's own."""
+        """Wait until the thread has ended, unless it is the calling thread."""
         if not self.is_current:
             self._thread.join()
 
@@ -151,7 +151,7 @@ class Channel:
 
     @classmethod
     def connect(cls, endpoint: Endpoint, context: ssl.SSLContext | None, limits: Limits, timeout_s: float) -> Channel:
-        """Return a connection on which the server has greeted; raises WireError and OSError."""
+        """Connect, and wait for the server's SETTINGS; raises WireError and OSError."""
         deadline_s = now() + timeout_s
         plug = _connect(endpoint, timeout_s)
         try:
@@ -169,7 +169,7 @@ class Channel:
 
     @property
     def is_usable(self) -> bool:
-        """Whether new calls may begin, as far as is known without looking."""
+        """Whether new calls may begin.  Does not read the socket."""
         return self._http2.is_open
 
     @property
@@ -219,7 +219,7 @@ class Channel:
             return message
 
     def cancel(self, call: Call) -> None:
-        """End *call*, from any thread; a thread that waits for it goes on."""
+        """Cancel *call* from any thread, and wake the thread that waits for it."""
         with self._lock:
             if call.outcome is None:
                 self._http2.cancel(call)

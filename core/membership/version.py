@@ -45,7 +45,7 @@ class Version(NamedTuple):
 
 
 def agreed_version(members: Iterable[Version]) -> Version:
-    """Return the cluster version for servers of these versions, of which there is at least one."""
+    """Return the cluster version for one or more servers of these versions."""
     return min(members).release
 
 

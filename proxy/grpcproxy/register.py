@@ -58,7 +58,7 @@ CALL_TIMEOUT_S: Final = 5.0
 
 
 class CallToken(IntEnum):
-    """Kinds of calls, of which each is in flight at most once."""
+    """Kinds of calls.  At most one call of each kind is in flight."""
 
     GRANT = 0
     PUT = 1

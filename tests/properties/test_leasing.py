@@ -68,7 +68,7 @@ class World:
         heapq.heappush(self._due, (self.now_s + delay_s, next(self._order), then))
 
     def run(self, until_s: float) -> None:
-        """Advance the time and run what is due."""
+        """Advance the time, and run the timers that are due."""
         while self._due and self._due[0][0] <= until_s:
             self.now_s, _, then = heapq.heappop(self._due)
             then()

@@ -47,7 +47,7 @@ class Leases:
             raise Failure(f"lease {lease:x} ended at {self._schedule.now_s:.3f}; it was promised until {until_s:.3f}")
 
     def told_gone(self, lease: int) -> None:
-        """Record that a client was told that *lease* does not exist."""
+        """Record a response that reported *lease* as not found."""
         if lease not in self._revoked and lease not in self._ended:
             raise Failure(f"a client was told that lease {lease:x} does not exist, but no member has ended it")
 

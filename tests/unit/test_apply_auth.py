@@ -1,4 +1,4 @@
-"""Auth at apply time: who may have an entry applied, what is stored, and which tokens are revoked."""
+"""Auth at apply time: permissions for entries, stored data, and revoked tokens."""
 
 from __future__ import annotations
 

@@ -71,7 +71,7 @@ def test_any_moment_is_restored(source, tmp_path, flags, revision, capsys):
 
 
 def test_a_key_whose_lease_was_not_recorded_still_expires(source, tmp_path, capsys):
-    """A lock without its lease would be held for ever."""
+    """A lock without its lease would never be released."""
     source.write((b"released", b""), lease=87)
     source.write((b"lock", b""), deletes=[b"released"], lease=88)
     source.save_changes()

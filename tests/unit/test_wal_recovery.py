@@ -1,4 +1,4 @@
-"""Recovery at the start: the entries and snapshots that it finds, and what it leaves for the next start."""
+"""Recovery at the start: the entries and snapshots that it finds, and the files that it leaves for the next start."""
 
 from __future__ import annotations
 

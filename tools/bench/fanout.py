@@ -1,7 +1,7 @@
-"""A lean reader of many watch streams: counts events without protobuf, hpack or an event loop.
+"""A fast reader of many watch streams: counts events without protobuf, hpack or an event loop.
 
-Speaks just enough HTTP/2 for this one purpose.  Runs in a process of its own, tells its count through shared memory,
-and so is not what limits the servers measured here.
+Implements only the necessary part of HTTP/2.  It runs in its own process and reports its count through shared memory,
+so that it does not limit the measured servers.
 """
 
 import selectors
@@ -43,7 +43,7 @@ def _varint(buffer: bytes, position: int) -> tuple[int, int]:
 
 
 def count_events(message: bytes) -> int:
-    """How many events a serialised WatchResponse holds."""
+    """Return the number of events in an encoded WatchResponse."""
     position, count = 0, 0
     while position < len(message):
         tag, position = _varint(message, position)
@@ -89,7 +89,7 @@ class Connection:
         self.socket.sendall(opening)
 
     def receive(self) -> int:
-        """Read what is there; the number of gRPC messages completed."""
+        """Read once from the socket; return the number of completed gRPC messages."""
         data = self._unparsed + self.socket.recv(_RECEIVE_BYTES)
         if len(data) == len(self._unparsed):
             raise ConnectionError("the server closed the connection")
@@ -118,7 +118,7 @@ class Connection:
         return messages_count
 
     def _take(self, stream: int, payload: bytes) -> int:
-        """Add *payload* to its stream; the number of messages that it completes."""
+        """Add *payload* to its stream; return the number of completed messages."""
         pending = self._messages[stream]
         if pending:
             payload = bytes(pending) + payload
@@ -149,9 +149,9 @@ def read_watches(
     delivered: "Synchronized[int]",
     stop: "Synchronized[int]",
 ) -> None:
-    """Watch each of *keys*, a list for each connection, and count until *stop* is not 0.
+    """Watch each of *keys*, a list for each connection, until *stop* is not 0.
 
-    *created* answers come first, *delivered* events after.
+    *created* counts the confirmed watchers, and *delivered* their events.
     """
     watchers_count = sum(map(len, keys))
     connections = [Connection("127.0.0.1", port, watched) for watched in keys]

@@ -1,6 +1,6 @@
-"""What one client feels of another that floods the server: puts of one key, one every 20 ms, beside each flood.
+"""The latency of one client while another floods the server: one put every 20 ms during each flood.
 
-The flood comes from a process of its own, so that neither waits for the other's interpreter.
+The flood runs in its own process, so that the two clients do not share an interpreter.
 """
 
 import multiprocessing
@@ -19,7 +19,7 @@ from tools.bench.rows import PUT, Bench, Row
 
 PAUSE_S: Final = 0.02
 START_S: Final = 0.5
-"""For the flood to begin: puts are counted after that."""
+"""Time for the flood to begin, before puts are measured."""
 
 
 def rows() -> Iterator[Row]:

@@ -1,8 +1,8 @@
-"""Load from h2load, which is not Python and can drive either server to its limit.
+"""Load from h2load, which is fast enough to saturate either server.
 
-Owns the request file (five bytes of gRPC prefix, then the message), the command line and the reading of h2load's
-report.  h2load takes any HTTP 200 for a success, gRPC errors too: so each run checks that every answer had a body,
-and the rows check with a read of their own what the run has left behind.
+Writes the request file (five bytes of gRPC prefix, then the message), runs h2load and parses its report.  h2load counts
+any HTTP 200 as a success, including gRPC errors.  So each run checks that every response had a body, and the rows
+verify the store afterwards.
 """
 
 import re
@@ -22,14 +22,14 @@ RUN_TIMEOUT_S: Final = 120.0
 
 @dataclass(frozen=True)
 class Clients:
-    """How many requests are in flight: *streams* on each of *connections*."""
+    """The concurrency of a load: *streams* requests on each of *connections*."""
 
     connections: int
     streams: int
 
     @property
     def count(self) -> int:
-        """Requests in flight in all."""
+        """Total number of requests in flight."""
         return self.connections * self.streams
 
 
@@ -38,7 +38,7 @@ CLIENTS: Final = {1: Clients(1, 1), 10: Clients(1, 10), 100: Clients(10, 10), 10
 
 @dataclass(frozen=True)
 class Run:
-    """What one run of h2load measured."""
+    """The figures of one run of h2load."""
 
     requests_per_s: float
     done_count: int
@@ -48,7 +48,7 @@ class Run:
 
 
 def require() -> str:
-    """The path of h2load; SystemExit with what to install when it is missing."""
+    """Return the path of h2load.  Exits with installation advice if it is missing."""
     path = shutil.which("h2load")
     if path is None:
         raise SystemExit("h2load is missing: install Debian's nghttp2-client (or nghttp2 elsewhere)")
@@ -56,7 +56,7 @@ def require() -> str:
 
 
 def run(endpoint: str, method: str, request: Message, clients: Clients, seconds: float, directory: Path) -> Run:
-    """Send *request* to *method* over and over for *seconds*; SystemExit when any call failed."""
+    """Send *request* to *method* repeatedly for *seconds*.  Exits if any call fails."""
     message = request.SerializeToString()
     body_path, log_path = directory / "request.bin", directory / "h2load.log"
     body_path.write_bytes(b"\x00" + struct.pack(">I", len(message)) + message)

@@ -1,7 +1,7 @@
 """Three members of one program on this machine: writes at the leader, reads at a follower, and the loss of a leader.
 
-Processor time for one request is measured too: with three servers and a load on a few processors it is what bounds the
-rates, and it hardly depends on what else the machine does.
+Processor time per request is measured, too.  It limits the rates when three servers and the load share few processors,
+and hardly depends on other work of the machine.
 """
 
 import os
@@ -20,7 +20,7 @@ from tools.bench.rows import PUT, READ_KEY, Bench, Row
 MEMBERS_COUNT: Final = 3
 KILLS_COUNT: Final = 3
 SETTINGS: Final[Mapping[str, object]] = {"heartbeat-interval": 100, "election-timeout": 1000}
-"""The defaults of both."""
+"""The defaults of actcd and etcd."""
 
 LATENCY: Final = "3 members, put latency at the leader, 1 client, median"
 WRITES: Final = "3 members, put at the leader, 100 clients"
@@ -39,7 +39,7 @@ UNITS: Final[Mapping[str, str]] = {
 
 
 def three_members() -> Row:
-    """On members of its own, not on the server of the other rows."""
+    """Return the row for a cluster, which starts its own members."""
 
     def measure(bench: Bench) -> Mapping[str, float]:
         program = bench.server.program
@@ -94,7 +94,7 @@ def _drive(
     """Run h2load; return also each member's processor time for a request, in microseconds."""
     before_s = {member.name: processor_s(member.pid) for member in members}
     run = h2load.run(endpoint, method, request, h2load.CLIENTS[100], bench.seconds, bench.directory)
-    # What is done while h2load warms up is not counted, so it is as many more as the time says.
+    # h2load does not count the requests of its warm-up, so they are estimated from its duration.
     requests_count = run.done_count * (1 + h2load.WARM_UP_MS / 1000 / bench.seconds)
     used_us = {
         member.name: (processor_s(member.pid) - before_s[member.name]) / requests_count * 1e6 for member in members
@@ -103,11 +103,11 @@ def _drive(
 
 
 def _leaderless_s(cluster: Cluster) -> float:
-    """Kill the leader a few times; return the median of how long no write was acknowledged."""
+    """Kill the leader a few times; return the median time without an acknowledged write."""
     gaps_s = []
     for _ in range(KILLS_COUNT):
         leader = cluster.leader()
-        # A write that was on its way to the dead leader is given up soon: what counts is when the next one is taken.
+        # Writes to the dead leader time out quickly, so that the gap ends when the new leader accepts writes.
         others = [member.endpoint for member in cluster.members if member is not leader]
         writer = Writer(others, prefix=b"bench/w%d-" % time.monotonic_ns(), timeout_s=0.1)
         writer.wait_for_more(20)
@@ -121,6 +121,6 @@ def _leaderless_s(cluster: Cluster) -> float:
 
 
 def processor_s(pid: int) -> float:
-    """Processor time that the process has used, its threads' and the system's for it, in seconds; from /proc."""
+    """Return the user and system time of all threads of a process, in seconds; from /proc."""
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")

@@ -1,4 +1,4 @@
-"""Where the time goes: a flame graph of a server under load, with py-spy.
+"""Records a flame graph of a server under load, with py-spy.
 
     python -m tools.bench.profile put          100 clients that put; see --help for the other loads
 
@@ -20,7 +20,7 @@ from tools.bench.rows import PUT, READ_KEY, Bench, txn_requests
 
 SAMPLES_PER_S: Final = 200
 STARTING_S: Final = 1.0
-"""What py-spy needs to find its way about; the load goes on for so much longer on either side."""
+"""Time that py-spy needs to attach.  The load runs twice this much longer than the recording."""
 
 _SHORT, _LONG = txn_requests().values()
 LOADS: Final = {
@@ -34,7 +34,7 @@ LOADS: Final = {
 
 
 def main() -> None:
-    """Parse the command line, drive the load, tell where the graph is."""
+    """Run the load from the command line, and print the path of the graph."""
     parser = argparse.ArgumentParser(prog="python -m tools.bench.profile", description=__doc__)
     parser.add_argument("load", nargs="?", choices=LOADS, default="put")
     parser.add_argument("--clients", type=int, choices=h2load.CLIENTS, default=100, help="requests in flight")

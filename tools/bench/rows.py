@@ -1,6 +1,6 @@
-"""What is measured: each row is a name, a unit and a function from a running server to a figure.
+"""The rows of the benchmark: each has a name, units, and a function that measures a running server.
 
-All rows of one round run on one fresh server, in this order, so both programs have the same history behind them.
+All rows of one round run on one fresh server, in this order, so both programs have the same history.
 """
 
 import multiprocessing
@@ -44,7 +44,7 @@ class Bench:
         return h2load.run(self.server.endpoint, method, request, clients, self.seconds, self.directory)
 
     def drive_writes(self, method: str, request: Message, clients_count: int) -> h2load.Run:
-        """The same with a request that writes: SystemExit unless each answer counted is a revision."""
+        """Run h2load with a write.  Exits if there are fewer new revisions than responses."""
         before = load.revision(self.server.endpoint)
         run = self.drive(method, request, clients_count)
         written_count = load.revision(self.server.endpoint) - before
@@ -103,7 +103,7 @@ def _reads(clients_count: int, *, serializable: bool) -> Row:
 
 
 def txn_requests() -> Mapping[str, rpc_pb2.TxnRequest]:
-    """What is measured of transactions, by what they do; READ_KEY must exist."""
+    """Return the measured transactions, by their operations.  READ_KEY must exist."""
     compare = rpc_pb2.Compare(
         key=READ_KEY, target=rpc_pb2.Compare.VERSION, result=rpc_pb2.Compare.NOT_EQUAL, version=2**40
     )
@@ -163,7 +163,7 @@ def _big_ranges() -> Row:
 
 
 def _watch() -> Row:
-    """All watch one key, which is written as fast as the events of each write arrive."""
+    """All watchers have the same key, which is written as fast as its events are delivered."""
     keys = [[b"bench/watch"] * WATCHERS_PER_CONNECTION] * WATCH_CONNECTIONS_COUNT
     name = f"watch, {WATCH_CONNECTIONS_COUNT * WATCHERS_PER_CONNECTION:,} watchers, events delivered"
 
@@ -213,7 +213,7 @@ def events_per_s(bench: Bench, keys: Sequence[Sequence[bytes]], undelivered_max:
 
 
 def _restart(keys_count: int) -> Row:
-    """On a store of its own, not the one that the other rows have written to."""
+    """Uses a new store, without the data of the other rows."""
     label = f"{keys_count:,} keys"
     units = {
         f"load of {label}": "/s",

@@ -1,4 +1,4 @@
-"""What grows: many keys in one range, many watchers, leases and idle clients, and much history to drop."""
+"""Rows for large sizes: many keys in one range, many watchers, leases and idle clients, and a long history."""
 
 import resource
 import threading
@@ -28,7 +28,7 @@ LEASE_TTL_S: Final = 3600
 REVISIONS_COUNT: Final = 200_000
 STALL_AFTER_S: Final = 0.5
 MEASURED_AFTER_S: Final = 1.0
-"""How long writes are measured before the work that may hold them up, and after its answer."""
+"""How long writes are measured before and after the operation that may delay them."""
 
 IDLE_COUNT: Final = 1_000
 
@@ -54,7 +54,7 @@ def _range_of_all() -> Row:
 
 
 def _many_watchers() -> Row:
-    """Each watches a key of its own, and a write is one event: finding the watchers is what is measured."""
+    """Each watcher has its own key, so the row measures the lookup of watchers."""
     name = f"watch, {WATCHERS_COUNT:,} watchers of as many keys, events delivered"
     keys = [load.key(b"watched/", number) for number in range(WATCHERS_COUNT)]
     connections = [
@@ -83,7 +83,7 @@ def _many_leases() -> Row:
 
 
 def _idle_clients() -> Row:
-    """Each has a connection of its own, and on it a watch of a key that nobody writes."""
+    """Each client has its own connection, with a watch of a key that is never written."""
     memory, latency = (
         f"memory for {IDLE_COUNT:,} idle connections with a watch each",
         f"put latency beside {IDLE_COUNT:,} idle connections, 1 client, median",
@@ -113,9 +113,9 @@ def _idle_clients() -> Row:
 
 
 def _stalls() -> Row:
-    """One client writes all the time; what counts is the longest that any of its writes took.
+    """The longest put of a client that writes continuously.
 
-    Disks stand still by themselves too: what that makes of it is measured for as long as the compaction took.
+    Disks also stall by themselves, so a baseline is measured for as long as the compaction took.
     """
     nothing = "longest put for as long with nothing beside, 1 client"
     compaction = f"longest put while {REVISIONS_COUNT:,} revisions are compacted, 1 client"

@@ -288,7 +288,7 @@ def test_a_dropped_watch_ends(client):
 
 
 def test_anyio_scopes_end_waits(member: Server) -> None:
-    """A watch and a lock wait for nothing until the scope ends. The same client and watch then go on."""
+    """The end of a scope cancels a waiting watch and lock.  The client and the watch remain usable."""
 
     async def main() -> None:
         async with AsyncClient(member.endpoint) as client, client.watch("anyio") as watch:
