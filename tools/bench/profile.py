@@ -38,7 +38,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m tools.bench.profile", description=__doc__)
     parser.add_argument("load", nargs="?", choices=LOADS, default="put")
     parser.add_argument("--clients", type=int, choices=h2load.CLIENTS, default=100, help="requests in flight")
-    parser.add_argument("--seconds", type=float, default=10.0, help="how long to look (default 10)")
+    parser.add_argument("--seconds", type=float, default=10.0, help="duration of the recording (default 10)")
     options = parser.parse_args()
     h2load.require()
     report.RESULTS_DIRECTORY.mkdir(exist_ok=True)
@@ -54,8 +54,8 @@ def main() -> None:
         spy = subprocess.Popen(spy_command(server.pid, options.seconds, graph))
         run = bench.drive(method, request, options.clients)
         if spy.wait(timeout=options.seconds + 60.0):
-            raise SystemExit("py-spy could not look into the server; it may need to be run as root")
-    print(f"{options.load}, {options.clients} clients: {run.requests_per_s:,.0f}/s while it was looked at")
+            raise SystemExit("py-spy could not attach to the server; it may need to be run as root")
+    print(f"{options.load}, {options.clients} clients: {run.requests_per_s:,.0f}/s during the recording")
     print(graph)
 
 
@@ -63,8 +63,8 @@ def spy_command(pid: int, seconds: float, graph: Path) -> list[str]:
     """The command line of py-spy."""
     py_spy = str(Path(sys.executable).parent / "py-spy")
     # Stopping the server for each sample would slow it to a tenth; a torn sample now and then does no harm.
-    looking = ["--nonblocking", "--duration", f"{seconds:.0f}", "--rate", str(SAMPLES_PER_S), "--threads"]
-    return [py_spy, "record", "--pid", str(pid), "--output", str(graph), *looking]
+    sampling = ["--nonblocking", "--duration", f"{seconds:.0f}", "--rate", str(SAMPLES_PER_S), "--threads"]
+    return [py_spy, "record", "--pid", str(pid), "--output", str(graph), *sampling]
 
 
 if __name__ == "__main__":
