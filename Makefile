@@ -4,6 +4,9 @@ PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
 
+# Container images often set this, and each tool would then parse all its sources at every start.
+unexport PYTHONDONTWRITEBYTECODE
+
 COMPILE_BEHIND = $(BIN)/python -m tools.compiled background
 
 # Earlier versions put compiled modules next to their sources, where Python prefers them even if they are outdated.
@@ -75,7 +78,7 @@ lint: $(VENV)/dev.stamp
 
 types: $(VENV)/dev.stamp
 	$(BIN)/mypy
-	$(BIN)/mypy --platform darwin --no-warn-unreachable --cache-dir .mypy_cache/darwin $$(grep -Rl 'sys\.platform' actcd --include='*.py')
+	$(BIN)/mypy --platform darwin --no-warn-unreachable --cache-dir .mypy_cache/darwin $$(grep -Rl 'if .*sys\.platform' actcd --include='*.py')
 
 proto: $(VENV)/dev.stamp
 	$(BIN)/python tools/genproto.py

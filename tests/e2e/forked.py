@@ -11,17 +11,26 @@ import subprocess
 import sys
 from contextlib import suppress
 from multiprocessing.connection import wait
+from pathlib import Path
 from signal import SIGKILL
+from tempfile import TemporaryDirectory
 from threading import Lock
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
-    from pathlib import Path
 
 SERVER: Final = multiprocessing.get_context("forkserver")
 """One fork server for each test process. It has no threads, and ends with the test process."""
-SERVER.set_forkserver_preload(["actcd.daemon.process.run", "actcd.cli.commands.main", __name__])
+SERVER.set_forkserver_preload(
+    [
+        "actcd.daemon.process.run",
+        "actcd.cli.commands.main",
+        "actcd.cli.commands.grpc_proxy",
+        "actcd.cli.tools.programs",
+        __name__,
+    ]
+)
 
 
 def loading(environment: Mapping[str, str]) -> dict[str, str]:
@@ -43,10 +52,12 @@ def may_fork(environment: Mapping[str, str]) -> bool:
 class ForkedProcess:
     """The part of subprocess.Popen that tests need, for a process that runs `python -m actcd`."""
 
-    def __init__(self, arguments: Sequence[str], environment: Mapping[str, str], log: Path) -> None:
-        """Start the process. Its output is appended to *log*."""
+    def __init__(
+        self, arguments: Sequence[str], environment: Mapping[str, str], log: Path, errors: Path | None = None
+    ) -> None:
+        """Start the process. Its output is appended to *log*, its standard error to *errors* if that is given."""
         log.touch()
-        self._process = SERVER.Process(target=run, args=(arguments, dict(environment), log), daemon=True)
+        self._process = SERVER.Process(target=run, args=(arguments, dict(environment), log, errors or log), daemon=True)
         self._process.start()
         self._lock = Lock()
         assert self._process.pid is not None, "it was started"
@@ -81,14 +92,25 @@ class ForkedProcess:
         self.send_signal(SIGKILL)
 
 
-def run(arguments: Sequence[str], environment: Mapping[str, str], log: Path) -> None:
+def run_command(arguments: Sequence[str], environment: Mapping[str, str]) -> subprocess.CompletedProcess[str]:
+    """Run a command of actcd in a fork, and return its exit code and output."""
+    with TemporaryDirectory() as folder:
+        output, errors = Path(folder, "output"), Path(folder, "errors")
+        process = ForkedProcess(arguments, environment, output, errors)
+        try:
+            return subprocess.CompletedProcess(arguments, process.wait(60.0), output.read_text(), errors.read_text())
+        finally:
+            process.kill()
+
+
+def run(arguments: Sequence[str], environment: Mapping[str, str], log: Path, errors: Path) -> None:
     """Run the program actcd in the forked process."""
     from actcd.cli.__main__ import main  # load actcd in the forked process only
 
     os.environ.clear()
     os.environ.update(environment)
-    with log.open("ab") as output:
-        for descriptor in (sys.stdout.fileno(), sys.stderr.fileno()):
-            os.dup2(output.fileno(), descriptor)
+    for path, stream in ((log, sys.stdout), (errors, sys.stderr)):
+        with path.open("ab") as output:
+            os.dup2(output.fileno(), stream.fileno())
     sys.argv = ["actcd", *arguments]
     main()

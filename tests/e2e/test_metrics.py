@@ -159,7 +159,8 @@ def members(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Server]]:
 def test_a_rule_finds_its_metrics(members: list[Server], rule: str) -> None:
     """Every member has the metrics and labels that the rule selects, in the format that Prometheus requests."""
     for member in members:
-        wait_for(lambda member=member: missing(member, rule) == [], 20.0, f"all of it: {missing(member, rule)}")
+        if absent := missing(member, rule):
+            wait_for(lambda member=member: missing(member, rule) == [], 20.0, f"the member has {absent}")
 
 
 def test_calls_are_counted(members: list[Server]) -> None:
@@ -176,10 +177,7 @@ def puts_applied(server: Server) -> float:
 
 def missing(server: Server, rule: str) -> list[str]:
     """Return the selectors of *rule* without a matching sample."""
-    text = page(server.client_port, **PROMETHEUS).body.decode()
-    # The parser adds _total to the names of families that it knows to be counters; Prometheus does not.
-    untyped = "\n".join(line for line in text.splitlines() if not line.startswith("#")) + "\n"
-    samples = [sample for family in text_string_to_metric_families(untyped) for sample in family.samples]
+    samples = samples_of(server, *(name for name, _ in RULES[rule]))
     return [
         f"{name}{matchers}"
         for name, matchers in RULES[rule]
@@ -193,12 +191,18 @@ def missing(server: Server, rule: str) -> list[str]:
 
 def value(server: Server, name: str, **labels: str) -> float:
     """Return one sample."""
-    text = page(server.client_port).body.decode()
-    for family in text_string_to_metric_families(text):
-        for sample in family.samples:
-            if sample.name == name and labels.items() <= sample.labels.items():
-                return float(sample.value)
+    for sample in samples_of(server, name):
+        if sample.name == name and labels.items() <= sample.labels.items():
+            return float(sample.value)
     raise AssertionError((name, labels))
+
+
+def samples_of(server: Server, *prefixes: str):
+    """Return the samples whose names have one of the *prefixes*. Parsing the whole page is slow."""
+    lines = page(server.client_port, **PROMETHEUS).body.decode().splitlines()
+    # Without the lines of types, the parser does not add _total to the names of counters. Nor does Prometheus.
+    text = "".join(f"{line}\n" for line in lines if line.startswith(prefixes))
+    return [sample for family in text_string_to_metric_families(text) for sample in family.samples]
 
 
 def test_counters_grow_as_in_etcd(etcd: Server, subject: Server) -> None:

@@ -45,6 +45,7 @@ from actcd.proto.rpc_pb2 import (
 from actcd.storage.bbolt.pages import TRAILER_SIZE_BYTES
 from actcd.storage.bbolt.reader import BoltFile
 from tests.e2e.client import CALL_TIMEOUT_S, CHANNEL_OPTIONS, Stubs, connect, stubs
+from tests.e2e.forked import run_command
 from tests.e2e.harness import (
     ROOT,
     SHORT_TIMEOUTS,
@@ -74,7 +75,7 @@ MAKERS: Final = ("actcd", "etcd")
 
 def run_actcd(*arguments: str, **variables: str) -> subprocess.CompletedProcess[str]:
     """Run a command of actcd. The caller checks the return code."""
-    return _run([sys.executable, "-m", "actcd", *arguments], **variables)
+    return run_command(arguments, variables)
 
 
 def run_etcdutl(*arguments: str) -> subprocess.CompletedProcess[str]:
@@ -82,8 +83,8 @@ def run_etcdutl(*arguments: str) -> subprocess.CompletedProcess[str]:
     return _run([etcd_tool("etcdutl"), *arguments])
 
 
-def _run(command: list[str], **variables: str) -> subprocess.CompletedProcess[str]:
-    environment = {"PATH": os.environ["PATH"], **variables}
+def _run(command: list[str]) -> subprocess.CompletedProcess[str]:
+    environment = {"PATH": os.environ["PATH"]}
     return subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True, timeout=60.0, check=False)
 
 

@@ -26,20 +26,25 @@ COMPILE_TIMEOUT_S = 900
 PIP = [sys.executable, "-m", "pip", "--quiet", "--disable-pip-version-check"]
 
 
-def install(folder: Path, environment: Mapping[str, str], source: str = str(ROOT)) -> Path:
+def install(
+    folder: Path, environment: Mapping[str, str], source: str = str(ROOT), *, is_isolated: bool = False
+) -> Path:
     """Build a wheel of *source* and install it below *folder*; pip rejects wheels for other Pythons.
 
-    It is built as for a new user, with packages that pip fetches for it. Only the first build of the same sources
-    compiles them.
+    An isolated build fetches its own tools, as for a new user. The others use the same versions from this environment,
+    which is several times faster. Only the first build of the same sources compiles them.
     """
     fetch = [*PIP, "download", "--no-deps", "--dest", str(folder / "fetched"), "hatchling"]
-    if subprocess.run(fetch, check=False).returncode:
+    if is_isolated and subprocess.run(fetch, check=False).returncode:
         pytest.skip("pip can fetch nothing here")
     make = [*PIP, "wheel", "--no-cache-dir", "--no-deps", "--wheel-dir", str(folder), source]
+    make += [] if is_isolated else ["--no-build-isolation"]
     plain = {name: value for name, value in os.environ.items() if name != "ACTCD_PURE"}
-    subprocess.run(make, env={**plain, **environment}, check=True)
+    subprocess.run(make, env={**plain, "PIP_COMPILE": "0", **environment}, check=True)
     (wheel,) = folder.glob("*.whl")
-    subprocess.run([*PIP, "install", "--no-deps", "--target", str(folder / "site"), str(wheel)], check=True)
+    subprocess.run(
+        [*PIP, "install", "--no-compile", "--no-deps", "--target", str(folder / "site"), str(wheel)], check=True
+    )
     return wheel
 
 
@@ -78,7 +83,7 @@ def modules_compiled(folder: Path, *environment: str) -> int:
 @pytest.mark.parametrize("source", [checkout, sdist, git_url])
 def test_every_installation_is_compiled(source: Callable[[Path], str], tmp_path: Path) -> None:
     """From any source, actcd is compiled. It runs as plain Python if ACTCD_PURE is set or a file was edited."""
-    wheel = install(tmp_path, {}, source(tmp_path))
+    wheel = install(tmp_path, {}, source(tmp_path), is_isolated=source is sdist)
     assert "-none-any" not in wheel.name
     assert modules_compiled(tmp_path) == len(sources())
     assert modules_compiled(tmp_path, "ACTCD_PURE=1") == 0

@@ -43,10 +43,11 @@ def test_messages_of_the_same_name_do_not_conflict(tmp_path: Path, program: str)
     assert done.returncode == 0, done.stderr.decode()
 
 
-@pytest.mark.parametrize("name", ["core", "config", "services", "proto", "storage"])
-def test_packages_of_applications_are_not_shadowed(tmp_path: Path, name: str) -> None:
-    """An application with a package of this name can embed a node and still import its own package."""
-    (tmp_path / name).mkdir()
-    (tmp_path / name / "__init__.py").write_text("MINE = True\n")
-    program = f"import {name}; from actcd import Node; assert {name}.MINE, Node"
+def test_packages_of_applications_are_not_shadowed(tmp_path: Path) -> None:
+    """An application with packages of these names can embed a node and still import its own packages."""
+    names = "core, config, services, proto, storage"
+    for name in names.split(", "):
+        (tmp_path / name).mkdir()
+        (tmp_path / name / "__init__.py").write_text("MINE = True\n")
+    program = f"import {names}; from actcd import Node; assert all(each.MINE for each in ({names})), Node"
     subprocess.run([sys.executable, "-c", program], cwd=tmp_path, check=True)
