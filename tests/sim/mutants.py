@@ -257,6 +257,7 @@ class HastyFileSystem(SimFileSystem):
             for name in self.list(new.parent):
                 if name.endswith(".snap") and name != new.name:
                     self.remove(new.parent / name)
+                    self._fuse.light(0)  # random crashes rarely hit this moment
 
 
 class SlowSnapshotFileSystem(SimFileSystem):
@@ -309,6 +310,9 @@ NONE = Mutant((), {})
 SHORT_LOGS = {"members": 3, "clients": 6, "think_s": 0.02, "catch_up_entries": 5, "changes_members": False}
 """Members that are away for a moment get a snapshot."""
 
+RESPONSIVE = {"authenticates": False, "drop_rate": 0.0, "latency_s": 0.003, "sync_s": 0.003, "check_s": 0.1}
+"""Clients make progress whenever there is a leader, whatever the seed is."""
+
 PLANTS = {
     "acknowledge-before-sync": Mutant((("power", 0.3), ("all_down", 0.2)), {}, WalActor, AcknowledgeBeforeSync),
     "read-without-quorum": Mutant(
@@ -354,13 +358,24 @@ PLANTS = {
         ServeActor,
         HeaderOfTheNewest,
     ),
-    "keep-writes-without-leader": Mutant((), {"members": 3, "changes_members": False}, ServeActor, KeepWrites),
+    "keep-writes-without-leader": Mutant(
+        (), {"members": 3, "clients": 2, "think_s": 0.5, "changes_members": False}, ServeActor, KeepWrites
+    ),
     "refuse-nothing": Mutant(
         (("full_disk", 1.0),),
         {"members": 1, "clients": 12, "think_s": 0.01, "changes_members": False, "segment_size_bytes": 65536},
         files=BoundlessFileSystem,
     ),
     "old-snapshot-first": Mutant(
-        (("kill", 0.6),), {"max_snapshots": 1, "max_wals": 1, "snapshot_count": 10}, files=HastyFileSystem
+        (),
+        {
+            **SHORT_LOGS,
+            **RESPONSIVE,
+            "segment_size_bytes": 4096,
+            "max_snapshots": 1,
+            "max_wals": 1,
+            "snapshot_count": 10,
+        },
+        files=HastyFileSystem,
     ),
 }

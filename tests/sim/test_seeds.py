@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+import warnings
 from pathlib import Path
 
 import pytest
@@ -27,15 +28,13 @@ CAUGHT_BY = {
     "hang-at-second-snapshot": 2,
     "header-of-the-newest": 4,
     "keep-received-snapshots": 24,
-    "keep-view": 1,
-    "keep-writes-without-leader": 5,
     "live-keys-last": 7,
-    "old-snapshot-first": 3,
-    "read-without-quorum": 11,
+    "read-without-quorum": 3,
     "refuse-nothing": 2,
     "revive-deleted-keys": 5,
 }
-"""The seed that is tried first, because it has detected the bug.  Changes of the code change the effect of a seed."""
+"""The seed that is tried first, for bugs that not every seed detects.  Changes of the code change the effect of a seed;
+the test then warns with the new one."""
 REPLAYED_SEED = 5
 REGRESSIONS = [
     int(line.split()[0])
@@ -63,11 +62,15 @@ def test_a_fixed_bug_does_not_return(seed: int) -> None:
 
 
 @pytest.mark.long
+@pytest.mark.filterwarnings("default:CAUGHT_BY")
 @pytest.mark.parametrize("plant", sorted(PLANTS))
 def test_detects_a_planted_bug(plant: str) -> None:
     """The simulation is useful only if it detects known bugs."""
-    for seed in (CAUGHT_BY[plant], *range(1, PLANTED_SEEDS_MAX + 1)):
+    first = CAUGHT_BY.get(plant, 1)
+    for seed in dict.fromkeys((first, *range(1, PLANTED_SEEDS_MAX + 1))):
         if run(seed, plant=plant).failure:
+            if seed != first:
+                warnings.warn(f'CAUGHT_BY is outdated, which costs time; set "{plant}": {seed}', stacklevel=1)
             return
     raise AssertionError(f"{plant} was not caught within {PLANTED_SEEDS_MAX} seeds")
 
