@@ -10,10 +10,11 @@ import asyncio
 import socket
 import threading
 from contextlib import suppress
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple, Self
 
 from actcd.client import Client
 from actcd.net.accepting import accept_connections, cancel_and_wait
+from actcd.override import override
 from actcd.proxy.tcpproxy.tcp_proxy import pass_on
 
 if TYPE_CHECKING:
@@ -51,6 +52,28 @@ class ClientAddress(NamedTuple):
     def connect(self) -> Client:
         """Return an actcd.Client whose calls are recorded under this client's name.  The test has to close it."""
         return Client(self.urls)
+
+
+class RecordedClient(Client, ClientAddress):
+    """A Client with all permissions, and its addresses for other programs.  It connects at its first call."""
+
+    def __new__(cls, address: ClientAddress, _node: Node) -> Self:
+        """Create the tuple of the address."""
+        return tuple.__new__(cls, address)
+
+    def __init__(self, address: ClientAddress, node: Node) -> None:
+        """Use the certificate authority and the user of *node*."""
+        super().__init__(address.urls, ca=node.cacert, user=node.user or None)
+
+    def __reduce__(self) -> tuple[type[ClientAddress], tuple[list[str]]]:
+        """Pass only the addresses to other processes."""
+        return ClientAddress, (self.urls,)
+
+    @property
+    @override
+    def endpoints(self) -> list[str]:
+        """The URLs without their scheme: ``127.0.0.1:PORT``."""
+        return ClientAddress(self.urls).endpoints
 
 
 class ClientAddresses:

@@ -10,7 +10,7 @@ from actcd.cli.client.errors import CallError
 from actcd.core.mvcc.event import EventType
 from actcd.core.mvcc.key_encoding import FROM_KEY
 from actcd.proxy.grpcproxy.namespace import prefix_end
-from actcd.testing.client_address import ClientAddresses
+from actcd.testing.client_address import ClientAddresses, RecordedClient
 from actcd.testing.history.account import Account
 from actcd.testing.history.calls import THE_TEST
 from actcd.testing.history.locks import check_locks
@@ -25,7 +25,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
     from types import TracebackType
 
-    from actcd.testing.client_address import ClientAddress
     from actcd.testing.history.calls import Call
     from actcd.testing.node import Node
 
@@ -45,7 +44,7 @@ class History:
         self._nodes = nodes
         self._recorder = Recorder(nodes[0].clock)
         self._began_s = self._recorder.clock.monotonic_s()
-        self._has_names = False
+        self._clients: list[RecordedClient] = []
         self._is_over = False
         for node in nodes:
             node.observe(NodeRecorder(self._recorder, node.name))
@@ -55,12 +54,14 @@ class History:
         self._addresses = ClientAddresses(self._recorder.names)
 
     def end(self) -> None:
-        """Stop recording, and close the connections to the addresses of client().  Repeated calls have no effect."""
+        """Stop recording, and close the clients and addresses of client().  Repeated calls have no effect."""
         if not self._is_over:
             self._settle()
             self._is_over = True
             for node in self._nodes:
                 node.observe(None)
+            for client in self._clients:
+                client.close()
             self._addresses.close()
 
     def __enter__(self) -> Self:
@@ -71,14 +72,15 @@ class History:
     ) -> None:
         self.end()
 
-    def client(self, name: str) -> ClientAddress:
-        """Return addresses of the nodes for one client, which is recorded as *name*.
+    def client(self, name: str) -> RecordedClient:
+        """Return a Client whose calls are recorded as those of *name*, as are all calls to its `endpoint` or `urls`.
 
-        Without such addresses, each connection counts as a client.
+        At the nodes' own addresses, each connection counts as a client.
         """
         assert not self._is_over, "the recording is over"
-        self._has_names = True
-        return self._addresses.open(name, self._nodes)
+        client = RecordedClient(self._addresses.open(name, self._nodes), self._nodes[0])
+        self._clients.append(client)
+        return client
 
     @property
     def calls(self) -> list[Call]:
@@ -113,7 +115,7 @@ class History:
             self._settle()
         account = self._account()
         _check_substance(account, [raw(prefix) for prefix in prefixes if prefix])
-        if tells_apart and not self._has_names and len({call.client for call in account.calls}) == 1:
+        if tells_apart and not self._clients and len({call.client for call in account.calls}) == 1:
             raise UndecidedError("all calls came by one connection: give each client an address by client(NAME)")
         try:
             check(account)

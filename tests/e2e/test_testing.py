@@ -345,4 +345,7 @@ def test_a_cluster_has_a_client_and_so_has_a_recording():
             cluster.client.put("a", "b")
         with cluster.record() as history, history.client("ann").connect() as ann:
             ann.put("a", "c")
-        assert [call.client for call in history.calls if call.method.endswith("/Put")] == ["ann"]
+            bob = history.client("bob")
+            bob.put("b", bob.count(prefix="a"))
+        assert bob.is_closed
+        assert [call.client for call in history.calls if call.method.endswith("/Put")] == ["ann", "bob"]
