@@ -3,17 +3,21 @@
 The hub (core/mvcc/watch_hub.py) decides which watcher receives which events. This actor passes the changes to it, and
 sends the resulting frames, one message per listener. Watchers that are behind catch up in rounds between other
 messages, so that they do not delay the others.
+
+Batched streams, such as that of the archive, have a second hub, which is notified at most once in BATCH_S. A write then
+costs them no message, and wakes none of their threads.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, final
+from typing import TYPE_CHECKING, Final, final
 
 from actcd.actors.messages.apply import ObserveAuth, ObserveChanges
 from actcd.actors.messages.common import Tick
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.serve import AuthUpdate, TokensUsed, WatchFrames
 from actcd.actors.messages.watch import (
+    FlushBatch,
     Restored,
     RevisionsApplied,
     StreamBlocked,
@@ -23,6 +27,7 @@ from actcd.actors.messages.watch import (
     WatchRequestReceived,
 )
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
+from actcd.actors.runtime.address import Delivery
 from actcd.core.auth.permissions import READ
 from actcd.core.auth.rules import NO_RULES, AuthInfo, AuthRules
 from actcd.core.errors import EtcdError
@@ -34,11 +39,11 @@ from actcd.proto.rpc_pb2 import WatchRequest
 from actcd.services.errors import go_text, status_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Callable, Iterable, Sequence
     from random import Random
 
     from actcd.actors.messages.apply import ApplyMessage
-    from actcd.actors.runtime.address import Address
+    from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.apply.header import ResponseHeaders
     from actcd.core.clock import Clock
     from actcd.core.mvcc.event import RevisionEvents
@@ -53,16 +58,23 @@ WATCHERS_PER_ROUND_MAX = 512
 HISTORY_BYTES_MAX = 4 << 20
 """Maximum size of the history that is read for one round, which limits memory use with large values."""
 
+BATCH_S: Final = 0.05
+"""Longest delay of the events of a batched stream."""
+
+
+class _BatchDue:
+    """Sent to the actor itself, BATCH_S after a batch."""
+
 
 class _CatchUp:
     """Sent to the actor itself: run one catch-up round."""
 
 
 @final
-class WatchActor(NodeActor[WatchMessage | _CatchUp]):
+class WatchActor(NodeActor[WatchMessage | _CatchUp | _BatchDue]):
     """Manages all watchers of this member.
 
-    Owns: the hub. Tells: ServeActors (frames). Fails when: there is a gap between events.
+    Owns: the hubs. Tells: ServeActors (frames). Fails when: there is a gap between events.
     """
 
     def __init__(
@@ -74,6 +86,7 @@ class WatchActor(NodeActor[WatchMessage | _CatchUp]):
         progress_interval_s: float,
         random: Random,
         clock: Clock,
+        later: Callable[[float, AnyDelivery], None],
         apply: Address[ApplyMessage],
     ) -> None:
         """Each stream's progress interval is *progress_interval_s* plus up to 10 %, which spreads notifications."""
@@ -83,8 +96,15 @@ class WatchActor(NodeActor[WatchMessage | _CatchUp]):
         self._progress_interval_s = progress_interval_s
         self._random = random
         self._clock = clock
+        self._later = later
         self._apply = apply
         self._hub: WatchHub  # created when the start revision is known
+        self._batch_hub: WatchHub
+        self._batched: set[StreamId] = set()
+        self._batch: list[RevisionEvents] = []
+        """Revisions of which the hub of batched streams was not notified yet."""
+        self._is_batching = False
+        """Whether a _BatchDue is scheduled."""
         self._listeners: dict[StreamId, Address[WatchFrames]] = {}
         self._catching_up = False
         self._changed: RevisionsApplied | None = None
@@ -100,66 +120,96 @@ class WatchActor(NodeActor[WatchMessage | _CatchUp]):
         self._apply.tell(ObserveAuth(self.actor_ref))
 
     @override
-    def handle(self, message: WatchMessage | _CatchUp) -> None:
+    def handle(self, message: WatchMessage | _CatchUp | _BatchDue) -> None:
         if self._changed is None:
             if isinstance(message, RevisionsApplied):
                 self._begin(message)
             return
-        hub = self._hub
         match message:
             case RevisionsApplied():
                 self._changed = message
                 if message.revisions:
-                    self._send_events(message.revisions)
+                    self._send_events(self._hub, message.revisions)
+                    if self._batched:
+                        self._batch.extend(message.revisions)
+                        if not self._is_batching:
+                            self._next_batch()
+            case _BatchDue():
+                self._next_batch()
+            case FlushBatch():
+                self._send_batch()
+                message.after.send()
             case Restored():
+                self._send_batch()
                 self._changed = RevisionsApplied((), message.view, message.term)
-                hub.restored(message.view.revision)
+                for hub in self._hubs():
+                    hub.restored(message.view.revision)
             case WatchRequestReceived():
                 started_s = self._clock.monotonic_s()
                 self._request(message)
                 self._control_times.observe(self._clock.monotonic_s() - started_s)
             case _CatchUp():
                 self._catching_up = False
-                self._send(hub.catch_up(ViewHistory(self._changed.view), watchers_max=WATCHERS_PER_ROUND_MAX))
+                for hub in self._hubs():
+                    self._send(hub.catch_up(ViewHistory(self._changed.view), watchers_max=WATCHERS_PER_ROUND_MAX))
             case AuthUpdate():
                 self._rules = message.rules
-                self._send(hub.cancel_where(self._why_not))
+                for hub in self._hubs():
+                    self._send(hub.cancel_where(self._why_not))
             case TokensUsed():
                 pass  # for listeners
             case StreamBlocked():
-                hub.blocked(message.stream)
+                self._hub_of(message.stream).blocked(message.stream)
             case StreamDrained():
-                hub.drained(message.stream)
+                self._hub_of(message.stream).drained(message.stream)
             case StreamClosed():
                 self._listeners.pop(message.stream, None)
-                hub.close_stream(message.stream)
+                self._hub_of(message.stream).close_stream(message.stream)
+                self._batched.discard(message.stream)
             case Tick():
                 started_s = self._clock.monotonic_s()
-                if self._send(hub.tick(message.now_s)):
+                if self._send(self._hub.tick(message.now_s) + self._batch_hub.tick(message.now_s)):
                     self._progress_times.observe(self._clock.monotonic_s() - started_s)
             case Collect():
                 message.reply_to.tell(Collected(message.round, self._samples()))
-        if hub.unsynced_count and not self._catching_up:
+        if (self._hub.unsynced_count or self._batch_hub.unsynced_count) and not self._catching_up:
             self._catching_up = True
             self.actor_ref.tell(_CatchUp())
 
-    def _send_events(self, revisions: Sequence[RevisionEvents]) -> None:
-        before, started_s = self._hub.event_count, self._clock.monotonic_s()
-        self._send(self._hub.notify(revisions))
-        sent = self._hub.event_count - before
+    def _hubs(self) -> list[WatchHub]:
+        return [self._hub, self._batch_hub]
+
+    def _hub_of(self, stream: StreamId) -> WatchHub:
+        return self._batch_hub if stream in self._batched else self._hub
+
+    def _next_batch(self) -> None:
+        """Send the batch, and schedule the next one. After an empty batch, the next change is sent immediately."""
+        self._is_batching = bool(self._batch)
+        if self._is_batching:
+            self._send_batch()
+            self._later(BATCH_S, Delivery(self.actor_ref, _BatchDue()))
+
+    def _send_batch(self) -> None:
+        batch, self._batch = self._batch, []
+        self._send_events(self._batch_hub, batch)
+
+    def _send_events(self, hub: WatchHub, revisions: Sequence[RevisionEvents]) -> None:
+        before, started_s = hub.event_count, self._clock.monotonic_s()
+        self._send(hub.notify(revisions))
+        sent = hub.event_count - before
         if sent:
             took_s = self._clock.monotonic_s() - started_s
             self._event_times.observe(took_s)
             self._per_event_times.observe(took_s / sent)
 
     def _samples(self) -> list[Sample]:
-        hub = self._hub
-        watchers = hub.watcher_count
+        hubs = self._hubs()
+        watchers = sum(hub.watcher_count for hub in hubs)
         return [
-            Sample("etcd_debugging_mvcc_watch_stream_total", hub.stream_count),
+            Sample("etcd_debugging_mvcc_watch_stream_total", sum(hub.stream_count for hub in hubs)),
             Sample("etcd_debugging_mvcc_watcher_total", watchers),
-            Sample("etcd_debugging_mvcc_slow_watcher_total", watchers - hub.synced_count),
-            Sample("etcd_debugging_mvcc_events_total", hub.event_count),
+            Sample("etcd_debugging_mvcc_slow_watcher_total", watchers - sum(hub.synced_count for hub in hubs)),
+            Sample("etcd_debugging_mvcc_events_total", sum(hub.event_count for hub in hubs)),
             *(
                 Sample(family, times.distribution())
                 for family, times in (
@@ -179,9 +229,10 @@ class WatchActor(NodeActor[WatchMessage | _CatchUp]):
     def _begin(self, first: RevisionsApplied) -> None:
         assert not first.revisions, first.view.revision
         self._changed = first
-        self._hub = WatchHub(
-            header=self._header, fragment_size_bytes=self._fragment_size_bytes, revision=first.view.revision
-        )
+        self._hub, self._batch_hub = self._new_hub(first.view.revision), self._new_hub(first.view.revision)
+
+    def _new_hub(self, revision: int) -> WatchHub:
+        return WatchHub(header=self._header, fragment_size_bytes=self._fragment_size_bytes, revision=revision)
 
     def _header(self, revision: int) -> bytes:
         assert self._changed is not None
@@ -189,10 +240,16 @@ class WatchActor(NodeActor[WatchMessage | _CatchUp]):
 
     def _request(self, asked: WatchRequestReceived) -> None:
         stream = asked.stream
+        if asked.is_batched:
+            self._send_batch()
+            if not self._batched:  # the hub is not notified while it has no streams
+                self._batch_hub.restored(self._hub.revision)
+            self._batched.add(stream)
+        hub = self._hub_of(stream)
         if stream not in self._listeners:
             self._listeners[stream] = asked.listener
             jitter = 1.0 + self._random.random() / 10
-            self._hub.open_stream(
+            hub.open_stream(
                 stream, now_s=self._clock.monotonic_s(), progress_interval_s=self._progress_interval_s * jitter
             )
         request = WatchRequest.FromString(asked.request)
@@ -204,13 +261,13 @@ class WatchActor(NodeActor[WatchMessage | _CatchUp]):
                 # The rules may have changed since the listener checked them.
                 refusal = asked.refusal or why_not(self._rules, asked.user, create.key or b"\x00", create.range_end)
                 if refusal and create.start_revision >= 0:
-                    self._send(self._hub.refuse(stream, refusal))
+                    self._send(hub.refuse(stream, refusal))
                 else:
-                    self._send(self._hub.create(stream, create, history))
+                    self._send(hub.create(stream, create, history))
             case "cancel_request":
-                self._send(self._hub.cancel(stream, request.cancel_request.watch_id))
+                self._send(hub.cancel(stream, request.cancel_request.watch_id))
             case "progress_request":
-                self._send(self._hub.request_progress(stream, history))
+                self._send(hub.request_progress(stream, history))
             case _:
                 pass  # etcd ignores unknown requests
 

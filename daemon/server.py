@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Protocol
 from actcd.actors.corruption import CorruptionError
 from actcd.actors.messages.membership import StepDown
 from actcd.actors.messages.serve import Drain, StartServing
+from actcd.actors.messages.watch import FlushBatch
 from actcd.actors.runtime.address import Delivery
 from actcd.config.effective import effective_config
 from actcd.config.validation import validate_bootstrap
@@ -358,6 +359,11 @@ def stop_extensions(node: MemberActors, *, patient: bool) -> None:
         from actcd.actors.extensions.supervisor import STOP_TIMEOUT_S  # only needed with extensions
         from actcd.actors.messages.extension import StopExtensions  # only needed with extensions
 
+        if patient:  # the archive receives the last changes
+            flushed = unresolved()
+            node.watch.tell(FlushBatch(Delivery(FutureRef(flushed), None)))
+            with suppress(FutureTimeoutError):
+                flushed.result(timeout=1.0)
         stopped = unresolved()
         node.extensions.tell(StopExtensions(Delivery(FutureRef(stopped), None)))
         with suppress(FutureTimeoutError):

@@ -14,7 +14,6 @@ import socket
 import subprocess
 import sys
 import threading
-import time
 from contextlib import suppress
 from dataclasses import dataclass
 from multiprocessing.connection import Connection
@@ -36,10 +35,8 @@ STOP_S: Final = 2.0
 """Time for the last changes when the member stops. The process goes on alone if it needs longer."""
 AGAIN_S: Final = 60.0
 """Pause after an archive was refused, for example because it is that of another cluster."""
-GATHER_S: Final = 0.02
-"""Pause in which small responses of the watch accumulate. Waking this thread and the process for each put would slow
-down the member."""
-_SMALL_BYTES: Final = 16 << 10
+BATCHED_EVERY_S_MIN: Final = 0.2
+"""Shorter intervals leave no time for the delay of a batched watch."""
 
 
 class Flush:
@@ -102,8 +99,6 @@ class ArchiveActor(ExtensionActor):
     def handle(self, message: object) -> None:
         match message:
             case StreamMessage(token=token) if token in self._tokens:
-                if not self._outbox and len(message.message) < _SMALL_BYTES:
-                    time.sleep(min(GATHER_S, self._options.every_s / 10))
                 self._send(Answer(self._tokens[token], message.message))
             case StreamEnded(token=token) if token in self._tokens:
                 self._streams.pop(self._tokens[token], None)
@@ -174,7 +169,7 @@ class ArchiveActor(ExtensionActor):
                 token = self.node.call(message.method, request.FromString(message.request), response)
                 self._tokens[token] = message.token
             case Open():
-                token = self.node.open_stream(message.method)
+                token = self.node.open_stream(message.method, batched=self._options.every_s >= BATCHED_EVERY_S_MIN)
                 self._tokens[token] = message.token
                 self._streams[message.token] = token
                 self.node.send(token, message.request, last=message.last)

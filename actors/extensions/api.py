@@ -275,10 +275,13 @@ class NodeApi:
         self.send(token, SnapshotRequest().SerializeToString(), last=True)
         return token
 
-    def open_stream(self, method: str, *, caller: Caller | None = None) -> int:
-        """Call a streaming method of the API. StreamMessages arrive until StreamEnded or `close`."""
+    def open_stream(self, method: str, *, caller: Caller | None = None, batched: bool = False) -> int:
+        """Call a streaming method of the API. StreamMessages arrive until StreamEnded or `close`.
+
+        The events of a *batched* Watch accumulate for up to 50 ms, which costs a busy member much less.
+        """
         _check_method(method)
-        return self._open(method, _said, caller)
+        return self._open(method, _said, caller, batched=batched)
 
     def send(self, token: int, message: bytes, *, last: bool = False) -> None:
         """Send a message on a stream. *last*: no more will follow. Messages on a stream that has ended are dropped."""
@@ -367,12 +370,19 @@ class NodeApi:
         self._calls += 1
         return self._token()
 
-    def _open(self, method: str, wrap: Callable[[int, bytes | Status], object], caller: Caller | None = None) -> int:
+    def _open(
+        self,
+        method: str,
+        wrap: Callable[[int, bytes | Status], object],
+        caller: Caller | None = None,
+        *,
+        batched: bool = False,
+    ) -> int:
         if len(self._streams) >= STREAMS_MAX:
             raise TooManyRequests
         token = self._token()
         self._streams.add(token)
-        self._supervisor.tell(OpenStream(self._life, token, method, partial(wrap, token), caller))
+        self._supervisor.tell(OpenStream(self._life, token, method, partial(wrap, token), caller, batched))
         return token
 
     def _answer(self, ticket: int, answer: Callable[[Call | HttpResponder], None]) -> None:

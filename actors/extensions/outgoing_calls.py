@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from actcd.actors.extensions.dispatcher import ExtensionDispatcher, TrackedMessage
 from actcd.actors.extensions.inprocess import InProcessCall, InProcessStream
+from actcd.actors.messages.watch import BATCHED
 from actcd.net.rpc import Code, Routes, Status
 
 if TYPE_CHECKING:
@@ -50,6 +51,8 @@ class OutgoingCalls:
             then(unknown(message.method))
             return
         stream = self._streams[token] = InProcessStream(message.method, then, message.caller)
+        if message.is_batched:
+            stream.metadata = {**stream.metadata, BATCHED: ()}
         stream.open(method(stream))
 
     def send(self, message: SendToStream) -> None:

@@ -216,6 +216,7 @@ class OpenStream(NamedTuple):
     method: str
     wrap: Callable[[bytes | Status], object]
     caller: Caller | None = None
+    is_batched: bool = False
 
 
 class GatherMetrics(NamedTuple):

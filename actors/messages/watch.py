@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.actors.messages.common import Tick
 from actcd.actors.messages.metrics import Collect
@@ -12,11 +12,14 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from actcd.actors.messages.serve import WatchFrames
-    from actcd.actors.runtime.address import Address
+    from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.mvcc.event import RevisionEvents
     from actcd.core.mvcc.view import View
     from actcd.core.mvcc.watch_streams import StreamId
     from actcd.core.types import Term
+
+BATCHED: Final = "actcd-batched"
+"""Name of the metadata with which a watch stream asks for batches."""
 
 
 class RevisionsApplied(NamedTuple):
@@ -44,6 +47,14 @@ class WatchRequestReceived(NamedTuple):
     """The client's user; None while auth is disabled."""
     refusal: str = ""
     """The reason to reject a create request."""
+    is_batched: bool = False
+    """Whether the stream accepts a short delay, in which its events accumulate."""
+
+
+class FlushBatch(NamedTuple):
+    """Send the accumulated events of batched streams now, and then *after*."""
+
+    after: AnyDelivery
 
 
 class StreamClosed(NamedTuple):
@@ -72,6 +83,7 @@ WatchMessage = (
     | RevisionsApplied
     | Restored
     | WatchRequestReceived
+    | FlushBatch
     | StreamClosed
     | StreamBlocked
     | StreamDrained

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from actcd.actors.messages.watch import StreamBlocked, StreamClosed, StreamDrained, WatchRequestReceived
+from actcd.actors.messages.watch import BATCHED, StreamBlocked, StreamClosed, StreamDrained, WatchRequestReceived
 from actcd.core.mvcc.watch_streams import StreamId
 from actcd.core.request_id import OWNERS_MAX
 
@@ -41,7 +41,9 @@ class WatchStreams:
 
     def request(self, number: StreamId, request: bytes, user: str | None = None, refusal: str = "") -> None:
         """Forward a valid WatchRequest to WatchActor."""
-        self._watch.tell(WatchRequestReceived(self._listener, number, request, user, refusal))
+        stream = self._streams.get(number)
+        is_batched = stream is not None and BATCHED in stream.metadata
+        self._watch.tell(WatchRequestReceived(self._listener, number, request, user, refusal, is_batched))
 
     def drained(self, number: StreamId) -> None:
         """Resume the stream's watchers if they were paused."""

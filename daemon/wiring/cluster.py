@@ -114,6 +114,7 @@ def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
         progress_interval_s=max(config.features.watch_progress_notify_interval_s, 0.1),
         random=Random(),
         clock=env.clock,
+        later=env.ticker.after,
         apply=storage.apply,
     )
     lease = wiring.spawn(

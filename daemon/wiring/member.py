@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from actcd.actors.messages.membership import MembershipMessage
     from actcd.actors.messages.peer_transport import PeerTransportMessage
     from actcd.actors.messages.serve import ServeMessage
+    from actcd.actors.messages.watch import WatchMessage
     from actcd.actors.runtime.address import Address
     from actcd.config.schema import Config
     from actcd.daemon.bootstrap.storage import BootstrappedServer
@@ -40,6 +41,7 @@ class MemberActors(NamedTuple):
     """Resolved once its data was compared with the others'.  Raises CorruptionError if it differs."""
     extensions: Address[StartExtensions | StopExtensions] | None
     """Supervisor of the extensions; None without any."""
+    watch: Address[WatchMessage]
 
 
 def assemble(
@@ -73,4 +75,6 @@ def assemble(
     )
     clients, inside = spawn_listeners(wiring, storage, refs, supervisor, additions)
     wiring.connect(metrics)
-    return MemberActors(clients, inside, cluster.peers, cluster.membership, published, may_serve, supervisor)
+    return MemberActors(
+        clients, inside, cluster.peers, cluster.membership, published, may_serve, supervisor, cluster.watch
+    )

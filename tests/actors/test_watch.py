@@ -11,12 +11,15 @@ from actcd.actors.messages.apply import ObserveChanges
 from actcd.actors.messages.common import Tick
 from actcd.actors.messages.serve import WatchFrames
 from actcd.actors.messages.watch import (
+    FlushBatch,
+    Restored,
     RevisionsApplied,
     StreamBlocked,
     StreamClosed,
     StreamDrained,
     WatchRequestReceived,
 )
+from actcd.actors.runtime.address import Delivery
 from actcd.actors.watch import WatchActor
 from actcd.core.apply.header import ResponseHeaders
 from actcd.core.mvcc.backend import MemoryBackend
@@ -49,6 +52,7 @@ class Watching:
         self.dispatcher = TestDispatcher()
         self.store = Store.open(MemoryBackend())
         self.apply = Told()
+        self.timers = []
         self.listener, self.other = Told(), Told()
         self.actor = self.dispatcher.spawn(
             WatchActor,
@@ -57,6 +61,7 @@ class Watching:
             progress_interval_s=PROGRESS_S,
             random=Random(1),
             clock=self.dispatcher.clock,
+            later=lambda _, delivery: self.timers.append(delivery.message),
             apply=self.apply,
         )
 
@@ -241,3 +246,35 @@ def test_a_watcher_below_the_compaction_gets_the_compact_revision(watching: Watc
     created, canceled = watching.sent()
     assert created.created
     assert (canceled.canceled, canceled.compact_revision) == (True, 3)
+
+
+def create_batched(watching, stream=ONE, **fields):
+    request = WatchRequest(create_request=WatchCreateRequest(key=b"a", **fields)).SerializeToString()
+    watching.tell(WatchRequestReceived(watching.listener, stream, request, is_batched=True))
+
+
+def test_a_batched_stream_gets_changes_together_and_delays_no_other(watching):
+    watching.tell(watching.write(b"a"))
+    create_batched(watching)
+    watching.create(TWO, watching.other)
+    for _ in range(3):
+        watching.tell(watching.write(b"a"))
+    assert revisions(watching.sent(watching.other, TWO)) == [3, 4, 5]
+    assert revisions(watching.sent()) == [3], "the first change after a pause is not delayed"
+    watching.tell(watching.timers.pop())
+    assert [revisions([each]) for each in watching.sent()] == [[4, 5]]
+    watching.tell(watching.timers.pop())
+    assert not watching.timers
+
+
+def test_a_batched_stream_misses_nothing_when_it_is_blocked_restored_or_reopened(watching):
+    create_batched(watching)
+    for message in (StreamBlocked, StreamDrained):
+        watching.tell(watching.write(b"a"), watching.write(b"a"), message(watching.listener, ONE))
+    watching.tell(watching.write(b"a"), Restored(watching.write(b"a").view, Term(3)))
+    assert revisions(watching.sent()) == [2, 3, 4, 5, 6, 7]
+    watching.tell(watching.write(b"a"), StreamClosed(watching.listener, ONE), watching.write(b"a"))
+    create_batched(watching, TWO, start_revision=8)
+    watching.tell(watching.write(b"a"), FlushBatch(Delivery(watching.other, "flushed")))
+    assert revisions(watching.sent(stream=TWO)) == [8, 9, 10]
+    assert watching.other.take() == ["flushed"]

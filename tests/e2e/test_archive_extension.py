@@ -21,8 +21,8 @@ pytestmark = pytest.mark.e2e
 WAIT_S = 40.0
 
 
-def settings(objects):
-    archive = {"actor": "actcd.extensions.archive:ArchiveActor", "options": {"to": objects.url, "every-s": 0.05}}
+def settings(objects, every_s=0.05):
+    archive = {"actor": "actcd.extensions.archive:ArchiveActor", "options": {"to": objects.url, "every-s": every_s}}
     return {"extensions": [archive, {"actor": "actcd.extensions.console.actor:ConsoleActor"}], "bcrypt-cost": 4}
 
 
@@ -72,3 +72,13 @@ def test_the_log_says_that_the_archive_is_that_of_another_cluster(make_server, t
     server = make_server(settings=settings(objects))
     wait_for(lambda: "is the archive of cluster 7" in server.log_path.read_text(), WAIT_S, "the reason is logged")
     assert [path for path, _ in objects.list()] == ["archive.json"]
+
+
+def test_a_member_that_is_stopped_archives_its_last_batch(make_server, tmp_path):
+    objects = Folder(tmp_path / "archive")
+    server = make_server(settings=settings(objects, every_s=1))
+    wait_for(lambda: Catalog.of(objects.list()).latest() == 1, WAIT_S, "the archive begins")
+    with Client(server.endpoint) as client:
+        revision = max(client.put("a", number) for number in range(5))
+    server.stop()
+    wait_for(lambda: Catalog.of(objects.list()).latest() == revision, WAIT_S, "all changes are archived")
