@@ -7,6 +7,7 @@ killed still reach the archive.
 
 from __future__ import annotations
 
+import gc
 import signal
 import sys
 import threading
@@ -201,4 +202,5 @@ def record(line: Connection) -> None:
 if __name__ == "__main__":
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, signal.SIG_IGN)  # Ctrl-C is also sent to this process, which ends with the member
+    gc.set_threshold(100_000)  # the rows of a segment have no cycles, and are freed before there are so many
     record(Connection(int(sys.argv[1])))

@@ -16,6 +16,7 @@ from actcd.archive.errors import ArchiveError
 from actcd.archive.layout import ClockJump, Compaction, Late, Row
 from actcd.archive.segment_writer import SegmentWriter
 from actcd.core.mvcc.record import encode_key_only
+from actcd.core.tuples import make_tuple
 from actcd.proto.kv_pb2 import Event
 
 if TYPE_CHECKING:
@@ -85,8 +86,7 @@ class Cut(NamedTuple):
         """Return the segment."""
         out = io.BytesIO()
         writer = SegmentWriter(out.write, compact_revision=0, first_revision=self.first_revision)
-        for row in self.rows:
-            writer.add(*row)
+        writer.extend(self.rows)
         for revision, time_ms in self.times:
             writer.add_time(revision, time_ms)
         for jump in self.jumps:
@@ -248,20 +248,18 @@ class Recorder:
         """Return the rows of new events, and their size in memory."""
         rows: list[Row] = []
         size_bytes = revision = sub = 0
+        received, delete = self.received_revision, Event.DELETE
         for event in events:
             kv = event.kv
-            lease = kv.lease
-            if kv.mod_revision == revision:
-                sub += 1
-            else:
-                revision, sub = kv.mod_revision, 0
-            tombstone = event.type == Event.DELETE
+            lease, before, revision = kv.lease, revision, kv.mod_revision
+            sub = sub + 1 if revision == before else 0
+            tombstone = event.type == delete
             data = encode_key_only(kv.key) if tombstone else kv.SerializeToString()
-            if revision <= self.received_revision:
-                if revision == self.received_revision and (tombstone, data) not in self._last_rows:
+            if revision <= received:
+                if revision == received and (tombstone, data) not in self._last_rows:
                     raise OtherHistory(f"revision {revision} of the store is not that of the archive")
                 continue
-            rows.append(Row(revision, sub, tombstone, data))
+            rows.append(make_tuple(Row, (revision, sub, tombstone, data)))
             size_bytes += len(data) + _ROW_SIZE_BYTES
             if lease and lease not in self._leases:
                 if len(self._leases) >= _LEASES_MAX:

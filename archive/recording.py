@@ -34,6 +34,9 @@ if TYPE_CHECKING:
     from actcd.archive.options import Options
     from actcd.archive.source import Source
 
+_STANDBY_TIMEOUT_S = 0.5
+"""For the reads of a writer that stands by. Short, because the lock is not polled meanwhile."""
+
 
 def read_clocks() -> Now:
     """Return the current time."""
@@ -57,7 +60,7 @@ class Recording:
         self._logger = logger
         self._clocks = clocks
         self._stopping = threading.Event()
-        self._lock = WriterLock(objects, options.name, secrets.token_hex(8))
+        self._lock = WriterLock(objects, options.name, secrets.token_hex(8), options.every_s)
         self._session: Shared | None = None
         self._claimed = False
         self._new_timeline = False
@@ -159,13 +162,18 @@ class Recording:
 
     def _wait_for_lock(self) -> bool:
         """Return True when the lock is held, or False when the recording is stopped."""
-        while not self._lock.update(self._clocks().monotonic_ms / 1000):
+        revision = 0
+        while not self._lock.update(self._clocks().monotonic_ms / 1000, revision):
             if self._idle_ms is not None:
                 self._errors.clear()
                 self._logger.info("another writer writes the archive", writer=self._lock.holder)
                 self._idle, self._idle_ms = Status(), None
             if self._stopping.wait(min(self._options.every_s / 2, RENEW_S)):
                 return False
+            try:
+                _, revision = cluster_and_revision(self._source, _STANDBY_TIMEOUT_S)
+            except EtcdError:
+                revision = 0  # without a quorum, this writer would do no better
         return True
 
 

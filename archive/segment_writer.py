@@ -12,28 +12,15 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import google_crc32c
 
-from actcd.archive.layout import (
-    BLOCK_SIZE_BYTES,
-    FORMAT,
-    MAGIC,
-    TRAILER,
-    Block,
-    Checkpoint,
-    ClockJump,
-    Compaction,
-    Late,
-    Lease,
-    Row,
-    codecs,
-    encode_array,
-    encode_list,
-    encode_pairs,
-    encode_rows,
-)
+from actcd.archive import layout
+from actcd.archive.layout import Block, Row, encode_array, encode_list, encode_pairs, encode_rows
 from actcd.core.mvcc.record import key_of
+from actcd.core.tuples import make_tuple
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
+
+    from actcd.archive.layout import Checkpoint, ClockJump, Compaction, Late, Lease
 
 KEYS_BLOCK_SIZE_BYTES = 64 << 10
 """Size of the keys in a block of the index. One is read for each lookup."""
@@ -60,13 +47,13 @@ class SegmentWriter:
         *,
         compact_revision: int,
         first_revision: int | None = None,
-        block_size_bytes: int = BLOCK_SIZE_BYTES,
+        block_size_bytes: int = layout.BLOCK_SIZE_BYTES,
     ) -> None:
         """Begin a segment. *compact_revision* is the source's in a base, and 0 in changes.
 
         *first_revision* is the first one that the segment covers: by default, that of its first row.
         """
-        _, self._compress = codecs()
+        _, self._compress = layout.codecs()
         self._write = write
         self._digest = sha256()
         self._offset = 0
@@ -90,17 +77,23 @@ class SegmentWriter:
         self._jumps: list[ClockJump] = []
         self._compactions: list[Compaction] = []
         self._late: list[Late] = []
-        self._put(MAGIC)
+        self._put(layout.MAGIC)
 
     def add(self, revision: int, sub: int, tombstone: bool, kv: bytes) -> None:
         """Add a row. Raises ValueError if it does not follow the last one."""
-        if (revision, sub) <= self._last:
-            raise ValueError(f"row {revision}/{sub} follows row {self._last[0]}/{self._last[1]}")
-        self._last = revision, sub
-        self._rows.append(Row(revision, sub, tombstone, kv))
-        self._rows_size_bytes += len(kv)
-        if self._rows_size_bytes >= self._block_size_bytes:
-            self._end_rows()
+        self.extend((make_tuple(Row, (revision, sub, tombstone, kv)),))
+
+    def extend(self, rows: Iterable[Row]) -> None:
+        """Add rows. Raises ValueError if one does not follow the last one."""
+        for row in rows:
+            position = row[:2]
+            if position <= self._last:
+                raise ValueError(f"row {row.revision}/{row.sub} follows row {self._last[0]}/{self._last[1]}")
+            self._last = position
+            self._rows.append(row)
+            self._rows_size_bytes += len(row.kv)
+            if self._rows_size_bytes >= self._block_size_bytes:
+                self._end_rows()
 
     def add_bucket(self, name: str, items: Iterable[tuple[bytes, bytes]]) -> None:
         """Add another bucket of etcd with its keys and values."""
@@ -155,7 +148,7 @@ class SegmentWriter:
         times = [self._block(encode_pairs(self._times))] if self._times else []
         leases = [self._block(encode_pairs(sorted(self._leases.items())))] if self._leases else []
         directory = {
-            "format": FORMAT,
+            "format": layout.FORMAT,
             "first_revision": first,
             "last_revision": last,
             "compact_revision": self._compact_revision,
@@ -173,7 +166,7 @@ class SegmentWriter:
         at = self._offset
         data = self._compress(json.dumps(directory, separators=(",", ":")).encode())
         self._put(data)
-        self._put(TRAILER.pack(at, len(data), google_crc32c.value(data)))
+        self._put(layout.TRAILER.pack(at, len(data), google_crc32c.value(data)))
         digest = self._digest.digest()
         self._put(digest)
         return Finished(first, last, self._row_count, self._offset, digest.hex())
@@ -209,10 +202,8 @@ class SegmentWriter:
 
     def _index(self, rows: Sequence[Row], number: int) -> None:
         places = self._places
-        for row in rows:
-            blocks = places.setdefault(key_of(row.kv), [])
-            if not blocks or blocks[-1] != number:
-                blocks.append(number)
+        for key in {key_of(row.kv) for row in rows}:
+            places.setdefault(key, []).append(number)
 
     def _end_keys(self) -> None:
         """Write the part of the index for the blocks of rows since the last part."""

@@ -93,9 +93,11 @@ def _guarded(shared: Shared, job: Callable[[], None]) -> None:
 
 
 def _keep_lock(shared: Shared, lock: WriterLock) -> None:
-    while not shared.ending.wait(1.0):
+    while not shared.ending.wait(min(shared.poll_s, 1.0)):
+        with shared.changed:  # a full buffer stops the watch, and would stop that of another writer, too
+            revision = shared.recorder.received_revision if shared.recorder.has_room else 0
         try:
-            if not lock.update(shared.now_s()):
+            if not lock.update(shared.now_s(), revision):
                 raise LockLost(lock.holder)
         except ObjectsError as error:
             shared.errors.note("lock", error)

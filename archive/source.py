@@ -119,9 +119,9 @@ class _ClientStream:
 # -- requests ----------------------------------------------------------------------------------------------------------
 
 
-def cluster_and_revision(source: Source) -> tuple[int, int]:
+def cluster_and_revision(source: Source, timeout_s: float | None = None) -> tuple[int, int]:
     """Return the id of the cluster, and its current revision."""
-    header = source.call(RANGE, rpc.RangeRequest(key=ALL_KEYS, limit=1, keys_only=True)).header
+    header = source.call(RANGE, rpc.RangeRequest(key=ALL_KEYS, limit=1, keys_only=True), timeout_s).header
     return header.cluster_id, header.revision
 
 

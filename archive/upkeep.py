@@ -69,8 +69,7 @@ def merge(segments: Iterable[Segment], write: Callable[[bytes], object]) -> Fini
     for segment in segments:
         if writer is None:
             writer = SegmentWriter(write, compact_revision=0, first_revision=segment.first_revision)
-        for row in segment.rows():
-            writer.add(*row)
+        writer.extend(segment.rows())
         for revision, time_ms in segment.times:
             last_ms = max(last_ms, time_ms)  # the clocks of two writers may differ
             writer.add_time(revision, last_ms)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from actcd.archive.recorder import OtherHistory
-from actcd.archive.source import is_compacted, watch
+from actcd.archive.source import cluster_and_revision, is_compacted, watch
 from actcd.client.errors import EtcdError, Unavailable
 from actcd.proto.rpc_pb2 import WatchResponse
 
@@ -28,6 +28,10 @@ def probe(shared: Shared) -> None:
         try:
             if is_compacted(shared.source, compacted):
                 compacted = _record_compaction(shared, compacted)
+            if not recorder.has_room:  # the watch, which reports the store's revision, may have ended
+                _, revision = cluster_and_revision(shared.source)
+                with shared.changed:
+                    recorder.store_revision = max(recorder.store_revision, revision)
         except EtcdError as error:
             if shared.ending.is_set():
                 return

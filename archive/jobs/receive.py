@@ -57,7 +57,7 @@ def _take(shared: Shared, response: WatchResponse) -> bool:
         if response.created:
             recorder.connect(revision, shared.clocks())
         had_changes = recorder.has_changes
-        recorder.take(response.events, revision, shared.clocks())
+        recorder.take(response.events[:], revision, shared.clocks())  # a list is iterated faster
         if recorder.has_segment or not had_changes:
             shared.changed.notify_all()
         return not recorder.is_full

@@ -11,10 +11,11 @@ import structlog
 from obstore.store import MemoryStore
 
 from actcd import Client
+from actcd.archive import recorder
 from actcd.archive.catalog import Catalog, Gap
 from actcd.archive.errors import ObjectsError
 from actcd.archive.identity import Refused
-from actcd.archive.jobs import maintain
+from actcd.archive.jobs import maintain, upload
 from actcd.archive.objects import Bucket
 from actcd.archive.options import Options
 from actcd.archive.reading import Archive
@@ -275,3 +276,36 @@ def test_a_writer_without_its_cluster_releases_the_lock(make_server):
         server.kill()
         wait_for(lambda: "writer.json" not in dict(objects.list()), WAIT_S, "the lock is free")
         assert made.status().lag_s > 0
+
+
+def test_an_outage_of_an_hour_and_a_jump_of_the_clock_lose_nothing(make_server, monkeypatch):
+    """The buffer fills up, and the lag keeps growing. Afterwards, the watch continues where it has ended."""
+    monkeypatch.setattr(recorder, "BUFFER_SIZE_BYTES_MAX", 20_000)
+    monkeypatch.setattr(upload, "RETRY_S", 0.01)
+    objects, server, chance, passed_ms, jump_ms = Shelf(), make_server(), random.Random(1), 0, 0
+
+    def clocks():
+        monotonic_ms = passed_ms  # read once: the test changes it on another thread
+        return recorder.Now(BEGAN_MS + monotonic_ms + jump_ms, monotonic_ms)
+
+    with Client(server.endpoint) as client, recording(server, objects, clocks=clocks) as (made, log):
+        reaches(objects, before := client.put("a", "before"))
+        objects.is_down = True
+        for minute in range(60):
+            client.put(f"minute/{minute}", chance.randbytes(2000))
+            if not minute:
+                wait_for(lambda: made.status()[2:4] == (1, before), WAIT_S, "the first change is received")
+            passed_ms += 60_000
+        wait_for(lambda: made.status().lag_revisions == 60, WAIT_S, "the lag includes changes beyond the buffer")
+        assert made.status().lag_s == 3600
+        objects.is_down = False
+        wait_for(lambda: made.status()[:4] == (True, 0, 0, before + 60), WAIT_S, "the archive has caught up")
+
+        for jump_ms in (-600_000, 86_400_000):
+            reaches(objects, client.put("a", jump_ms))
+    times_ms = [Archive(objects).point(before + count).time_ms - BEGAN_MS for count in (61, 62)]
+    assert times_ms == [3_600_000, 90_000_000]
+    assert [event["by_s"] for _, event in log if "clock was changed" in event["event"]] == [-600, 87_000]
+    assert (objects.catalog.gaps, len(objects.catalog.timelines)) == ((), 1)
+    assert_equal(server, objects, before + 30)
+    assert_equal(server, objects)

@@ -150,3 +150,31 @@ def test_a_restarted_writer_replaces_itself_at_once(objects):
     before.release()
     assert after.update(RENEW_S)
     assert not before.update(2 * RENEW_S), "it does not take the lock back"
+
+
+def test_a_writer_is_replaced_when_it_stands_still_behind_the_store(objects):
+    first, second = WriterLock(objects, "one", "a"), WriterLock(objects, "two", "b")
+    for now_s in range(10):
+        assert first.update(now_s, 10 + now_s)
+        assert not second.update(now_s, 100), "it is behind, but advances"
+    assert not second.update(13, 19), "the store is idle"
+    assert not second.update(14, 20)
+    assert first.update(15, 19), "it is cut off from the cluster, but reaches the bucket"
+    assert not second.update(15.9, 20)
+    assert second.update(16, 20)
+
+
+def test_a_displaced_writer_announces_more_time(objects):
+    first, second = WriterLock(objects, "one", "a"), WriterLock(objects, "two", "b")
+    assert [first.update(now_s, 7) for now_s in (0, 1)] == [True, True]
+    assert [second.update(now_s, 8) for now_s in (1, 3)] == [False, True]
+    assert not any(first.update(now_s, 9) for now_s in (3, 9)), "the new writer may still be listing the archive"
+    second.release()
+    assert [first.update(now_s, 9) for now_s in (10, 11)] == [True, True]
+    assert [second.update(now_s, 10) for now_s in (11, 14, 15)] == [False, False, True]
+
+
+def test_a_lock_without_a_revision_lasts_until_it_is_stale(objects):
+    objects.put("writer.json", b'{"name": "one", "process": "a", "count": 1}')
+    lock = WriterLock(objects, "two", "b")
+    assert [lock.update(now_s, 9) for now_s in (0, STALE_S - 1, STALE_S)] == [False, False, True]
