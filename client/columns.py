@@ -5,6 +5,7 @@ A watch that catches up receives thousands of events per response.  See proto/co
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from itertools import repeat
 from typing import TYPE_CHECKING, Final
 
@@ -14,34 +15,37 @@ from actcd.client.items import Event
 from actcd.proto.columns_pb2 import WatchColumns
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterator, Sequence
 
 RESPONSE_BYTES_MIN: Final = 4096
 """Shorter responses have too few events to gain from it."""
+PART_EVENTS: Final = 400
+"""Events that are created at a time.  They fit into the processor's cache, and are too few to start the garbage
+collector, which would take longer than the decoding."""
+
+_DEFAULTS: Final = ("", b"", 0, 0, 0, 0, False, None)
 
 
-def uniform_events(response: bytes) -> list[Event]:
-    """Return the events of a WatchResponse, without previous values; none if it has to be decoded event by event."""
+def uniform_parts(response: bytes) -> Iterator[list[Event]]:
+    """Yield the events of a WatchResponse in parts of whole revisions, without previous values.
+
+    Yield nothing if it has to be decoded event by event.
+    """
     try:
         parsed = WatchColumns.FromString(response)
     except (DecodeError, UnicodeDecodeError):
-        return []
-    kv = parsed.events.kv
-    count = len(kv.mod_revision)
-    if parsed.canceled or not count:
-        return []
-    columns: list[Iterable[object]] = []
-    for column, default in (
-        (kv.key, ""),
-        (kv.value, b""),
-        (kv.mod_revision, 0),
-        (kv.create_revision, 0),
-        (kv.version, 0),
-        (kv.lease, 0),
-        (parsed.events.is_delete, False),
-    ):
-        # Default values are not sent, so a column with gaps does not show which events its entries belong to.
-        if 0 < len(column) != count:
-            return []
-        columns.append(column[:] or repeat(default))
-    return list(map(tuple.__new__, repeat(Event), zip(*columns, repeat(None), strict=False)))
+        return
+    kv, deletions = parsed.events.kv, parsed.events.is_delete
+    revisions = kv.mod_revision
+    count = len(revisions)
+    columns: list[Sequence[object]]
+    columns = [kv.key, kv.value, revisions, kv.create_revision, kv.version, kv.lease, deletions, ()]
+    # Default values are not sent, so a column with gaps does not show which events its entries belong to.
+    if parsed.canceled or any(0 < len(column) != count for column in columns):
+        return
+    end = 0
+    while end < count:
+        start, end = end, min(end + PART_EVENTS, count)
+        end = bisect_right(revisions, revisions[end - 1], end)
+        fields = [column[start:end] or repeat(default) for column, default in zip(columns, _DEFAULTS, strict=True)]
+        yield list(map(tuple.__new__, repeat(Event), zip(*fields, strict=False)))

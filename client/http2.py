@@ -158,7 +158,7 @@ class Call:
             end = position + 5 + size
             if len(partial) < end:
                 break
-            message = bytes(partial[position + 5 : end])
+            message = bytes(memoryview(partial)[position + 5 : end])
             if compressed:
                 message = zlib.decompressobj(_GZIP_WINDOW).decompress(message, bytes_max + 1)
                 if len(message) > bytes_max:

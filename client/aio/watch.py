@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final, Generic, Self, TypeVar
 
 from actcd.client.aio.ranges import read_pages
-from actcd.client.columns import RESPONSE_BYTES_MIN, uniform_events
+from actcd.client.columns import RESPONSE_BYTES_MIN, uniform_parts
 from actcd.client.cursor import Cursor, Watched, ended
 from actcd.client.drivers.aio import Startable, now
 from actcd.client.errors import Closed, Compacted, HistoryLost, Unavailable, error_of
@@ -18,7 +18,7 @@ from actcd.client.outcome import Outcome
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator
+    from collections.abc import AsyncIterator, Iterator
 
     from actcd.client.aio.caller import Caller, Exchange, Line
 
@@ -50,6 +50,8 @@ class AsyncWatch(Startable, Generic[E]):
         self._line: Line | None = None
         self._exchange: Exchange | None = None
         self._events: deque[E] = deque()
+        self._parts: Iterator[list[Event]] | None = None
+        """The rest of a long response, which the cursor has not passed yet."""
         self._is_closed = False
         self._is_denied = False
         self._needs_load = False
@@ -112,6 +114,8 @@ class AsyncWatch(Startable, Generic[E]):
 
     async def _receive(self, deadline_s: float | None) -> None:
         """Take one response, over a new connection if need be; raises TimeoutError."""
+        if self._parts is not None and self._take_part(self._parts):
+            return
         exchange = self._exchange
         if exchange is None:
             await self._resume(deadline_s)
@@ -123,16 +127,27 @@ class AsyncWatch(Startable, Generic[E]):
             await self._recover(exchange.outcome, math.inf)
             return
         with_previous = self._cursor.watched.with_previous
-        response = None
-        if len(answer) < RESPONSE_BYTES_MIN or with_previous or not (events := uniform_events(answer)):
-            response = _parse(answer)
-            events = events_of(response.events[:], with_previous=with_previous)  # a list is iterated faster
+        if len(answer) >= RESPONSE_BYTES_MIN and not with_previous and self._take_part(uniform_parts(answer)):
+            return
+        response = _parse(answer)
+        events = events_of(response.events[:], with_previous=with_previous)  # a list is iterated faster
         if events:
-            self._events.extend(self._cursor.take_events(events))
-            self._is_denied = False
-            self._failures_count = 0
-        if response is not None and (not events or response.canceled):
+            self._take_events(events)
+        if not events or response.canceled:
             await self._take(response, math.inf)
+
+    def _take_part(self, parts: Iterator[list[Event]]) -> bool:
+        """Queue the next part of a long response; return False if there is none."""
+        events = next(parts, None)
+        self._parts = parts if events else None
+        if events:
+            self._take_events(events)
+        return bool(events)
+
+    def _take_events(self, events: list[Event]) -> None:
+        self._events.extend(self._cursor.take_events(events))
+        self._is_denied = False
+        self._failures_count = 0
 
     async def _take(self, response: rpc.WatchResponse, deadline_s: float) -> None:
         """Take what a response says about the watch itself."""
@@ -238,5 +253,5 @@ class AsyncWatch(Startable, Generic[E]):
         reload = Reload([item for page in pages for item in page.items], pages[0].revision)
         self._cursor = Cursor(watched, reload.revision + 1)
         self._cursor.seen_revision = reload.revision
-        self._needs_load = False
+        self._needs_load, self._parts = False, None
         self._events.append(reload)  # type: ignore[arg-type]  # only watches that reload get here
