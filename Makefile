@@ -112,9 +112,12 @@ build/programs/bin/patroni:
 	build/programs/bin/python -m pip install --quiet 'patroni[etcd3]' 'psycopg[binary]'
 
 # Tests archives in a bucket, while it and the members are killed. micromamba, which must be installed, installs the S3
-# server SeaweedFS from conda-forge.
-test-archive: $(VENV)/dev.stamp build/seaweedfs/bin/weed
-	$(BIN)/pytest -n 2 tests/e2e/test_archive_s3.py
+# server SeaweedFS from conda-forge; npm installs Azurite, the emulator of Azure Storage.
+test-archive: $(VENV)/dev.stamp build/seaweedfs/bin/weed build/azurite/node_modules/.bin/azurite-blob
+	$(BIN)/pytest -n 2 tests/e2e/test_archive_s3.py tests/e2e/test_archive_azure.py
+
+build/azurite/node_modules/.bin/azurite-blob:
+	npm install --prefix build/azurite --no-audit --no-fund azurite@3.35.0
 
 build/seaweedfs/bin/weed:
 	micromamba create --yes --quiet --prefix build/seaweedfs --channel conda-forge seaweedfs

@@ -287,7 +287,7 @@ def _summary(error: Exception) -> str:
     """Return the cause of an error of obstore, which prints a tree of them in many lines."""
     text = str(error)
     if answer := _ANSWER.search(text):
-        return f"{answer[1]}: {answer[2]}"
+        return f"{answer[1]}: {answer[2]}".partition("\n")[0]  # Azure adds lines with the request's id and time
     endpoint, causes = _ENDPOINT.search(text), _CAUSE.findall(text)
     first = text.partition("\n")[0].rpartition(" - ")[2] or type(error).__name__
     return ": ".join((*(endpoint.groups() if endpoint else ()), causes[-1] if causes else first))
