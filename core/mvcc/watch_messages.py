@@ -37,6 +37,9 @@ def watch_id_field(watch_id: int) -> bytes:
 def event_field(event: Event, *, prev_kv: bool) -> bytes:
     """Encode one event, with the previous value if *prev_kv* is set and there was one."""
     kv = event.kv
+    if event.type is EventType.PUT and not prev_kv:  # the usual event, with one copy of the value
+        length = varint(len(kv))
+        return b"".join([_EVENTS_TAG, varint(1 + len(length) + len(kv)), b"\x12", length, kv])
     body = b"\x12" + varint(len(kv)) + kv
     if event.type is not EventType.PUT:
         body = _DELETE_TYPE + body

@@ -7,9 +7,8 @@ lookup iterates over groups that do not match.
 
 from __future__ import annotations
 
+from bisect import bisect_left, insort
 from typing import TYPE_CHECKING
-
-from sortedcontainers import SortedDict
 
 from actcd.core.mvcc.key_encoding import FROM_KEY
 
@@ -31,7 +30,9 @@ class WatcherGroup:
 
     def __init__(self) -> None:
         self._single: dict[bytes, RangeWatchers] = {}
-        self._from_key: SortedDict[bytes, RangeWatchers] = SortedDict()
+        self._from_key: dict[bytes, RangeWatchers] = {}
+        self._starts: list[bytes] = []
+        """The keys of _from_key in order. Each event passes them, and a SortedDict takes microseconds for that."""
         self._interval: dict[tuple[bytes, bytes], RangeWatchers] = {}
         self._tree: _Node | None = None
 
@@ -59,8 +60,10 @@ class WatcherGroup:
         groups = [] if group is None else [group]
         if self._tree is not None:
             _stab(self._tree, key, groups)
-        if self._from_key:
-            groups += [self._from_key[start] for start in self._from_key.irange(maximum=key)]
+        for start in self._starts:
+            if start > key:
+                break
+            groups.append(self._from_key[start])
         return groups
 
     def _find(self, key: bytes, range_end: bytes) -> RangeWatchers | None:
@@ -76,6 +79,7 @@ class WatcherGroup:
             self._single[key] = group
         elif range_end == FROM_KEY:
             self._from_key[key] = group
+            insort(self._starts, key)
         else:
             self._interval[key, range_end] = group
             self._tree = _inserted(self._tree, _Node(key, range_end, group))
@@ -86,6 +90,7 @@ class WatcherGroup:
             del self._single[key]
         elif range_end == FROM_KEY:
             del self._from_key[key]
+            del self._starts[bisect_left(self._starts, key)]
         else:
             del self._interval[key, range_end]
             assert self._tree is not None
