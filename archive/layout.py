@@ -111,14 +111,10 @@ def codecs() -> tuple[Callable[[bytes], bytes], Callable[[bytes], bytes]]:
 
 def encode_rows(rows: Sequence[Row]) -> bytes:
     """Count (4), revisions (8 each), sub revisions shifted left by one, plus 1 for tombstones (4 each), KeyValues."""
-    return b"".join(
-        (
-            _COUNT.pack(len(rows)),
-            encode_array(array("Q", [row.revision for row in rows])),
-            encode_array(array("I", [row.sub << 1 | row.tombstone for row in rows])),
-            encode_list([row.kv for row in rows]),
-        )
-    )
+    kvs = [row.kv for row in rows]
+    revisions = array("Q", [row.revision for row in rows])
+    places = array("I", [row.sub << 1 | row.tombstone for row in rows])
+    return b"".join([_COUNT.pack(len(rows)), encode_array(revisions), encode_array(places), _list_head(kvs), *kvs])
 
 
 def decode_rows(content: bytes) -> Iterator[Row]:
@@ -134,7 +130,11 @@ def decode_rows(content: bytes) -> Iterator[Row]:
 
 def encode_list(pieces: Sequence[bytes]) -> bytes:
     """Count (4), size of each piece (4 each), the pieces."""
-    return b"".join((_COUNT.pack(len(pieces)), encode_array(array("I", map(len, pieces))), *pieces))
+    return b"".join([_list_head(pieces), *pieces])
+
+
+def _list_head(pieces: Sequence[bytes]) -> bytes:
+    return _COUNT.pack(len(pieces)) + encode_array(array("I", list(map(len, pieces))))
 
 
 def decode_list(content: bytes) -> list[bytes]:

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from actcd.archive.layout import Lease
+    from actcd.archive.puts import Puts
 
 BUFFER_SIZE_BYTES_MAX = 64 << 20
 """Memory for changes that are not in the archive yet."""
@@ -221,9 +222,17 @@ class Recorder:
 
     def take(self, events: Iterable[Event], store_revision: int, now: Now) -> None:
         """Take the events of a response, which are whole revisions. Raises OtherHistory."""
+        self._add(*self._new_rows(events), store_revision, now)
+
+    def take_puts(self, puts: Puts, now: Now) -> None:
+        """Take a response whose revisions all follow `received_revision`."""
+        for lease in puts.leases:
+            self._note_lease(lease)
+        self._add(puts.rows, puts.size_bytes + len(puts.rows) * _ROW_SIZE_BYTES, puts.store_revision, now)
+
+    def _add(self, rows: list[Row], size_bytes: int, store_revision: int, now: Now) -> None:
         time_ms = self._clock.read(now)
         first = self.received_revision + 1
-        rows, size_bytes = self._new_rows(events)
         if rows:
             late = jump = None
             if first <= self._missed_revision:
@@ -261,12 +270,16 @@ class Recorder:
                 continue
             rows.append(make_tuple(Row, (revision, sub, tombstone, data)))
             size_bytes += len(data) + _ROW_SIZE_BYTES
-            if lease and lease not in self._leases:
-                if len(self._leases) >= _LEASES_MAX:
-                    self._leases.clear()
-                self._leases.add(lease)
-                self.new_leases[lease] = None
+            if lease:
+                self._note_lease(lease)
         return rows, size_bytes
+
+    def _note_lease(self, lease: int) -> None:
+        if lease not in self._leases:
+            if len(self._leases) >= _LEASES_MAX:
+                self._leases.clear()
+            self._leases.add(lease)
+            self.new_leases[lease] = None
 
     # -- the archive -------------------------------------------------------------------------------------------------
 

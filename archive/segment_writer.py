@@ -202,7 +202,8 @@ class SegmentWriter:
 
     def _index(self, rows: Sequence[Row], number: int) -> None:
         places = self._places
-        for key in {key_of(row.kv) for row in rows}:
+        # A KeyValue begins with a tag, the length of its key, usually in one byte, and the key.
+        for key in {kv[2 : 2 + kv[1]] if (kv := row.kv) and kv[1] < 0x80 else key_of(kv) for row in rows}:
             places.setdefault(key, []).append(number)
 
     def _end_keys(self) -> None:

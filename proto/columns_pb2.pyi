@@ -37,3 +37,36 @@ class WatchColumns(_message.Message):
     canceled: bool
     events: EventColumns
     def __init__(self, canceled: bool = ..., events: _Optional[_Union[EventColumns, _Mapping]] = ...) -> None: ...
+
+class EncodedEvents(_message.Message):
+    __slots__ = ("is_delete", "kv")
+    IS_DELETE_FIELD_NUMBER: _ClassVar[int]
+    KV_FIELD_NUMBER: _ClassVar[int]
+    is_delete: _containers.RepeatedScalarFieldContainer[bool]
+    kv: _containers.RepeatedScalarFieldContainer[bytes]
+    def __init__(self, is_delete: _Optional[_Iterable[bool]] = ..., kv: _Optional[_Iterable[bytes]] = ...) -> None: ...
+
+class EncodedWatch(_message.Message):
+    __slots__ = ("header", "created", "canceled", "events")
+    class Header(_message.Message):
+        __slots__ = ("revision",)
+        REVISION_FIELD_NUMBER: _ClassVar[int]
+        revision: int
+        def __init__(self, revision: _Optional[int] = ...) -> None: ...
+    HEADER_FIELD_NUMBER: _ClassVar[int]
+    CREATED_FIELD_NUMBER: _ClassVar[int]
+    CANCELED_FIELD_NUMBER: _ClassVar[int]
+    EVENTS_FIELD_NUMBER: _ClassVar[int]
+    header: EncodedWatch.Header
+    created: bool
+    canceled: bool
+    events: EncodedEvents
+    def __init__(self, header: _Optional[_Union[EncodedWatch.Header, _Mapping]] = ..., created: bool = ..., canceled: bool = ..., events: _Optional[_Union[EncodedEvents, _Mapping]] = ...) -> None: ...
+
+class RevisionColumns(_message.Message):
+    __slots__ = ("mod_revision", "lease")
+    MOD_REVISION_FIELD_NUMBER: _ClassVar[int]
+    LEASE_FIELD_NUMBER: _ClassVar[int]
+    mod_revision: _containers.RepeatedScalarFieldContainer[int]
+    lease: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, mod_revision: _Optional[_Iterable[int]] = ..., lease: _Optional[_Iterable[int]] = ...) -> None: ...

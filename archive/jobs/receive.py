@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from actcd.archive.errors import ArchiveError
 from actcd.archive.jobs.shared import RETRY_S, Shared
+from actcd.archive.puts import read_puts
 from actcd.archive.recorder import OtherHistory
 from actcd.archive.source import cluster_and_revision, watch
 from actcd.client.errors import EtcdError, Unavailable
@@ -29,15 +30,33 @@ def receive(shared: Shared) -> None:
 def _watch(shared: Shared) -> None:
     try:
         with shared.opened(watch(shared.source, shared.recorder.next_revision)) as stream:
-            if all(_take(shared, WatchResponse.FromString(answer)) for answer in stream):
+            if all(_take(shared, answer) for answer in stream):
                 raise Unavailable("the watch has ended")
     finally:
         with shared.changed:
             shared.recorder.disconnect(shared.clocks())
 
 
-def _take(shared: Shared, response: WatchResponse) -> bool:
+def _take(shared: Shared, answer: bytes) -> bool:
     """Process a response. Return whether the watch continues."""
+    recorder = shared.recorder
+    puts = read_puts(answer, recorder.received_revision)
+    response = WatchResponse() if puts else WatchResponse.FromString(answer)
+    if not _take_status(shared, response):
+        return False
+    with shared.changed:
+        had_changes = recorder.has_changes
+        if puts:
+            recorder.take_puts(puts, shared.clocks())
+        else:
+            recorder.take(response.events[:], response.header.revision, shared.clocks())  # a list is iterated faster
+        if recorder.has_segment or not had_changes:
+            shared.changed.notify_all()
+        return not recorder.is_full
+
+
+def _take_status(shared: Shared, response: WatchResponse) -> bool:
+    """Process the creation or the end of the watch. Return whether it continues."""
     recorder, revision = shared.recorder, response.header.revision
     if response.compact_revision:
         shared.logger.warning(
@@ -53,14 +72,9 @@ def _take(shared: Shared, response: WatchResponse) -> bool:
     if response.created:
         _check_store(shared, response.header.cluster_id, revision)
         shared.errors.clear("watch")
-    with shared.changed:
-        if response.created:
+        with shared.changed:
             recorder.connect(revision, shared.clocks())
-        had_changes = recorder.has_changes
-        recorder.take(response.events[:], revision, shared.clocks())  # a list is iterated faster
-        if recorder.has_segment or not had_changes:
-            shared.changed.notify_all()
-        return not recorder.is_full
+    return True
 
 
 def _check_store(shared: Shared, cluster_id: int, revision: int) -> None:

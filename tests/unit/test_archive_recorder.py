@@ -6,9 +6,11 @@ import pytest
 
 from actcd.archive import recorder as module
 from actcd.archive.layout import ClockJump, Late, Lease
+from actcd.archive.puts import read_puts
 from actcd.archive.recorder import Now, OtherHistory, Recorder, SteadyClock
 from actcd.archive.segment import Segment
 from actcd.proto.kv_pb2 import Event, KeyValue
+from actcd.proto.rpc_pb2 import WatchResponse
 
 
 def put(revision, key=b"a", value=b"v", lease=0, created=0):
@@ -157,3 +159,21 @@ def test_times_continue_after_those_of_the_archive():
     segment = archive(it)
     assert segment.times == [(4, 5_000_000)]
     assert segment.clock_jumps == (ClockJump(4, -4_000_000),)
+
+
+@pytest.mark.parametrize("revisions", [(1, 2, 3), (1, 1, 3), (1, 2, 2)])
+def test_puts_that_are_read_together_equal_those_read_one_by_one(revisions):
+    events = list(map(put, revisions, (b"a", b"\xff" * 200, b"c"), (b"", b"v", b"w"), (9, 0, -7)))
+    single, together = recorder(), recorder()
+    single.take(events, 5, at(10))
+    together.take_puts(read_puts(WatchResponse(header={"revision": 5}, events=events).SerializeToString(), 0), at(10))
+    assert together.cut() == single.cut()
+    assert (list(together.new_leases), together.lag_revisions) == ([9, -7], 5)
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [{}, {"events": [put(1), put(2)]}, {"events": [put(2), delete(3)]}, {"events": [put(2)], "canceled": True}],
+)
+def test_other_responses_are_read_one_by_one(fields):
+    assert read_puts(WatchResponse(**fields).SerializeToString(), 1) is None
