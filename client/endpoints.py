@@ -91,14 +91,14 @@ class Candidates:
         return list(self.all)
 
     def prefer(self, endpoint: Endpoint) -> None:
-        """Begin with *endpoint* from now on."""
+        """Try *endpoint* first from now on."""
         endpoints = self.all
         if endpoint in endpoints[1:]:
             first = endpoints.index(endpoint)
             self.all = endpoints[first:] + endpoints[:first]
 
     def skip(self, endpoint: Endpoint) -> None:
-        """Begin with the one after *endpoint*, if that one was first."""
+        """Try the next endpoint first, if *endpoint* was the first."""
         first, *others = self.all
         if first == endpoint:
             self.all = [*others, first]

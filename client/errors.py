@@ -21,7 +21,7 @@ class EtcdError(Exception):
 
     code: int | None = None
     server_text = ""
-    """The server's own words, as etcdctl prints them."""
+    """The server's error text, as etcdctl prints them."""
 
 
 class Unavailable(EtcdError, ConnectionError):
@@ -150,7 +150,7 @@ _NOT_DONE: Final = frozenset(("no leader", "rpc not supported for learner", "raf
 """Errors of requests that had no effect, and that another member may accept."""
 _TOKEN_IS_OLD: Final = frozenset(("invalid auth token", "revision of auth store is old", "user name is empty"))
 _MAY_PASS: Final = frozenset((1, 4, 13, 14))
-"""CANCELLED, DEADLINE_EXCEEDED, INTERNAL, UNAVAILABLE: of the server or a proxy before it."""
+"""CANCELLED, DEADLINE_EXCEEDED, INTERNAL, UNAVAILABLE: failures of the server, or of a proxy in front of it."""
 _INTERRUPTED: Final = frozenset(("context canceled", "context deadline exceeded", "raft: stopped"))
 """Errors of Go's libraries that etcd passes on with the code UNKNOWN."""
 

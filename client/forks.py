@@ -19,7 +19,7 @@ _forkable: Final[weakref.WeakValueDictionary[int, Forkable]] = weakref.WeakValue
 
 
 def note_fork(thing: Forkable) -> None:
-    """Have after_fork() of *thing* called in each child of this process."""
+    """Register *thing*, whose after_fork() is then called in each child process."""
     _forkable[id(thing)] = thing
 
 

@@ -47,7 +47,7 @@ FRAME_BYTES_MAX: Final = 16_384
 WINDOW_BYTES_DEFAULT: Final = 65_535
 WINDOW_BYTES_MAX: Final = 0x7FFF_FFFF
 BLOCKS_MAX: Final = 256
-"""Header blocks whose meaning a connection remembers."""
+"""Maximum number of decoded header blocks that a connection caches."""
 CALL_WINDOW_BYTES: Final = 4 << 20
 """Unread bytes per call before the server has to wait: the buffer of a watch."""
 
@@ -68,7 +68,7 @@ class Limits(NamedTuple):
     ping_after_s: float = 1.0
     """Seconds of silence before a connection with open calls sends a PING.  Checked once per second."""
     ping_interval_s: float = 6.0
-    """etcd closes connections that send one more often than every 5 s."""
+    """Minimum seconds between PINGs.  etcd closes connections that send them more often than every 5 s."""
     ping_timeout_s: float = 4.0
     pings_when_idle: bool = False
     """Whether connections without open calls send PINGs, too."""
@@ -132,7 +132,7 @@ class Call:
         return message
 
     def begin(self, stream_id: int, window_bytes: int) -> bytes:
-        """Give the call its number; return its HEADERS frame."""
+        """Assign the call's stream id; return its HEADERS frame."""
         self.id = stream_id
         self.send_window = window_bytes
         block, self._block = self._block, b""
@@ -182,7 +182,7 @@ class Connection:
         self.is_open = True
         """Whether new calls may begin."""
         self.closed = ""
-        """Why the connection is over; empty while it is not."""
+        """Why the connection is closed; empty while it is not."""
         self.output: list[bytes] = []
         """Frames to be sent."""
         self._rest = b""
@@ -196,7 +196,7 @@ class Connection:
         """Of each header block: whether it refuses the call, and the outcome if it is the last one."""
         self._unfinished: tuple[int, int, bytes] | None = None
         self._quiet_since_s: float | None = None
-        """None: since the next check at the earliest."""
+        """The start of the server's silence; None until the first check after input."""
         self._pinged_s = 0.0
         self._awaits_ping = False
         self._awaits_input = False
@@ -207,7 +207,7 @@ class Connection:
         self.output.append(_RESET.pack(4 << 8 | WINDOW_UPDATE, 0, 0, WINDOW_BYTES_MAX - WINDOW_BYTES_DEFAULT))
 
     def start(self, block: bytes, message: bytes | None, *, last: bool) -> Call:
-        """Begin a call; raises WireError if the connection is over.
+        """Begin a call; raises WireError if the connection is closed.
 
         Its first *message* may be the *last*.  None: it follows.
         """
@@ -261,7 +261,7 @@ class Connection:
         return output
 
     def close(self, reason: str) -> None:
-        """End all calls, as lost: the connection is over."""
+        """End all calls, as lost: the connection is closed."""
         self.closed = self.closed or reason
         self.is_open = False
         for call in [*self.calls.values(), *self._waiting]:

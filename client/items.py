@@ -31,7 +31,7 @@ class Item(NamedTuple):
     """The store's revision when the value was put."""
     create_revision: int
     version: int
-    """How often the key was put since it was created."""
+    """The number of puts since the key's creation."""
     lease: int
     """The id of the key's lease; 0 for none."""
 

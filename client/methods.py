@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 class Method(NamedTuple):
-    """One method."""
+    """A gRPC method, and the rules for retrying it."""
 
     path: str
     verb: str

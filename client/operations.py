@@ -81,7 +81,7 @@ class Key:
 
     @property
     def version(self) -> _Number:
-        """How often it was put since it was created."""
+        """The number of puts since the key's creation."""
         return _Number(self._key, self._end, rpc.Compare.VERSION, "version")
 
     @property

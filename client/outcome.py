@@ -1,4 +1,4 @@
-"""How a call ended, and why a connection cannot be used.  Pure."""
+"""The status of an ended call, and the errors of connections.  Pure."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ INTERNAL: Final = 13
 
 
 class Outcome(NamedTuple):
-    """How a call ended."""
+    """The status of an ended call."""
 
     code: int
     """gRPC's status code; 0 is success."""
@@ -26,7 +26,7 @@ CANCELLED: Final = Outcome(1, "cancelled by the caller")
 
 
 class WireError(Exception):
-    """The server does not speak HTTP/2 as a gRPC server does, or the connection is over; the text says which."""
+    """The server does not speak HTTP/2 as a gRPC server does, or the connection is closed; the text says which."""
 
 
 class MismatchError(WireError):

@@ -13,12 +13,12 @@ from actcd.proto import rpc_pb2 as rpc
 
 
 class Queueing(NamedTuple):
-    """How the holders and waiters of a lock queue: each has a key, and older keys come first."""
+    """The queue of a lock's holders and waiters: each has a key, and older keys come first."""
 
     own: bytes
     """Prefix of the keys of this kind of holder, such as readers."""
     rivals: bytes
-    """Prefix of the keys that must go before a younger one is served."""
+    """Prefix of the keys that block newer waiters."""
     places_count: int = 1
     """Maximum number of concurrent holders."""
 
@@ -38,7 +38,7 @@ class Queueing(NamedTuple):
         )
 
     def older(self, revision: int) -> rpc.RangeRequest:
-        """Return the read of the youngest rivals that are older than *revision*: all places are taken if it is full."""
+        """Return the read of the newest rivals before *revision*.  If it reaches its limit, no place is free."""
         return rpc.RangeRequest(
             key=self.rivals,
             range_end=prefix_end(self.rivals),
@@ -117,7 +117,7 @@ def create(key: bytes, value: bytes, lease_id: int = 0) -> rpc.TxnRequest:
 
 
 def claim(key: bytes, mod_revision: int) -> rpc.TxnRequest:
-    """Return the transaction that deletes a key for one client alone."""
+    """Return the transaction that deletes a key; it succeeds for only one client."""
     unchanged = rpc.Compare(key=key, target=rpc.Compare.MOD, result=rpc.Compare.EQUAL, mod_revision=mod_revision)
     delete = rpc.DeleteRangeRequest(key=key)
     return rpc.TxnRequest(compare=[unchanged], success=[rpc.RequestOp(request_delete_range=delete)])

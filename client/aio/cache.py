@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from actcd.client.cursor import Watched
 
 CHECK_S: Final = 0.05
-"""How long wait_for() waits for an event before it asks whether there is one."""
+"""Seconds that wait_for() waits for an event before it checks the store for changes."""
 
 
 class AsyncCache(Startable, Mapping[str, Item]):
@@ -63,7 +63,7 @@ class AsyncCache(Startable, Mapping[str, Item]):
             self.error = Closed("the cache belongs to the parent process: call client.cache() again after the fork")
 
     async def close(self) -> None:
-        """Follow no further changes; the contents stay."""
+        """Stop updating the cache; its contents stay."""
         if self._watch is not None:
             await self._watch.close()
         background, self._background = self._background, None

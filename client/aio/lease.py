@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from actcd.client.aio.workers import Workers
 
 REVOKE_TIMEOUT_S: Final = 3.0
-"""How long the program waits until a lease is revoked.  After that, the client tries on in the background."""
+"""Seconds that the program waits for a revocation.  After that, it is retried in the background."""
 ATTEMPT_SHARE: Final = 1 / 3
 """The share of a lease's remaining time that one member gets to renew it, before the next member is asked."""
 

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from actcd.client.items import Text, Value
 
 CLAIMED_AT_ONCE = 16
-"""Values that are read together: several clients take different ones without waiting for each other."""
+"""Number of values per read, so that several clients can take different ones at the same time."""
 
 
 class AsyncQueue:

@@ -1,4 +1,4 @@
-"""Watches that miss nothing: they go on where they were, at whichever member answers."""
+"""Watches that resume after their last revision, at any member, and so miss no change."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ class AsyncWatch(Startable, Generic[E]):
         self._needs_load = False
         self._grace_s = GRACE_S
         self._failures_count = 0
-        """Since the last event, or other sign that the watch works."""
+        """Failures since the last event or progress notification."""
 
     @property
     def revision(self) -> int:
@@ -65,7 +65,7 @@ class AsyncWatch(Startable, Generic[E]):
         return self._events[0].revision - 1 if self._events else self._cursor.next_revision - 1
 
     async def start(self) -> None:
-        """Begin: changes from here on will be seen.  Raises EtcdError if no member answers in time."""
+        """Create the watch, which reports all later changes.  Raises EtcdError if no member answers in time."""
         if self._exchange is None and not self._is_closed:
             await self._open(self._caller.deadline(None))
 
@@ -113,7 +113,7 @@ class AsyncWatch(Startable, Generic[E]):
             yield together
 
     async def _receive(self, deadline_s: float | None) -> None:
-        """Take one response, over a new connection if need be; raises TimeoutError."""
+        """Process one response or part of it, or reconnect; raises TimeoutError."""
         if self._parts is not None and self._take_part(self._parts):
             return
         exchange = self._exchange
@@ -150,7 +150,7 @@ class AsyncWatch(Startable, Generic[E]):
         self._failures_count = 0
 
     async def _take(self, response: rpc.WatchResponse, deadline_s: float) -> None:
-        """Take what a response says about the watch itself."""
+        """Process the watch's status in *response*: created, progress, compacted or cancelled."""
         try:
             if self._cursor.has_gone_back(response):
                 await self._check_history()

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from actcd.client.cursor import Watched
 
 CHECK_S: Final = 0.05
-"""How long wait_for() waits for an event before it asks whether there is one."""
+"""Seconds that wait_for() waits for an event before it checks the store for changes."""
 
 
 class Cache(Startable, Mapping[str, Item]):
@@ -64,7 +64,7 @@ class Cache(Startable, Mapping[str, Item]):
             self.error = Closed("the cache belongs to the parent process: call client.cache() again after the fork")
 
     def close(self) -> None:
-        """Follow no further changes; the contents stay."""
+        """Stop updating the cache; its contents stay."""
         if self._watch is not None:
             self._watch.close()
         background, self._background = self._background, None

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 def notify(callback: Callable[..., object] | None, *arguments: object) -> None:
-    """Call *callback*.  Its exceptions are logged: other leases and watches go on."""
+    """Call *callback*.  Its exceptions are logged, so that other leases and watches continue."""
     if callback is None:
         return
     try:

@@ -1,5 +1,5 @@
 # Made by tools/genclient.py of client/aio/watch.py: change that one.
-"""Watches that miss nothing: they go on where they were, at whichever member answers."""
+"""Watches that resume after their last revision, at any member, and so miss no change."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ class Watch(Startable, Generic[E]):
         self._needs_load = False
         self._grace_s = GRACE_S
         self._failures_count = 0
-        """Since the last event, or other sign that the watch works."""
+        """Failures since the last event or progress notification."""
 
     @property
     def revision(self) -> int:
@@ -66,7 +66,7 @@ class Watch(Startable, Generic[E]):
         return self._events[0].revision - 1 if self._events else self._cursor.next_revision - 1
 
     def start(self) -> None:
-        """Begin: changes from here on will be seen.  Raises EtcdError if no member answers in time."""
+        """Create the watch, which reports all later changes.  Raises EtcdError if no member answers in time."""
         if self._exchange is None and not self._is_closed:
             self._open(self._caller.deadline(None))
 
@@ -114,7 +114,7 @@ class Watch(Startable, Generic[E]):
             yield together
 
     def _receive(self, deadline_s: float | None) -> None:
-        """Take one response, over a new connection if need be; raises TimeoutError."""
+        """Process one response or part of it, or reconnect; raises TimeoutError."""
         if self._parts is not None and self._take_part(self._parts):
             return
         exchange = self._exchange
@@ -151,7 +151,7 @@ class Watch(Startable, Generic[E]):
         self._failures_count = 0
 
     def _take(self, response: rpc.WatchResponse, deadline_s: float) -> None:
-        """Take what a response says about the watch itself."""
+        """Process the watch's status in *response*: created, progress, compacted or cancelled."""
         try:
             if self._cursor.has_gone_back(response):
                 self._check_history()

@@ -75,7 +75,7 @@ class Signal:
 
     def __init__(self) -> None:
         self.count = 0
-        """How often it was set, for wait()."""
+        """The number of calls of set(), for wait()."""
         self._waiting: set[asyncio.Future[None]] = set()
 
     def set(self) -> None:
@@ -154,7 +154,7 @@ class Background:
 
 
 class _Turn:
-    """A future of one task, which goes on in the callback that ends its wait, not in the loop's next round.
+    """A future that resumes its task in the callback that completes it, not in the loop's next round.
 
     asyncio accepts such objects as futures (`asyncio.isfuture`).
     """
@@ -264,7 +264,7 @@ class Channel:
     async def start(self, block: bytes, message: bytes | None, *, last: bool = True) -> Call:
         """Begin a call with its first message, if any.
 
-        Raises WireError if the connection is over; then nothing was sent.
+        Raises WireError if the connection is closed; then nothing was sent.
         """
         call = self._http2.start(block, message, last=last)
         self._flush()

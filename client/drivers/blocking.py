@@ -82,7 +82,7 @@ class Signal:
 
     @property
     def count(self) -> int:
-        """How often it was set, for wait()."""
+        """The number of calls of set(), for wait()."""
         return self._count
 
     def set(self) -> None:
@@ -132,7 +132,7 @@ class Channel:
         self._lock = threading.Lock()
         """Guards the connection's state.  Released while a thread waits."""
         self._buffer = memoryview(bytearray(READ_BYTES))
-        """Used again for each read: new memory of this size takes longer than the rest of the call."""
+        """Reused for each read: allocating this size takes longer than the rest of the call."""
         self._look_s = LOOK_S
         """Seconds without input until the next check whether the server is still there."""
         self._fault: WireError | None = None
@@ -178,7 +178,7 @@ class Channel:
         return not self._http2.calls
 
     def start(self, block: bytes, message: bytes, *, last: bool = True) -> Call:
-        """Begin a call with its first message; raises WireError if the connection is over, and nothing was sent."""
+        """Begin a call with its first message; raises WireError if the connection is closed, and nothing was sent."""
         with self._lock:
             if not self._is_reading and self._input_now.poll(0):
                 self._read()  # the server may have closed the idle connection
@@ -244,7 +244,7 @@ class Channel:
                 raise self._fault or WireError(self._http2.closed)
 
     def _wait_for_turn(self, call: Call, timeout_s: float | None) -> None:
-        """Wait, without the lock, for news of *call* or for the end of the thread that reads."""
+        """Wait, without the lock, until *call* has progressed or the reading thread has stopped reading."""
         turn = self._waiting[call] = threading.Lock()
         turn.acquire()
         self._lock.release()
