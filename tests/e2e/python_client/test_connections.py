@@ -318,7 +318,7 @@ import sys
 from actcd import Client
 
 loaded = {name for name in sys.modules if name.startswith("actcd.") and name.split(".")[1] not in {"client", "proto"}}
-assert loaded == {"actcd.core", "actcd.core.watch_position"}, loaded
+assert loaded == {"actcd.core", "actcd.core.watch_position", "actcd.moved"}, loaded
 assert not {"asyncio", "grpc", "ssl", "pykka"} & sys.modules.keys()
 from actcd import AsyncClient
 assert "asyncio" in sys.modules and "grpc" not in sys.modules
