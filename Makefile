@@ -78,7 +78,8 @@ lint: $(VENV)/dev.stamp
 
 types: $(VENV)/dev.stamp
 	$(BIN)/mypy
-	$(BIN)/mypy --platform darwin --no-warn-unreachable --cache-dir .mypy_cache/darwin $$(grep -Rl 'if .*sys\.platform' actcd --include='*.py')
+	$(BIN)/mypy --platform darwin --no-warn-unreachable --follow-imports skip --cache-dir .mypy_cache/darwin \
+		actcd/override.py actcd/wal/errors.py $$(grep -Rl 'if .*sys\.platform' actcd --include='*.py')
 
 proto: $(VENV)/dev.stamp
 	$(BIN)/python tools/genproto.py

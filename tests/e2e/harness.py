@@ -290,8 +290,8 @@ def running_together(*servers: Server) -> Iterator[None]:
 
 
 def etcdctl_environment(server: Server) -> dict[str, str]:
-    """The complete environment of etcdctl."""
-    return {"ETCDCTL_API": "3", "PATH": os.environ["PATH"], "HOME": str(server.directory)}
+    """The complete environment of etcdctl, which starts faster without garbage collection."""
+    return {"ETCDCTL_API": "3", "GOGC": "off", "PATH": os.environ["PATH"], "HOME": str(server.directory)}
 
 
 def run_etcdctl(

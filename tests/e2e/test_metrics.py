@@ -155,12 +155,18 @@ def members(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Server]]:
         yield cluster.running
 
 
+@pytest.fixture(scope="module")
+def scrapes(members: list[Server]) -> list[str]:
+    """One page of each member, for all rules."""
+    return [scrape(member) for member in members]
+
+
 @pytest.mark.parametrize("rule", RULES)
-def test_a_rule_finds_its_metrics(members: list[Server], rule: str) -> None:
+def test_a_rule_finds_its_metrics(members: list[Server], scrapes: list[str], rule: str) -> None:
     """Every member has the metrics and labels that the rule selects, in the format that Prometheus requests."""
-    for member in members:
-        if absent := missing(member, rule):
-            wait_for(lambda member=member: missing(member, rule) == [], 20.0, f"the member has {absent}")
+    for member, scraped in zip(members, scrapes, strict=True):
+        if absent := missing(scraped, rule):
+            wait_for(lambda member=member: missing(scrape(member), rule) == [], 20.0, f"the member has {absent}")
 
 
 def test_calls_are_counted(members: list[Server]) -> None:
@@ -175,9 +181,9 @@ def puts_applied(server: Server) -> float:
     return value(server, "etcd_server_apply_duration_seconds_count", op="Put", success="true", version="v3")
 
 
-def missing(server: Server, rule: str) -> list[str]:
+def missing(scraped: str, rule: str) -> list[str]:
     """Return the selectors of *rule* without a matching sample."""
-    samples = samples_of(server, *(name for name, _ in RULES[rule]))
+    samples = samples_of(scraped, *(name for name, _ in RULES[rule]))
     return [
         f"{name}{matchers}"
         for name, matchers in RULES[rule]
@@ -191,15 +197,19 @@ def missing(server: Server, rule: str) -> list[str]:
 
 def value(server: Server, name: str, **labels: str) -> float:
     """Return one sample."""
-    for sample in samples_of(server, name):
+    for sample in samples_of(scrape(server), name):
         if sample.name == name and labels.items() <= sample.labels.items():
             return float(sample.value)
     raise AssertionError((name, labels))
 
 
-def samples_of(server: Server, *prefixes: str):
+def scrape(server: Server) -> str:
+    return page(server.client_port, **PROMETHEUS).body.decode()
+
+
+def samples_of(scraped: str, *prefixes: str):
     """Return the samples whose names have one of the *prefixes*. Parsing the whole page is slow."""
-    lines = page(server.client_port, **PROMETHEUS).body.decode().splitlines()
+    lines = scraped.splitlines()
     # Without the lines of types, the parser does not add _total to the names of counters. Nor does Prometheus.
     text = "".join(f"{line}\n" for line in lines if line.startswith(prefixes))
     return [sample for family in text_string_to_metric_families(text) for sample in family.samples]
