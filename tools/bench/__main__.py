@@ -1,4 +1,4 @@
-"""Measure actcd and a real etcd in turn on this machine and print what each can do.
+"""Measure actcd and a real etcd in turn on this machine and print the figures.
 
 Every round gives each program a fresh server; which comes first alternates.  Loopback only, and every load ends after
 a set time.
@@ -22,7 +22,7 @@ from tools.bench.rows import Bench, Row, restart_with_a_million_keys, rows
 
 
 def plain() -> Program:
-    """Return actcd as plain Python, whatever was compiled."""
+    """Return actcd as plain Python, even if it was compiled."""
     return Program("plain", ("env", "ACTCD_PURE=1", *actcd().command))
 
 
@@ -37,7 +37,7 @@ PROGRAMS = {"actcd": actcd, "plain": plain, "etcd": etcd}
 def measure_round(
     program: Program, chosen: list[Row], seconds: float, figures: dict[str, list[float]], directory: Path
 ) -> None:
-    """Run the *chosen* rows on one fresh server and add what they found to *figures*."""
+    """Run the *chosen* rows on one fresh server and add their results to *figures*."""
     with running(Server(program, directory / "server")) as server:
         bench = Bench(server, seconds, directory)
         for row in chosen:
@@ -47,7 +47,7 @@ def measure_round(
 
 
 def version_of(program: Program) -> str:
-    """Return the version that *program* tells in the first line, as ``etcd Version: 3.7.4``."""
+    """Return the version that *program* prints in its first line, as ``etcd Version: 3.7.4``."""
     done = subprocess.run([*program.command, "--version"], capture_output=True, text=True, timeout=60, check=True)
     return done.stdout.splitlines()[0].rpartition(" ")[2]
 

@@ -17,7 +17,7 @@ _STEP: Final = 2_654_435_761
 
 
 def key(prefix: bytes, number: int) -> bytes:
-    """The key of that number; keys of one prefix sort by number."""
+    """Return the key with this number; keys of one prefix sort by number."""
     return prefix + b"%08d" % number
 
 

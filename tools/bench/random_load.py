@@ -65,7 +65,7 @@ def _three_members() -> Row:
 
 
 def _measure(endpoint: str) -> tuple[float, float]:
-    """Load the keys; return the rate, and the longest answer of /livez meanwhile in milliseconds."""
+    """Load the keys; return the rate, and the highest latency of /livez during the load in milliseconds."""
     longest_s = 0.0
     over = threading.Event()
 

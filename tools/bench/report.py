@@ -14,7 +14,7 @@ RESULTS_DIRECTORY: Final = Path("bench-results")
 """Ignored by git; the servers' data are there too while they are measured."""
 
 Figures = Mapping[str, Mapping[str, Sequence[float]]]
-"""Per program, per figure: one number a round."""
+"""Per program, per figure: one number for each round."""
 
 
 def _summary(values: Sequence[float]) -> str:
@@ -40,7 +40,7 @@ REFERENCE: Final = "etcd"
 
 
 def _lines(units: Mapping[str, str], figures: Figures) -> list[list[str]]:
-    """Return a heading and a line a figure: median and spread of each program, and how many times better ours are."""
+    """Return a heading and one line per figure: median and spread of each program, and the ratio to etcd."""
     ours = [program for program in figures if program != REFERENCE and REFERENCE in figures]
     lines = [["figure", "unit", *figures, *(f"{program} better by" for program in ours)]]
     for name, unit in units.items():
@@ -109,7 +109,7 @@ def page(units: Mapping[str, str], figures: Figures, versions: Mapping[str, str]
 
 
 def write(units: Mapping[str, str], figures: Figures, rounds: int, seconds: float) -> Path:
-    """Write everything measured, with the machine it was measured on; the file's path."""
+    """Write the figures and a description of the machine; return the file's path."""
     path = RESULTS_DIRECTORY / time.strftime("%Y%m%dT%H%M%SZ.json", time.gmtime())
     content = {
         "machine": {
