@@ -19,13 +19,14 @@ from actcd.core.mvcc.key_encoding import (
     RECORDS,
     TOMBSTONE,
     Bucket,
-    history_key,
+    encode_revision,
     history_prefix,
     record_key,
     record_key_of_history,
     record_revision,
     record_start,
 )
+from actcd.core.mvcc.predecessors import Predecessors
 from actcd.core.mvcc.record import key_of, succession
 
 if TYPE_CHECKING:
@@ -38,7 +39,7 @@ NEVER = -1
 """The compact revision of a store that was never compacted."""
 SCHEDULED = Bucket.META.prefix + b"scheduledCompactRev"
 FINISHED = Bucket.META.prefix + b"finishedCompactRev"
-_WALKED_PER_LOOK: Final = 8
+_WALKED_PER_LOOK: Final = 32
 """Revisions read between two checks of the time. Each step makes at least this much progress, even if other threads use
 the processor most of the time."""
 
@@ -46,11 +47,12 @@ the processor most of the time."""
 class Compaction:
     """The compact revision, and the state of the removal. Belongs to the store's thread."""
 
-    __slots__ = ("_cursor", "_finished", "_staging", "_targets", "removed_count", "revision")
+    __slots__ = ("_cursor", "_finished", "_staging", "_targets", "predecessors", "removed_count", "revision")
 
     def __init__(self, staging: WriteBuffer) -> None:
         """Read the marks, and continue a removal that was interrupted by a crash."""
         self._staging = staging
+        self.predecessors = Predecessors()
         self.removed_count = 0
         """Number of revisions removed since the start."""
         scheduled = _read_mark(staging, SCHEDULED)
@@ -85,7 +87,7 @@ class Compaction:
         staging = self._staging
         target = self._targets[0]
         removed: dict[bytes, bytes | None] = {}
-        superseded = _Superseded(staging.finder(), self._finished, target)
+        superseded = _Superseded(self.predecessors, staging.finder(), self._finished, target)
         walk = staging.scan(self._cursor, record_start(target + 1))
         for walked_count, (at, kv) in enumerate(walk, 1):
             doomed = superseded.by(at, kv)
@@ -119,9 +121,10 @@ class _Superseded:
     scan.
     """
 
-    __slots__ = ("_find", "_finished", "_newest", "_target")
+    __slots__ = ("_find", "_finished", "_newest", "_predecessors", "_target")
 
-    def __init__(self, find: Find, finished: int, target: int) -> None:
+    def __init__(self, predecessors: Predecessors, find: Find, finished: int, target: int) -> None:
+        self._predecessors = predecessors
         self._find = find
         self._finished = finished
         self._target = target
@@ -132,14 +135,14 @@ class _Superseded:
         """Return the rows to remove because of the record *at*: the previous put, and a tombstone's own record."""
         main, sub, tombstone = record_revision(at)
         key = key_of(kv)
-        own = history_key(key, main, sub)
+        prefix, revision = history_prefix(key), encode_revision(main, sub)
+        own = prefix + revision
         doomed: dict[bytes, None] = {}
         before = self._newest.pop(key, None)
         # Earlier revisions were already removed by the last compaction, and LevelDB is slow at searching ranges with
         # many deleted rows.
         if before is None and main > self._finished and (tombstone or _may_follow(kv, key)):
-            found = self._find(history_prefix(key), own)
-            before = None if found is None or found[1] == TOMBSTONE else found[0]
+            before = self._predecessor(prefix, revision)
         if before is not None:
             doomed[before] = doomed[record_key_of_history(before)] = None
         if not tombstone:
@@ -147,6 +150,14 @@ class _Superseded:
         elif main < self._target:
             doomed[own] = doomed[at] = None
         return doomed
+
+    def _predecessor(self, prefix: bytes, revision: bytes) -> bytes | None:
+        """Return the history key of the put that the change at *revision* has replaced, unless it is removed."""
+        known = self._predecessors.advance_to(revision)
+        if known is not None:
+            return prefix + known
+        found = self._find(prefix, prefix + revision)
+        return None if found is None or found[1] == TOMBSTONE else found[0]
 
 
 def _may_follow(kv: bytes, key: bytes) -> bool:

@@ -35,6 +35,7 @@ _pack_record_key: Final = Struct(">cQcQ").pack
 _unpack_record_key: Final = Struct(">xQxQ").unpack_from
 _RECORD_KEY_SIZE_BYTES: Final = 18
 _REVISION: Final = Struct(">QI")
+_pack_revision: Final = _REVISION.pack
 _MAIN: Final = Struct(">Q")
 REVISION_SIZE_BYTES: Final = 12
 """Size of the main and sub revision at the end of a history key."""
@@ -105,7 +106,12 @@ def unescape(escaped: bytes) -> bytes:
 
 def history_key(key: bytes, main: int, sub: int) -> bytes:
     """Return the key of the history row for the change of *key* at (main, sub)."""
-    return HISTORY + key.replace(b"\x00", b"\x00\xff") + b"\x00\x00" + _REVISION.pack(main, sub)
+    return HISTORY + key.replace(b"\x00", b"\x00\xff") + b"\x00\x00" + _pack_revision(main, sub)
+
+
+def encode_revision(main: int, sub: int) -> bytes:
+    """Return the end of the history key for the change at (main, sub)."""
+    return _pack_revision(main, sub)
 
 
 def history_prefix(key: bytes) -> bytes:
@@ -121,7 +127,7 @@ def history_revision(key: bytes) -> tuple[int, int]:
 
 def revision_suffix(main: int) -> bytes:
     """Return a bound for the ends of history keys: those of revisions below *main* are smaller."""
-    return _REVISION.pack(main, 0)
+    return _pack_revision(main, 0)
 
 
 def record_key_of_history(key: bytes) -> bytes:

@@ -9,7 +9,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from actcd.core.mvcc.event import Event, EventType, RevisionEvents
-from actcd.core.mvcc.key_encoding import CURRENT, TOMBSTONE, attached_key, history_key, record_key
+from actcd.core.mvcc.key_encoding import (
+    CURRENT,
+    TOMBSTONE,
+    attached_key,
+    encode_revision,
+    history_key,
+    history_prefix,
+    record_key,
+)
 from actcd.core.mvcc.record import (
     encode_deleted,
     encode_key_only,
@@ -160,7 +168,9 @@ class WriteTxn:
         """Add the version that a live *row* refers to, and which is being replaced, to the history of *key*."""
         main, sub = revision_of_row(row)
         if sub >= 0:  # the first layout added each version to the history when it was written
-            self._staging.put_history(history_key(key, main, sub), b"")
+            replaced = encode_revision(main, sub)
+            self._staging.put_history(history_prefix(key) + replaced, b"")
+            self._store.compaction.predecessors.add(encode_revision(self._main, len(self._events)), replaced)
 
     def _move(self, key: bytes, old_lease: int, lease: int) -> None:
         if old_lease:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from random import Random
 from typing import TYPE_CHECKING
 
 import google_crc32c
@@ -19,6 +20,7 @@ from actcd.core.mvcc.hashing import (
     hash_kv_steps,
 )
 from actcd.core.mvcc.key_encoding import Bucket, history_key, record_key
+from actcd.core.mvcc.predecessors import Predecessors
 from actcd.core.mvcc.record import decode_kv
 from actcd.core.mvcc.store import Store
 
@@ -287,6 +289,7 @@ def test_one_step_looks_for_a_keys_older_version_at_most_once() -> None:
         bench.put(b"new%d" % number)
     bench.delete(b"b")
     bench.compact(302)
+    bench = Bench(bench.backend)  # forgets the predecessors
     counting = bench.backend
     assert isinstance(counting, CountingBackend)
     steps = 1
@@ -294,6 +297,31 @@ def test_one_step_looks_for_a_keys_older_version_at_most_once() -> None:
         steps += 1
     assert 0 < counting.found_count <= 2 * steps
     assert bench.stored() == [(main, main == 302) for main in (200, *range(202, 303))]
+
+
+@pytest.mark.parametrize(("chunks_max", "searches"), [(1000, False), (3, True)])
+def test_known_predecessors_remove_the_same_as_searches(chunks_max, searches) -> None:
+    """One store knows all or the latest predecessors; the other is opened again before each compaction."""
+    random = Random(1)
+    running, restarted = Bench(CountingBackend()), Bench()
+    running.store.compaction.predecessors = Predecessors(chunks_max, pairs_per_chunk=4)
+    for _ in range(8):
+        for _ in range(30):
+            changes = [(b"%d" % random.randrange(9), random.random() < 0.3) for _ in range(3)]
+            for bench in (running, restarted):
+                transaction = bench.store.transaction()
+                for key, deletes in changes:
+                    (transaction.delete_range if deletes else transaction.put)(key, b"")
+                transaction.end()
+        restarted.store.flush()
+        restarted = Bench(restarted.backend)
+        revision = running.store.revision - random.randrange(10)
+        for bench in (running, restarted):
+            bench.compact(revision)
+            bench.finish()
+            bench.store.flush()
+        assert list(running.backend.scan(b"a", b"z")) == list(restarted.backend.scan(b"a", b"z"))
+    assert bool(running.backend.found_count) == searches
 
 
 def test_the_revision_is_at_least_the_compact_revision() -> None:
