@@ -53,6 +53,14 @@ class IncomingSnapshots:
         self._begun_count += 1
         return SnapshotFile(self._folder, _snapshot(message).metadata.index, self._begun_count, self._fs)
 
+    def sync(self, file: SnapshotFile, then: Callable[[], None]) -> None:
+        """Make the received part of *file* durable, and call *then*."""
+        self._replies.run_in_worker(self._worker, file.sync, lambda _: then())
+
+    def discard(self, file: SnapshotFile) -> None:
+        """Delete the incomplete *file*."""
+        self._replies.run_in_worker(self._worker, file.discard, lambda _: None)
+
     def end(self, message: Message, file: SnapshotFile, answer: Callable[[str], None]) -> None:
         """Verify the complete *file* and pass the snapshot to raft. Call *answer* with the error, or ""."""
         snapshot = _snapshot(message)

@@ -265,7 +265,7 @@ class PeerTransportActor(NodeActor[PeerTransportMessage], TransportHandler, Peer
             if succeeded:
                 self._save_times.observe(taken_s)
 
-        return _Receiving(file, ended)
+        return _Receiving(self._incoming, file, ended)
 
     @override
     def snapshot_arrived(self, message: Message, sink: Sink, upload: SnapshotHandler) -> None:
@@ -411,16 +411,20 @@ class PeerTransportActor(NodeActor[PeerTransportMessage], TransportHandler, Peer
 class _Receiving:
     """The Sink of a received snapshot, which reports how the transfer ended."""
 
-    def __init__(self, file: SnapshotFile, ended: Callable[[bool], None]) -> None:
+    def __init__(self, incoming: IncomingSnapshots, file: SnapshotFile, ended: Callable[[bool], None]) -> None:
         """Call *ended* with True if the transfer succeeds."""
+        self._incoming = incoming
         self.file = file
         self.ended = ended
         self.write = file.write
         self.finish = file.finish
 
+    def sync(self, then: Callable[[], None]) -> None:
+        self._incoming.sync(self.file, then)
+
     def discard(self) -> None:
         """Delete the received data, and report the failure."""
-        self.file.discard()
+        self._incoming.discard(self.file)
         self.ended(False)
 
 

@@ -17,7 +17,7 @@ from actcd.core.mvcc.key_encoding import APPLIED_INDEX, Bucket
 from actcd.core.mvcc.revived_rows import CHECK_MARK
 from actcd.storage.bbolt.load import import_into
 from actcd.storage.bbolt.pages import BoltError
-from actcd.storage.bbolt.status import read_status
+from actcd.storage.bbolt.status import verify
 from actcd.wal.filesystem import DISK
 
 if TYPE_CHECKING:
@@ -59,13 +59,26 @@ class SnapshotFile:
         self._expect_room()
         self._file = fs.create(self._path)
         self._open = True
+        self._sync_error: OSError | None = None
 
     def write(self, piece: bytes) -> None:
         """Append the next piece. Raises OSError."""
+        self._expect_synced()
         self._file.write_at(self._size_bytes, piece)
         self._size_bytes += len(piece)
         if self._size_bytes >= self._look_at_bytes:
             self._expect_room()
+
+    def sync(self) -> None:
+        """Make the pieces durable. An error is kept for write() and keep(), because the system reports it only once."""
+        try:
+            self._file.fdatasync()
+        except OSError as error:
+            self._sync_error = OSError(error.errno, error.strerror)
+
+    def _expect_synced(self) -> None:
+        if self._sync_error is not None:
+            raise self._sync_error
 
     def _expect_room(self) -> None:
         """Raise an error if the store would have no space for the snapshot, before it fills a running member's disk."""
@@ -77,20 +90,20 @@ class SnapshotFile:
         """Report that the file is complete. Call `keep` next."""
 
     def discard(self) -> None:
-        """Delete the file. Can be called repeatedly."""
+        """Delete the file. Slow. Can be called repeatedly."""
         self._close()
-        with suppress(FileNotFoundError):
-            self._fs.remove(self._path)
+        discard_snapshot(self._path, self._fs)
 
     def keep(self) -> None:
         """Verify the complete file, and make it durable under its final name.
 
         Slow. Raises OSError or CorruptSnapshotError.
         """
-        self._file.fdatasync()
+        self.sync()
+        self._expect_synced()
         self._close()
         try:
-            read_status(self._path, fs=self._fs)
+            verify(self._path, self._fs)
         except BoltError as error:
             self.discard()
             raise CorruptSnapshotError(str(error)) from error

@@ -23,12 +23,18 @@ if TYPE_CHECKING:
 MESSAGE_BYTES_MAX: Final = 64 << 20
 """Longest raft message that is accepted before the file (etcd's limit)."""
 
+UNSYNCED_BYTES_MAX: Final = 2 << 20
+"""The transfer waits for the disk after this many bytes.  One sync of the whole file would hold up those of the log."""
+
 
 class Sink(Protocol):
     """Destination of one snapshot's file.  No call follows *finish* or *discard*."""
 
     def write(self, piece: bytes) -> None:
         """Write the next piece.  Raises OSError."""
+
+    def sync(self, then: Callable[[], None]) -> None:
+        """Make the pieces durable in the background, and call *then*.  An error fails the next write."""
 
     def finish(self) -> None:
         """Complete the file."""
@@ -58,6 +64,7 @@ class SnapshotHandler(asyncio.Protocol):
         self._start = bytearray()
         self._message: Message | None = None
         self._sink: Sink | None = None
+        self._unsynced_bytes = 0
         self._closed = False
         self._transport: asyncio.Transport | None = None
         self._loop = asyncio.get_running_loop()
@@ -82,6 +89,8 @@ class SnapshotHandler(asyncio.Protocol):
             self._take(self._body.feed(data))
             if self._body.done:
                 self._complete()
+            elif self._unsynced_bytes >= UNSYNCED_BYTES_MAX:
+                self._sync()
         except (BodyFault, ValueError) as error:
             self.answer(HTTPStatus.BAD_REQUEST, str(error))
         except OSError as error:
@@ -115,6 +124,7 @@ class SnapshotHandler(asyncio.Protocol):
         if self._sink is not None:
             if piece:
                 self._sink.write(piece)
+                self._unsynced_bytes += len(piece)
             return
         self._start += piece
         if len(self._start) < 8:
@@ -134,20 +144,35 @@ class SnapshotHandler(asyncio.Protocol):
         if rest:
             self._sink.write(rest)
 
+    def _sync(self) -> None:
+        assert self._transport is not None
+        assert self._sink is not None
+        self._unsynced_bytes = 0
+        self._cancel_deadline()
+        self._transport.pause_reading()
+        self._sink.sync(self._resume)
+
+    def _resume(self) -> None:
+        if self._transport is not None and not self._closed:
+            self._wait()
+            self._transport.resume_reading()
+
     def _complete(self) -> None:
         if self._message is None or self._sink is None:
             raise ValueError("the body ended before the snapshot")
         sink, self._sink = self._sink, None
         sink.finish()
         self._closed = True
-        if self._deadline is not None:
-            self._deadline.cancel()
+        self._cancel_deadline()
         self._arrived(self._message, sink, self)
 
     def _wait(self) -> None:
+        self._cancel_deadline()
+        self._deadline = self._loop.call_later(self._timeout_s, self._give_up)
+
+    def _cancel_deadline(self) -> None:
         if self._deadline is not None:
             self._deadline.cancel()
-        self._deadline = self._loop.call_later(self._timeout_s, self._give_up)
 
     def _give_up(self) -> None:
         if self._transport is not None:
@@ -155,8 +180,7 @@ class SnapshotHandler(asyncio.Protocol):
 
     def _end(self) -> None:
         self._closed = True
-        if self._deadline is not None:
-            self._deadline.cancel()
+        self._cancel_deadline()
         sink, self._sink = self._sink, None
         if sink is not None:
             sink.discard()

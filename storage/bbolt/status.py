@@ -56,9 +56,7 @@ def read_status(path: Path, progress: Callable[[str, int, int], None] = _say_not
 
     *progress* is called at intervals with the unit, the number of bytes read so far, and the total.
     """
-    with closing(fs.open_to_read(path)) as whole:
-        if has_trailer(whole.size()):
-            check_trailer(path, fs)
+    _check_any_trailer(path, fs)
     crc = revision = read_bytes = 0
     version = b""
     live: set[bytes] = set()
@@ -74,15 +72,35 @@ def read_status(path: Path, progress: Callable[[str, int, int], None] = _say_not
                     read_bytes += len(joined)
                     progress("bytes", read_bytes, file.size_bytes)
                 if name == KEY_BUCKET:
-                    fault = record_fault(key, value)
-                    if fault:
-                        raise NotAStore(f"{path} contains an invalid record at offset {at}: {fault}")
+                    _check_record(path, key, value, at)
                     revision = int.from_bytes(key[:8], "big")
                     (live.add if len(key) == _REVISION_SIZE_BYTES else live.discard)(key_of(value))
                 elif key == STORAGE_VERSION:
                     version = value
             crc = google_crc32c.extend(crc, b"".join(pieces))
         return Status(crc, revision, len(live), file.size_bytes, version.decode(errors="replace"))
+
+
+def verify(path: Path, fs: FileSystem = DISK) -> None:
+    """Make the checks of read_status(), without keeping all keys in memory. Raises BoltError or OSError."""
+    _check_any_trailer(path, fs)
+    with BoltFile(path, fs) as file:
+        for name in file.buckets:
+            for key, value, at in file.located_items(name):
+                if name == KEY_BUCKET:
+                    _check_record(path, key, value, at)
+
+
+def _check_record(path: Path, key: bytes, value: bytes, at: int) -> None:
+    fault = record_fault(key, value)
+    if fault:
+        raise NotAStore(f"{path} contains an invalid record at offset {at}: {fault}")
+
+
+def _check_any_trailer(path: Path, fs: FileSystem) -> None:
+    with closing(fs.open_to_read(path)) as file:
+        if has_trailer(file.size()):
+            check_trailer(path, fs)
 
 
 def check_trailer(path: Path, fs: FileSystem = DISK) -> None:

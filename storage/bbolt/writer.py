@@ -8,7 +8,7 @@ buckets are stored inline. Format: docs/internals/bbolt-format.md.
 from __future__ import annotations
 
 import struct
-from typing import TYPE_CHECKING, BinaryIO
+from typing import TYPE_CHECKING, BinaryIO, Final
 
 from actcd.storage.bbolt.pages import (
     BRANCH_PAGE,
@@ -30,14 +30,14 @@ from actcd.storage.bbolt.pages import (
 if TYPE_CHECKING:
     from collections.abc import Generator, Iterable, Iterator
 
-_FREELIST_AT = 2
-_FIRST_FREE_PAGE = 3
-_TRANSACTION_ID = 2
+_FREELIST_AT: Final = 2
+_FIRST_FREE_PAGE: Final = 3
+_TRANSACTION_ID: Final = 2
 """An even number: a transaction's meta page is its number modulo two, and the other page gets the previous number."""
-_STEP_SIZE_BYTES = 256 << 10
+_STEP_SIZE_BYTES: Final = 256 << 10
 """Number of bytes written between two pauses of the generators."""
-_ITEMS_PER_PAGE_MIN = 2
-_BRANCHES_PER_PAGE_MIN = 2
+_ITEMS_PER_PAGE_MIN: Final = 2
+_BRANCHES_PER_PAGE_MIN: Final = 2
 
 
 class Unwritable(BoltError):

@@ -16,7 +16,7 @@ from actcd.net.rafthttp.body import BodyFault, BodyReader, chunk
 from actcd.net.rafthttp.headers import CLUSTER_ID_MISMATCH, INCOMPATIBLE_VERSION, Identity, member_id_in
 from actcd.net.rafthttp.messages import EntryEncoder
 from actcd.net.rafthttp.response import ResponseReader
-from actcd.net.rafthttp.snapshot_handler import SnapshotHandler
+from actcd.net.rafthttp.snapshot_handler import UNSYNCED_BYTES_MAX, SnapshotHandler
 from actcd.net.rafthttp.stream_codec import MessageEncoder
 
 SELF = Identity(0xC1, 0xA1, ("http://127.0.0.1:2380",), "3.5.21", "3.0.0")
@@ -105,6 +105,10 @@ class KeptInMemory:
     def __init__(self) -> None:
         self.data = b""
         self.end = ""
+        self.syncs = []
+
+    def sync(self, then) -> None:
+        self.syncs.append(then)
 
     def write(self, piece: bytes) -> None:
         self.data += piece
@@ -122,7 +126,13 @@ class Wire(asyncio.Transport):
     def __init__(self) -> None:
         super().__init__()
         self.written = b""
-        self.closed = False
+        self.closed = self.paused = False
+
+    def pause_reading(self) -> None:
+        self.paused = True
+
+    def resume_reading(self) -> None:
+        self.paused = False
 
     def write(self, data: bytes | bytearray | memoryview[int]) -> None:
         self.written += bytes(data)
@@ -173,6 +183,24 @@ def test_a_snapshot_arrives(step: int) -> None:
     sink, arrived, answer = asyncio.run(upload(body, step))
     assert (sink.data, sink.end, arrived) == (b"the file", "finished", [SNAPSHOT])
     assert answer.startswith(b"HTTP/1.1 204 ")
+
+
+def test_a_large_snapshot_waits_for_the_disk_between_its_parts() -> None:
+    async def receive() -> None:
+        sink, wire = KeptInMemory(), Wire()
+        head = Head("POST", "/raft/snapshot", "", "1.1", {"transfer-encoding": "chunked"}, keep_alive=True)
+        protocol = SnapshotHandler(head, (), lambda _message: sink, lambda *_: None, 5.0)
+        protocol.connection_made(wire)
+        protocol.data_received(chunk(MessageEncoder(EntryEncoder()).encode(SNAPSHOT)))
+        for _ in range(2):
+            protocol.data_received(chunk(bytes(UNSYNCED_BYTES_MAX - 1)))
+            assert not wire.paused
+            protocol.data_received(chunk(b"x"))
+            assert wire.paused
+            sink.syncs.pop()()
+            assert not wire.paused
+
+    asyncio.run(receive())
 
 
 def test_a_snapshot_that_breaks_off_is_thrown_away() -> None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import errno
+import sys
 from pathlib import Path
 
 import pytest
@@ -118,6 +120,24 @@ def test_a_snapshot_without_space_for_the_store_is_rejected() -> None:
     with pytest.raises(OSError, match="No space left"):
         SnapshotFile(folder, 9, 2, fs)
     assert fs.list(folder) == []
+
+
+@pytest.mark.skipif(sys.platform == "darwin", reason="macOS has no fdatasync")
+def test_a_file_is_not_kept_after_a_failed_sync(tmp_path: Path, monkeypatch) -> None:
+    """The next sync would succeed without the lost pages."""
+
+    def fail(_descriptor):
+        raise OSError(errno.EIO, "lost pages")
+
+    file = SnapshotFile(tmp_path, 9, 1)
+    with monkeypatch.context() as patch:
+        patch.setattr("os.fdatasync", fail)
+        file.sync()
+    with pytest.raises(OSError, match="lost pages"):
+        file.write(b"more")
+    with pytest.raises(OSError, match="lost pages"):
+        file.keep()
+    file.discard()
 
 
 def test_a_transfer_that_breaks_off_leaves_nothing(tmp_path: Path) -> None:
