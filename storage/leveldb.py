@@ -30,6 +30,7 @@ from actcd.storage.hard_links import HardLinks
 from actcd.storage.leveldb_reader import RECORDS_PREFIX, LevelDbReader, LevelDbSnapshot
 from actcd.storage.leveldb_repair import cut_torn_logs
 from actcd.storage.listing import Listing
+from actcd.storage.pace import Pace
 from actcd.storage.records.cleaning import GARBAGE_SHARE_MIN, choose, rewrite
 from actcd.storage.records.log import RecordLog
 from actcd.storage.records.manifest import MANIFEST, MANIFEST_END, decode_row
@@ -65,7 +66,7 @@ _LAST_KEY: Final = b"\xff"
 _LIVE_END_KEY: Final = after(CURRENT)
 """Key of the row that ends scans of live rows."""
 _BEHIND_LAST_KEY: Final = b"\xff" * 8
-_REMOVED_PER_BATCH: Final = 10_000
+_REMOVED_PER_BATCH: Final = 1000
 _UNMERGED_MIN: Final = 50_000
 """Fewer deleted history rows never cause a merge. An iterator steps over this many in 8 ms."""
 _MERGED_BYTES_PER_ROW: Final = 200
@@ -99,9 +100,9 @@ class LevelDbBatch:
 
     def delete(self, key: bytes) -> None:
         """Delete *key*."""
-        if key[0] == RECORDS_PREFIX and place_of_key(key)[0] >= self._backend.log_start:
+        if key[0] == RECORDS_PREFIX and (main := place_of_key(key)[0]) >= self._backend.log_start:
             self._put_row(DEAD + key[1:], b"")
-            self._removed.append(place_of_key(key)[0])
+            self._removed.append(main)
         else:
             self._rows.delete(key)
 
@@ -130,7 +131,7 @@ class LevelDbBackend(LevelDbReader):
         self._writing = Lock()
         """Held during each write, so that the files of the record log and their manifest change together."""
         self._cleaning = Lock()
-        """Held while record files are rewritten or deleted, which three threads may do. Acquired before _writing."""
+        """Held while record files are rewritten or deleted, which two threads may do. Acquired before _writing."""
 
     def open_log(self) -> None:
         """Open the record log. Raises OSError or DamagedRecord."""
@@ -195,12 +196,14 @@ class LevelDbBackend(LevelDbReader):
             self._write_tables()
             rows.write()
 
-    def _delete_rows(self, keys: Iterator[bytes]) -> None:
+    def _delete_rows(self, keys: Iterator[bytes], pace: Pace | None = None) -> None:
         while some := list(islice(keys, _REMOVED_PER_BATCH)):
             rows = self._source.write_batch()
             for key in some:
                 rows.delete(key)
             self.write_batch([], [], rows)
+            if pace is not None:
+                pace.rest()
 
     def _row_keys(self, start: bytes, stop: bytes) -> Iterator[bytes]:
         """Return the keys of LevelDB's rows as they are now."""
@@ -299,7 +302,7 @@ class LevelDbBackend(LevelDbReader):
             self.log.replace(run, made)
         self.sync()
         self.log.retire(run)
-        self._delete_rows(used_marks)
+        self._delete_rows(used_marks, Pace())
         return True
 
     def _write_tables(self) -> None:
@@ -307,8 +310,11 @@ class LevelDbBackend(LevelDbReader):
         self._source.compact_range(start=_BEHIND_LAST_KEY, stop=_BEHIND_LAST_KEY)
 
     def purge_obsolete_files(self) -> None:
-        """Free the blocks of files that LevelDB has deleted, clean the record log, and drop deleted history rows."""
+        """Free the blocks of files that LevelDB has deleted."""
         self._second_names.update()
+
+    def collect_garbage(self) -> None:
+        """Clean a part of the record log, and drop deleted history rows."""
         self._clean(GARBAGE_SHARE_MIN)
         history_bytes = self._source.approximate_size(HISTORY, after(HISTORY))
         if self._unmerged_count >= max(_UNMERGED_MIN, history_bytes // _MERGED_BYTES_PER_ROW):

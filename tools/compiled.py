@@ -38,8 +38,9 @@ MODULES: Final = {
     "core/alarms": "alarm_store quota",
     "core/apply": "applier cost effects fast_path header kv metrics range txn validation",
     "core/lease": "lease_store",
-    "core/mvcc": "compaction event hashing key_block key_encoding key_index record sorted_keys staged_rows"
-    " store varint view watch_hub watch_messages watch_replay watch_streams watcher_group write_buffer write_txn",
+    "core/mvcc": "compaction event hashing key_block key_encoding key_index predecessors record sorted_keys"
+    " staged_rows store varint view watch_hub watch_messages watch_replay watch_streams watcher_group"
+    " write_buffer write_txn",
     "core/raft": "candidate election follower leader log messages node quorum read_index ready replication role"
     " tracker",
     "net": "fair_queue rpc_counters server_state timer_wheel",
@@ -51,7 +52,7 @@ MODULES: Final = {
     "services/rpc": "kv watch",
     "storage": "leveldb leveldb_reader",
     "storage/bbolt": "writer",
-    "storage/records": "cleaning frame log places reader segment",
+    "storage/records": "cache cleaning frame log places reader segment",
     "wal": "codec log record segment write_scheduler",
 }
 """Modules that every write, read and event passes through.  actors/runtime/actor is missing, because interpreted actors

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 import google_crc32c
 
 from actcd.core.mvcc.hashing import HashKv, finish_hash, hash_compaction_steps
+from actcd.storage.pace import Pace
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -31,6 +32,10 @@ STEP_S: Final = 0.0015
 
 REST_S: Final = 0.003
 """Pause between two steps, so that background work takes at most a third of the time."""
+
+REST_PER_DELAY: Final = 4
+EXTRA_REST_S_MAX: Final = 0.03
+"""A step that ends late has competed with requests or other threads. The pause grows with that delay, up to this."""
 
 INDEX_KEYS_AT_ONCE: Final = 250
 """Number of keys added to the index between two checks of the time."""
@@ -73,6 +78,7 @@ class BackgroundCompaction:
         self._waited_for: list[RequestId] = []
         """Requests that wait until the revisions are removed."""
         self._scheduled = False
+        self._due_s = 0.0
 
     def resume(self) -> None:
         """Continue with the remaining work, which can be that of a compaction before the start."""
@@ -127,11 +133,14 @@ class BackgroundCompaction:
         if batch_ended:
             self._batch_left = self._rate.revisions_per_batch
         if not (indexed and compacted):
-            self._schedule(self._rate.pause_s if indexed and batch_ended else REST_S)
+            delay_s = max(0.0, now() - self._due_s - STEP_S) if indexed else 0.0
+            extra_s = min(REST_PER_DELAY * delay_s, EXTRA_REST_S_MAX)
+            self._schedule((self._rate.pause_s if indexed and batch_ended else REST_S) + extra_s)
 
     def _schedule(self, pause_s: float) -> None:
         if not self._scheduled:
             self._scheduled = True
+            self._due_s = self._clock.monotonic_s() + pause_s
             self._step_after(pause_s)
 
     def _keep_hash(self, hashes: CompactionHashes, made: HashKv) -> None:
@@ -147,4 +156,5 @@ class BackgroundCompaction:
 
 def hash_compaction(view: View, scheduled: ScheduledCompaction) -> HashKv:
     """Hash the revisions in *view* that the compaction keeps."""
-    return finish_hash(hash_compaction_steps(view, scheduled.revision, scheduled.previous, google_crc32c.extend))
+    steps = hash_compaction_steps(view, scheduled.revision, scheduled.previous, google_crc32c.extend)
+    return finish_hash(steps, Pace().rest)

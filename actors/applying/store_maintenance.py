@@ -60,7 +60,7 @@ class StoreMaintenance:
         self._replies = replies
         self._publish = publish
         self._logger = logger
-        self._purging = False
+        self._purging = self._collecting = False
         self._size_is_old = False
         """Whether the janitor's current measurement may be from before the end of a defragmentation."""
         self._purge_due_s = self._measure_due_s = 0.0
@@ -95,6 +95,13 @@ class StoreMaintenance:
             self._check_old_views(now_s)
         job = partial(purge_files, self._applier.store.backend, measures=measures)
         self._replies.run_in_worker(self._janitor, job, self._end_purge)
+        if not self._collecting:  # may take seconds, for which new files must not stay without a second name
+            self._collecting = True
+            collect = self._applier.store.backend.collect_garbage
+            self._replies.run_in_worker(self._defragmenter, collect, self._end_collection)
+
+    def _end_collection(self, _: None) -> None:
+        self._collecting = False
 
     def _end_purge(self, size_bytes: int | None) -> None:
         self._purging = False

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import sys
 import threading
 from collections import deque
 from typing import TYPE_CHECKING, Any, Final
@@ -26,12 +27,12 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.actor import FatalHook, M, Mailbox, NodeActor
     from actcd.actors.runtime.address import Address
 
-DRAIN_MAX_S = 0.006
+DRAIN_MAX_S = 0.002
 """Maximum time for which mailboxes are drained before the loop polls its sockets, so that no actor can starve them.
 
-It is longer than Python's switch interval of 5 ms. This matters in a member embedded in another program: a thread that
-waits for the GIL requests it only if it was not released for this interval, and polling the sockets releases it for too
-short a time to take it."""
+Python's switch interval is added, which is 5 ms in a member embedded in another program. A thread that waits for the
+GIL requests it only if it was not released for this interval, and polling the sockets releases it for too short a time
+to take it."""
 
 CANCEL_TIMEOUT_S: Final = 1.0
 """Maximum time that a closing loop waits for cancelled coroutines. They normally need a few turns."""
@@ -152,6 +153,7 @@ class LoopDispatcher:
         self._handed_over_s = 0.0
         self.trace: MessageTrace | None = None
         """Counts messages while tracing is active."""
+        self._drain_s = DRAIN_MAX_S + sys.getswitchinterval()
         self._thread_id = 0
         self._runner = threading.Thread(target=self._run_loop, name=name)
         self._runner.start()
@@ -267,7 +269,7 @@ class LoopDispatcher:
         self._draining = True
         now_s = self.loop.time
         began_s = now_s()
-        until_s = began_s + DRAIN_MAX_S
+        until_s = began_s + self._drain_s
         while ready:
             if began_s > until_s:
                 self._scheduled = True

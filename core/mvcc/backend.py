@@ -123,7 +123,10 @@ class Backend(Reader, Protocol):
         """
 
     def purge_obsolete_files(self) -> None:
-        """Remove garbage and obsolete files in the background. Call it regularly, on a single thread."""
+        """Free the space of obsolete files. Call it at short intervals, on a single thread."""
+
+    def collect_garbage(self) -> None:
+        """Free some space of deleted keys, where that is worth the work. Slow. Call it regularly, on one thread."""
 
     def close(self) -> None:
         """Close all files. No reader may be in use in another thread, or be used afterwards."""
@@ -169,10 +172,16 @@ class MemoryReader(Reader):
         return last
 
 
+class Write(Protocol):
+    """The signature of Backend.write()."""
+
+    def __call__(self, changes: Iterable[tuple[bytes, bytes | None]], *, sync: bool = False) -> None: ...
+
+
 class ListedBatch(Batch):
     """A list of changes, which is passed to a backend's write()."""
 
-    def __init__(self, write: Callable[..., None]) -> None:
+    def __init__(self, write: Write) -> None:
         self.written = False
         self._write = write
         self._changes: list[tuple[bytes, bytes | None]] = []
@@ -269,6 +278,10 @@ class MemoryBackend(MemoryReader, Backend):
 
     @override
     def purge_obsolete_files(self) -> None:
+        pass
+
+    @override
+    def collect_garbage(self) -> None:
         pass
 
     @override

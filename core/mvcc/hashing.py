@@ -112,14 +112,15 @@ def _without(items: Iterator[tuple[bytes, bytes]], skipped: frozenset[bytes]) ->
     return filter(lambda item: item[0] not in skipped, items)
 
 
-def finish_hash(steps: Generator[None, None, HashKv]) -> HashKv:
-    """Run *steps* to the end, and return the hash."""
+def finish_hash(steps: Generator[None, None, HashKv], rest: Callable[[], None] = lambda: None) -> HashKv:
+    """Run *steps* to the end, with a call of *rest* after each, and return the hash."""
     while True:
         try:
             next(steps)
         except StopIteration as stop:
             made: HashKv = stop.value
             return made
+        rest()
 
 
 def _hash(view: View, made: HashKv, crc32c: Crc32c, *, keeps_more: bool) -> Generator[None, None, HashKv]:

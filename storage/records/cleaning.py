@@ -6,11 +6,11 @@ when it is complete and durable. Reads and writes continue during this time, bec
 
 from __future__ import annotations
 
-import time
 from typing import TYPE_CHECKING, Final
 
+from actcd.storage.pace import Pace
 from actcd.storage.records.places import BEHIND_ALL
-from actcd.storage.records.segment import SEGMENT_SIZE_BYTES, SPAN_MAX, RecordSegment, segment_path
+from actcd.storage.records.segment import READ_SIZE_BYTES_MAX, SEGMENT_SIZE_BYTES, SPAN_MAX, RecordSegment, segment_path
 from actcd.wal.datasync import sync_path
 
 if TYPE_CHECKING:
@@ -27,10 +27,8 @@ remain permanently."""
 SMALL_FILES_MAX: Final = 64
 """This many small neighbours are merged even if no other file has to be rewritten."""
 PIECE_SIZE_BYTES: Final = 1 << 20
-"""Number of bytes copied at a time."""
-_POSITIONS_BETWEEN_RESTS: Final = 4096
-"""Number of records processed between two pauses, which takes a quarter of a millisecond. No other thread can run
-during this time."""
+"""Number of bytes synced at a time. The raft log's syncs wait for such a sync, so it must be short."""
+_POSITIONS_BETWEEN_RESTS: Final = 512
 
 
 def choose(segments: Sequence[RecordSegment], garbage_share: float) -> list[RecordSegment]:
@@ -65,7 +63,7 @@ def rewrite(log: RecordLog, run: Sequence[RecordSegment], dead: Iterator[tuple[i
     try:
         made = RecordSegment.create(log.folder, number, first)
         for segment in run:
-            _copy_live(segment, made, deleted)
+            _copy_live(segment, made, deleted, durable=log.durable)
         if log.durable:
             made.sync()
             sync_path(log.folder)
@@ -89,23 +87,19 @@ class _Deleted:
         return self._main == main and self._place == place
 
 
-def _copy_live(source: RecordSegment, target: RecordSegment, deleted: _Deleted) -> None:
-    """Append the live frames of *source* to *target*. Consecutive ones are copied together."""
-    offset = source.first - target.first << 32
+def _copy_live(source: RecordSegment, target: RecordSegment, deleted: _Deleted, *, durable: bool) -> None:
+    """Append the live frames of *source* to *target*."""
+    pace, keys, count = Pace(), source.keys, len(source)
     begin = 0
-    count = len(source)
-    keys = source.keys
-    for position in range(count + 1):
-        if position % _POSITIONS_BETWEEN_RESTS == 0:
-            time.sleep(0)  # compiled code does not switch threads by itself
-        if position < count:
-            key = keys[position]
-            if not deleted.has(source.first + (key >> 32), key & 0xFFFFFFFF):
-                if source.ends[position] - source.start_of(begin) < PIECE_SIZE_BYTES:
-                    continue
-                target.copy_from(source, begin, position + 1, offset)
-                begin = position + 1
-                continue
-        if begin < position:
-            target.copy_from(source, begin, position, offset)
-        begin = position + 1
+    while begin < count:
+        end = source.position_after(begin, READ_SIZE_BYTES_MAX, min(count, begin + _POSITIONS_BETWEEN_RESTS))
+        live = [
+            at for at in range(begin, end) if not deleted.has(source.first + (keys[at] >> 32), keys[at] & 0xFFFFFFFF)
+        ]
+        if live:
+            before = target.end
+            target.copy_from(source, live)
+            if durable and target.end // PIECE_SIZE_BYTES > before // PIECE_SIZE_BYTES:
+                target.sync()
+        begin = end
+        pace.rest()

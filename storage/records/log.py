@@ -16,6 +16,7 @@ from array import array
 from threading import Condition
 from typing import TYPE_CHECKING
 
+from actcd.storage.records.cache import RecordCache
 from actcd.storage.records.frame import encode_frame
 from actcd.storage.records.index import INDEX_SUFFIX
 from actcd.storage.records.places import BEHIND_ALL, place_of_key
@@ -56,9 +57,9 @@ class FrameBatch:
     def __init__(self, plan: SegmentPlan) -> None:
         self.plan = plan
         self.start = plan.end
-        self.data: list[bytes] = []
-        self.keys: list[int] = []
-        self.ends: list[int] = []
+        self.data = bytearray()
+        self.keys = array("Q")
+        self.ends = array("I")
 
     def add(self, main: int, place: int, at: bytes, kv: bytes) -> bytes:
         """Add the record *kv* of the change with the key *at*, and return its live row."""
@@ -66,7 +67,7 @@ class FrameBatch:
         start = plan.end
         plan.end = end = start + len(frame)
         plan.last = main
-        self.data.append(frame)
+        self.data += frame
         self.ends.append(end)
         self.keys.append((main - plan.first) << 32 | place)
         return hinted_row(at, plan.number, start, end)
@@ -84,7 +85,8 @@ class RecordLog:
         self.folder = folder
         self.durable = durable
         segments = [RecordSegment.open(folder, row) for row in manifest]
-        self.reader = RecordReader(segments)
+        self._cache = RecordCache()
+        self.reader = RecordReader(segments, self._cache)
         """A reader of the current files, including frames that are appended to them later."""
         self.first = segments[0].first if segments else BEHIND_ALL
         """The lowest main revision that may be in the log. The first layout has stored older ones in LevelDB."""
@@ -106,7 +108,7 @@ class RecordLog:
     def snapshot(self) -> RecordReader:
         """Return a reader that ignores later frames."""
         segments = self.segments
-        return RecordReader(segments, len(segments[-1].keys) if segments else -1)
+        return RecordReader(segments, self._cache, len(segments[-1].keys) if segments else -1)
 
     def add(self, batches: list[FrameBatch], at: bytes, kv: bytes) -> bytes:
         """Add the record *kv* with the key *at* to *batches*, and return its live row."""
@@ -138,10 +140,9 @@ class RecordLog:
             created = RecordSegment.create(self.folder, plan.number, plan.first)
             if self.durable:
                 sync_path(self.folder)
-            self.reader = RecordReader([*self.segments, created])
+            self.reader = RecordReader([*self.segments, created], self._cache)
         segment = self.segments[-1]
-        data = b"".join(batch.data)
-        segment.append(batch.start, data, array("Q", batch.keys), array("I", batch.ends), durable=self.durable)
+        segment.append(batch.start, batch.data, batch.keys, batch.ends, durable=self.durable)
         with self._planning:
             plan.unwritten_count -= 1
             self._planning.notify_all()
@@ -167,12 +168,13 @@ class RecordLog:
         """Put *made* in the place of the neighbouring files *run*."""
         segments = self.segments
         at = segments.index(run[0])
-        self.reader = RecordReader([*segments[:at], made, *segments[at + len(run) :]])
+        self.reader = RecordReader([*segments[:at], made, *segments[at + len(run) :]], self._cache)
 
     def clear(self) -> None:
         """Start again without any record. The manifest must be durably empty."""
         self.retire(self.segments)
-        self.reader = RecordReader([])
+        self._cache = RecordCache()
+        self.reader = RecordReader([], self._cache)
         self.first = BEHIND_ALL
         self._active = None
 
@@ -198,5 +200,5 @@ class RecordLog:
 
     def close(self) -> None:
         self.finish_last()
-        self.reader = RecordReader([])
+        self.reader = RecordReader([], self._cache)
         self.delete_obsolete()

@@ -14,6 +14,8 @@ from actcd.storage.records.segment import DamagedRecord, RecordSegment
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from actcd.storage.records.cache import RecordCache
+
 _pack_row: Final = Struct("<x18sIII").pack
 _HINTED_FILE: Final = 19
 _HINTED_START: Final = 23
@@ -29,11 +31,12 @@ def hinted_row(at: bytes, number: int, start: int, end: int) -> bytes:
 class RecordReader:
     """Reads the records of several files: those of the growing log, or of the log at one point in time."""
 
-    __slots__ = ("_by_number", "_firsts", "_last_count", "segments")
+    __slots__ = ("_by_number", "_cache", "_firsts", "_last_count", "segments")
 
-    def __init__(self, segments: list[RecordSegment], last_count: int = -1) -> None:
+    def __init__(self, segments: list[RecordSegment], cache: RecordCache, last_count: int = -1) -> None:
         """*last_count* is the number of frames that belong to it in the last file; -1 for all."""
         self.segments = segments
+        self._cache = cache
         self._last_count = last_count
         self._firsts = [segment.first for segment in segments]
         self._by_number = {segment.number: segment for segment in segments}
@@ -45,7 +48,16 @@ class RecordReader:
 
     def resolve(self, rows: list[bytes]) -> list[bytes]:
         """Return the records that live *rows* refer to, in the form of responses. Raises DamagedRecord."""
-        return [self._resolve(row) for row in rows]
+        if len(rows) == 1:  # often the version that a put replaces, which is not read again
+            return [self._resolve(rows[0])]
+        return [self._cached(row) for row in rows]
+
+    def _cached(self, row: bytes) -> bytes:
+        record = row if row[0] == RECORD_TAG else self._cache.by_row.get(row)
+        if record is None:
+            record = self._resolve(row)
+            self._cache.add(row, record)
+        return record
 
     def _resolve(self, row: bytes) -> bytes:
         if row[0] == RECORD_TAG:  # written by the first layout

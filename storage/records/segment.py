@@ -138,7 +138,7 @@ class RecordSegment:
         last: int = self.first + (self.keys[-1] >> 32 if len(self.keys) else 0)
         return last
 
-    def append(self, at: int, data: bytes, keys: array[int], ends: array[int], *, durable: bool) -> None:
+    def append(self, at: int, data: bytearray, keys: array[int], ends: array[int], *, durable: bool) -> None:
         """Write frames at the offset *at* durably, and make them readable. After an OSError, it can be called again."""
         descriptor = self._descriptor
         size = os.fstat(descriptor).st_size
@@ -150,16 +150,19 @@ class RecordSegment:
         self.ends.extend(ends)
         self.keys.extend(keys)  # last, because a reader that finds a key also needs its end
 
-    def copy_from(self, source: RecordSegment, begin: int, end: int, key_offset: int) -> None:
-        """Append the frames *begin* to *end* of another file, and add *key_offset* to their keys."""
-        start = source.start_of(begin)
-        at = self.end
-        self._write(at, source._read_frames(start, source.start_of(end)))
-        shift = at - start
-        self.ends.extend([place + shift for place in source.ends[begin:end]])
-        self.keys.extend([key + key_offset for key in source.keys[begin:end]])
+    def copy_from(self, source: RecordSegment, positions: list[int]) -> None:
+        """Append the frames at some ascending, nearby *positions* of another file."""
+        start = source.start_of(positions[0])
+        data = source._read_frames(start, source.start_of(positions[-1] + 1))
+        frames = [data[source.start_of(each) - start : source.start_of(each + 1) - start] for each in positions]
+        end, key_offset = self.end, source.first - self.first << 32
+        self._write(end, b"".join(frames))
+        for frame in frames:
+            end += len(frame)
+            self.ends.append(end)
+        self.keys.extend([source.keys[each] + key_offset for each in positions])
 
-    def _write(self, at: int, data: bytes) -> None:
+    def _write(self, at: int, data: bytes | bytearray) -> None:
         written = os.pwrite(self._descriptor, data, at)
         while written < len(data):
             written += os.pwrite(self._descriptor, memoryview(data)[written:], at + written)
@@ -221,6 +224,10 @@ class RecordSegment:
         start: int = self.ends[position - 1] if position else HEADER_SIZE_BYTES
         return start
 
+    def position_after(self, begin: int, size_bytes: int, end: int) -> int:
+        """Return the first position that is at least *size_bytes* after *begin*, or *end* if that is lower."""
+        return bisect_left(self.ends, self.start_of(begin) + size_bytes, begin, end - 1) + 1
+
     def frame(self, start: int, end: int) -> bytes:
         """Return the frame between two offsets, from mapped memory. Raises DamagedRecord."""
         data = self._data
@@ -233,7 +240,7 @@ class RecordSegment:
         size_bytes = READ_SIZE_BYTES_MIN
         while begin < end:
             start = self.start_of(begin)
-            begin = bisect_left(self.ends, start + size_bytes, begin, end - 1) + 1
+            begin = self.position_after(begin, size_bytes, end)
             yield decode_frames(self._read_frames(start, self.start_of(begin)))
             size_bytes = min(2 * size_bytes, READ_SIZE_BYTES_MAX)
 

@@ -630,6 +630,17 @@ def test_defragmentation_has_a_thread_of_its_own(machine: Machine) -> None:
     assert machine.of(Reply) == [Reply(7, None)]
 
 
+def test_files_are_purged_during_a_long_collection_of_garbage(machine: Machine) -> None:
+    """LevelDB would otherwise free the blocks of new files itself, while all reads wait."""
+    for now_s in (1.0, 2.0):
+        machine.tell(Tick(now_s))
+        [purge] = machine.janitor.take()
+        machine.tell(Reply(purge.token, purge.job()))
+    [collection] = machine.defragmenter.take()
+    machine.tell(Reply(collection.token, collection.job()), Tick(3.0))
+    assert len(machine.defragmenter.take()) == 1
+
+
 def test_the_new_size_is_published_before_a_defragmentation_is_answered(machine: Machine) -> None:
     """A client that then clears the alarm and writes must not be rejected because of an old size, on any listener."""
     machine.tell(ObserveView(machine.listener))
@@ -637,7 +648,7 @@ def test_the_new_size_is_published_before_a_defragmentation_is_answered(machine:
     machine.write()
     machine.journal.clear()
     machine.tell(Tick(MEASURE_S), Defragment(7, machine.listener))
-    [measures], [defragments] = machine.janitor.take(), machine.defragmenter.take()
+    [measures], [_, defragments] = machine.janitor.take(), machine.defragmenter.take()
     before = measures.job()
     machine.backend.write([(key, None) for key, _ in contents(machine.backend)])
     machine.journal.clear()
@@ -652,6 +663,8 @@ def test_a_defragmentation_waits_for_older_views(machine: Machine) -> None:
     held = [machine.applier.store.view().pin()]
     machine.apply(machine.log.put(b"a"))
     machine.write()
+    machine.tell(Tick(0.0))
+    machine.defragmenter.take()  # the collection of garbage
     machine.tell(Defragment(7, machine.listener), Tick(1.0), Tick(2.0))
     assert machine.defragmenter.take() == []
     held.clear()

@@ -107,7 +107,7 @@ def test_the_store_on_disk_reads_like_the_one_in_memory(seed, tmp_path):
                 pair.compact()
             case 1:
                 pair.disk.flush()
-                pair.backend.purge_obsolete_files()
+                pair.backend.collect_garbage()
             case 2:
                 pair.disk.flush()
                 pair.backend.compact()
@@ -165,7 +165,7 @@ def test_a_kill_at_any_write_leaves_the_state_before_or_after_the_batch(seed, tm
             for name in ("pwrite", "ftruncate", "fsync", "unlink"):
                 patched.setattr(os, name, then_copy(getattr(os, name)))
             pair.disk.flush()
-            pair.backend.purge_obsolete_files()
+            pair.backend.collect_garbage()
         while copies:
             backend = open_leveldb(copies[-1], durable=False)
             assert state(Store.open(backend).view()) in (before, state(pair.memory.view()))
@@ -186,7 +186,7 @@ def test_views_stay_readable_while_other_threads_write_and_clean(tmp_path, monke
             work()
 
     with ThreadPoolExecutor(3) as pool:
-        cleaners = [pool.submit(repeat, work) for work in (pair.backend.purge_obsolete_files, pair.backend.compact)]
+        cleaners = [pool.submit(repeat, work) for work in (pair.backend.collect_garbage, pair.backend.compact)]
         try:
             for _ in range(60):
                 written = pool.submit(pair.disk.seal().write)
@@ -228,3 +228,19 @@ def test_a_key_that_changes_during_a_bulk_load_is_read_as_changed():
         transaction.end()
         store.flush()
     assert store.transaction().get(b"hot") == store.view().get(b"hot")
+
+
+def test_cached_records_do_not_outlive_the_store(tmp_path):
+    """A snapshot that replaces a diverged store may have other values at the same revisions."""
+    backend = open_leveldb(tmp_path / "db")
+    for value in (b"old", b"new"):
+        backend.clear()
+        store = Store.open(backend)
+        for written in (value, b"latest"):
+            transaction = store.transaction()
+            transaction.put(b"a", written)
+            transaction.put(b"b", written)
+            transaction.end()
+        store.flush()
+        assert [record[-3:] for record in store.view().range(b"a", b"c", 2)] == [value, value]
+    backend.close()

@@ -22,16 +22,16 @@ PLANTED_SEEDS_MAX = 25
 yet that another one was elected."""
 CAUGHT_BY = {
     "acknowledge-before-sync": 1,
-    "cache-is-durable": 2,
-    "checkpoint-before-commit": 4,
+    "cache-is-durable": 19,
+    "checkpoint-before-commit": 2,
     "entries-behind-snapshot": 4,
-    "hang-at-second-snapshot": 2,
-    "header-of-the-newest": 4,
+    "hang-at-second-snapshot": 4,
+    "header-of-the-newest": 1,
     "keep-received-snapshots": 24,
-    "live-keys-last": 7,
+    "live-keys-last": 8,
     "read-without-quorum": 3,
     "refuse-nothing": 2,
-    "revive-deleted-keys": 5,
+    "revive-deleted-keys": 1,
 }
 """The seed that is tried first, for bugs that not every seed detects.  Changes of the code change the effect of a seed;
 the test then warns with the new one."""

@@ -1,0 +1,29 @@
+"""Pauses for background work that needs the GIL, so that it does not delay requests.
+
+The loop releases the GIL for each system call and each call of LevelDB. A busy thread takes it then, and keeps it for
+much longer than the call takes. So the loop runs at its normal speed only while the other threads sleep.
+"""
+
+from __future__ import annotations
+
+import time
+from typing import Final
+
+WORK_S: Final = 0.001
+REST_PER_WORK: Final = 2
+REST_S_MAX: Final = 0.02
+"""Longer work has mostly waited for the disk."""
+
+
+class Pace:
+    """Limits one job to a third of the time."""
+
+    def __init__(self) -> None:
+        self._since_s = time.monotonic()
+
+    def rest(self) -> None:
+        """Sleep if the job has worked for WORK_S. Call it at least that often."""
+        worked_s = time.monotonic() - self._since_s
+        if worked_s >= WORK_S:
+            time.sleep(min(REST_PER_WORK * worked_s, REST_S_MAX))
+            self._since_s = time.monotonic()
