@@ -8,6 +8,7 @@ killed still reach the archive.
 from __future__ import annotations
 
 import gc
+import os
 import signal
 import sys
 import threading
@@ -38,6 +39,8 @@ if TYPE_CHECKING:
     from actcd.client.methods import Method
 
 STATUS_S: Final = 1.0
+NICENESS: Final = 5
+"""On a processor that both want, the member gets three quarters of the time."""
 _STREAMED_MAX: Final = 64
 """Responses of a stream that wait for their reader. With more of them, the member waits."""
 _LOST: Final = "the member's extension has ended"
@@ -202,5 +205,6 @@ def record(line: Connection) -> None:
 if __name__ == "__main__":
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, signal.SIG_IGN)  # Ctrl-C is also sent to this process, which ends with the member
+    os.nice(NICENESS)
     gc.set_threshold(100_000)  # the rows of a segment have no cycles, and are freed before there are so many
     record(Connection(int(sys.argv[1])))

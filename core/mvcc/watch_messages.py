@@ -39,7 +39,7 @@ def event_field(event: Event, *, prev_kv: bool) -> bytes:
     kv = event.kv
     if event.type is EventType.PUT and not prev_kv:  # the usual event, with one copy of the value
         length = varint(len(kv))
-        return b"".join([_EVENTS_TAG, varint(1 + len(length) + len(kv)), b"\x12", length, kv])
+        return b"%b%b\x12%b%b" % (_EVENTS_TAG, varint(1 + len(length) + len(kv)), length, kv)
     body = b"\x12" + varint(len(kv)) + kv
     if event.type is not EventType.PUT:
         body = _DELETE_TYPE + body

@@ -7,6 +7,7 @@ together after a lost connection.
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.watch_streams import event_fields
@@ -26,6 +27,16 @@ _EVENT_OVERHEAD_BYTES: Final = 20
 """Size of an encoded event without its KeyValues: tags, lengths, type."""
 
 
+class _Matched:
+    """The events of one range, and the revision of each."""
+
+    __slots__ = ("events", "revisions")
+
+    def __init__(self) -> None:
+        self.events: list[Event] = []
+        self.revisions: list[int] = []
+
+
 def watcher_batches(
     ranges: WatcherGroup, revisions: Sequence[RevisionEvents]
 ) -> Iterator[tuple[int, Collection[Watcher], list[bytes]]]:
@@ -34,16 +45,20 @@ def watcher_batches(
     A watcher receives the revisions from its position on. The events are encoded fields of the response.
     """
     first = revisions[0].revision
-    batches: dict[RangeWatchers, list[tuple[int, Event]]] = {}
-    match = ranges.match
-    for revision, events in revisions:
-        for event in events:
-            for group in match(event.key):
-                batches.setdefault(group, []).append((revision, event))
+    batches: dict[RangeWatchers, _Matched] = {}
+    for revised in revisions:
+        for event in revised.events:
+            for group in ranges.match(event.key):
+                batch = batches.get(group)
+                if batch is None:
+                    batch = batches[group] = _Matched()
+                batch.revisions.append(revised.revision)
+                batch.events.append(event)
     for group, batch in batches.items():
         for variant, watchers in group.variants.items():
             for position, alike in _by_position(watchers, first):
-                fields = event_fields([event for revision, event in batch if revision >= position], variant)
+                events = batch.events if position == first else batch.events[bisect_left(batch.revisions, position) :]
+                fields = event_fields(events, variant)
                 if fields:
                     yield variant, alike, fields
 
@@ -57,8 +72,8 @@ def split_into_messages(revisions: Sequence[RevisionEvents]) -> Iterator[Sequenc
         yield revisions
         return
     begin = size_bytes = 0
-    for at, (_, events) in enumerate(revisions):
-        own_bytes = sum([len(event.kv) + len(event.prev_kv or b"") + _EVENT_OVERHEAD_BYTES for event in events])
+    for at, revised in enumerate(revisions):
+        own_bytes = sum(len(event.kv) + len(event.prev_kv or b"") + _EVENT_OVERHEAD_BYTES for event in revised.events)
         if at > begin and size_bytes + own_bytes > MESSAGE_BYTES_MAX:
             yield revisions[begin:at]
             begin = at
