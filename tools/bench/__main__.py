@@ -60,6 +60,7 @@ def main() -> None:
     parser.add_argument("--rows", default="", help="only rows whose name matches this regular expression")
     parser.add_argument("--programs", default="actcd,etcd", help="which programs, comma separated")
     parser.add_argument("--etcd", metavar="PATH", help="another etcd to compare with")
+    parser.add_argument("--keys", type=int, default=random_load.KEYS_COUNT, help="keys of the loads in random order")
     parser.add_argument("--all", action="store_true", help="every row: about half an hour")
     parser.add_argument("--page", type=Path, metavar="FILE", help="write the page of the documentation, too")
     options = parser.parse_args()
@@ -77,7 +78,7 @@ def main() -> None:
         restart_with_a_million_keys(),
         *scale.rows(),
         three_members(),
-        *random_load.rows(),
+        *random_load.rows(options.keys),
         history.row(),
         upkeep.row(),
         python_clients(),
@@ -102,7 +103,8 @@ def main() -> None:
     if options.page:
         command = f"python -m tools.bench --rounds {options.rounds} --seconds {options.seconds}"
         versions = {program.name: version_of(program) for program in programs}
-        options.page.write_text(report.page(units, figures, versions, command))
+        _, mark, sections = (options.page.read_text() if options.page.exists() else "").partition("\n## ")
+        options.page.write_text(report.page(units, figures, versions, command) + mark + sections)
     print(report.write(units, figures, options.rounds, options.seconds))
 
 

@@ -4,45 +4,49 @@ actcd records itself by its extension; beside etcd runs `actcd archive run`. The
 """
 
 import subprocess
+import time
+from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
+from statistics import fmean
 from typing import Final
 
+from actcd.archive.options import EVERY_S
 from tests.e2e.harness import ACTCD, ROOT, Server, running, wait_for
 from tools.bench.rows import PUT, Bench, Row
 
 CLIENTS: Final = (1, 100)
+TURNS_COUNT: Final = 5
+"""The servers take turns, because the speed of a shared machine varies by more than an archive costs."""
 BEGIN_TIMEOUT_S: Final = 30.0
 
 
 def archive() -> Row:
     """Return the row for one client and for many."""
-    figures = {
-        f"put, {count} client{'s' if count > 1 else ''}, {how} an archive": (count, how)
-        for count in CLIENTS
-        for how in ("without", "with")
-    }
-
-    def measure(bench: Bench) -> Mapping[str, float]:
-        return {name: _puts_per_s(bench, *figure) for name, figure in figures.items()}
-
-    return Row("archive", dict.fromkeys(figures, "/s"), measure)
+    return Row("archive", {_name(count, how): "/s" for count in CLIENTS for how in ("without", "with")}, _measure)
 
 
-def _puts_per_s(bench: Bench, clients_count: int, how: str) -> float:
-    directory = bench.directory / f"{clients_count}-{how}"
-    place = directory / "archive"
-    settings = {}
-    is_etcd = "etcd" in bench.server.program.name
-    if how == "with" and not is_etcd:
-        settings = {"extensions": [{"actor": "actcd.extensions.archive:ArchiveActor", "options": {"to": str(place)}}]}
-    with running(Server(bench.server.program, directory, settings)) as server:
-        if how == "without":
-            return _drive(bench, server, clients_count)
-        with _recorded(server, place) if is_etcd else _begun(place):
-            return _drive(bench, server, clients_count)
+def _name(count: int, how: str) -> str:
+    return f"put, {count} client{'s' if count > 1 else ''}, {how} an archive"
+
+
+def _measure(bench: Bench) -> Mapping[str, float]:
+    program, place = bench.server.program, bench.directory / "archive"
+    is_etcd = "etcd" in program.name
+    extension = {"actor": "actcd.extensions.archive:ArchiveActor", "options": {"to": str(place)}}
+    rates: dict[str, list[float]] = defaultdict(list)
+    with (
+        running(Server(program, bench.directory / "without")) as plain,
+        running(Server(program, bench.directory / "with", {} if is_etcd else {"extensions": [extension]})) as archived,
+        _recorded(archived, place) if is_etcd else _begun(place),
+    ):
+        for count in CLIENTS * TURNS_COUNT:
+            rates[_name(count, "without")].append(_drive(bench, plain, count))
+            rates[_name(count, "with")].append(_drive(bench, archived, count))
+            time.sleep(EVERY_S)  # so that the archive's last segment does not slow down the other server
+    return {name: fmean(found) for name, found in rates.items()}
 
 
 def _drive(bench: Bench, server: Server, clients_count: int) -> float:

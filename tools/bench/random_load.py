@@ -19,24 +19,24 @@ PROBE_EVERY_S: Final = 0.02
 PROBE_TIMEOUT_S: Final = 30.0
 
 
-def rows() -> Sequence[Row]:
+def rows(keys_count: int = KEYS_COUNT) -> Sequence[Row]:
     """One member, and three."""
-    return (_one_member(), _three_members())
+    return (_one_member(keys_count), _three_members(keys_count))
 
 
-def _names(members: str) -> tuple[str, str]:
-    name = f"{members}load of {KEYS_COUNT:,} keys in random order"
+def _names(members: str, keys_count: int) -> tuple[str, str]:
+    name = f"{members}load of {keys_count:,} keys in random order"
     return name, f"{name}: longest /livez"
 
 
-def _one_member() -> Row:
-    rate, silence = _names("")
+def _one_member(keys_count: int) -> Row:
+    rate, silence = _names("", keys_count)
 
     def measure(bench: Bench) -> Mapping[str, float]:
         server = Server(bench.server.program, bench.directory / "random", QUOTA)
         try:
             server.start()
-            found = _measure(server.endpoint)
+            found = _measure(server.endpoint, keys_count)
         finally:
             server.close()
         return dict(zip((rate, silence), found, strict=True))
@@ -44,8 +44,8 @@ def _one_member() -> Row:
     return Row("random load", {rate: "/s", silence: "ms"}, measure)
 
 
-def _three_members() -> Row:
-    rate, silence = _names("3 members, ")
+def _three_members(keys_count: int) -> Row:
+    rate, silence = _names("3 members, ", keys_count)
 
     def measure(bench: Bench) -> Mapping[str, float]:
         programs = [bench.server.program] * MEMBERS_COUNT
@@ -54,7 +54,7 @@ def _three_members() -> Row:
         try:
             cluster.found(MEMBERS_COUNT)
             leader = cluster.leader()
-            found = _measure(leader.endpoint)
+            found = _measure(leader.endpoint, keys_count)
             if cluster.leader() is not leader:
                 raise SystemExit(f"{rate}: the leader has changed")
         finally:
@@ -64,7 +64,7 @@ def _three_members() -> Row:
     return Row("random load of three members", {rate: "/s", silence: "ms"}, measure)
 
 
-def _measure(endpoint: str) -> tuple[float, float]:
+def _measure(endpoint: str, keys_count: int) -> tuple[float, float]:
     """Load the keys; return the rate, and the highest latency of /livez during the load in milliseconds."""
     longest_s = 0.0
     over = threading.Event()
@@ -80,8 +80,8 @@ def _measure(endpoint: str) -> tuple[float, float]:
     prober = threading.Thread(target=probe)
     prober.start()
     try:
-        took_s = load.fill_at_random(endpoint, b"random/", KEYS_COUNT)
+        took_s = load.fill_at_random(endpoint, b"random/", keys_count)
     finally:
         over.set()
         prober.join()
-    return KEYS_COUNT / took_s, longest_s * 1000
+    return keys_count / took_s, longest_s * 1000

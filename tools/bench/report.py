@@ -69,30 +69,17 @@ PAGE: Final = """\
 
 {programs} were measured alternately on one machine, with a fresh server for
 each round. The table shows the median of the rounds (smallest-largest), and the factor by which actcd is better than
-etcd. `plain` is actcd without its compiled modules. Values have 256 bytes, and every write is synced to the disk.
+etcd. Values have 256 bytes, and every write is synced to the disk.
 h2load generates the load on the same processors.
 
 {table}
 
 Measured on {date}: {processors} processors ({model}), {system}, Python {python}. Command: `{command}`.
-
-## Measuring on your machine
-
-```sh
-make reference              # builds the newest etcd for the comparison; needs Go
-make bench                  # the most important rows, in about two minutes; needs h2load (Debian's nghttp2-client)
-make bench ROWS='put|txn'   # some rows
-make bench ROWS=.           # all rows, in half an hour
-make profile LOAD=txn       # writes a flame graph
-```
-
-The other rows measure many watchers, leases and idle clients, a million keys, the longest write during a compaction,
-floods, and three members.
 """
 
 
 def page(units: Mapping[str, str], figures: Figures, versions: Mapping[str, str], command: str) -> str:
-    """Return the page of the documentation that shows the figures."""
+    """Return the start of the documentation's page, up to its first section."""
     heading, *lines = _lines(units, figures)
     rows = [heading, ["---"] * len(heading), *lines]
     cpus = re.findall(r"^model name\s*: (.*)$", Path("/proc/cpuinfo").read_text(), re.MULTILINE)

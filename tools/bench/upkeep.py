@@ -1,14 +1,14 @@
 """The longest put in a cluster of three during a compaction, a defragmentation, and the addition of a member."""
 
+import asyncio
 import time
 from collections.abc import Callable, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
-from functools import partial
-from typing import Any, Final
+from typing import Final
 
+from actcd import AsyncClient
 from actcd.proto import rpc_pb2
-from tests.e2e.client import Stubs, connect
+from tests.e2e.client import connect
 from tests.e2e.cluster import Cluster
 from tools.bench import load
 from tools.bench.members import MEMBERS_COUNT, SETTINGS
@@ -50,32 +50,29 @@ def _measure(bench: Bench) -> Mapping[str, float]:
                 lambda: client.maintenance.Defragment(rpc_pb2.DefragmentRequest(), timeout=TIMEOUT_S),
                 lambda: cluster.join(program=program).wait_until_ready(TIMEOUT_S),
             ]
-            figures = [_longest_put_ms(client, work) for work in works]
+            figures = [max(asyncio.run(_put_times_s(leader.endpoint, work))) * 1000 for work in works]
         if cluster.leader() is not leader:
             raise SystemExit("upkeep: the leader has changed")
     return dict(zip(UNITS, figures, strict=True))
 
 
-def _longest_put_ms(client: Stubs, work: Callable[[], object]) -> float:
-    """Send puts at a fixed rate during *work*, without waiting for responses. Raises RpcError if one fails."""
+async def _put_times_s(endpoint: str, work: Callable[[], object]) -> list[float]:
+    """Send puts at a fixed rate during *work*, without waiting for responses, and return their durations.
+
+    grpcio's client would need most of a processor for this, and report its own backlog when it gets less.
+    """
     took_s: list[float] = []
-    failed: list[Any] = []
 
-    def note(sent_s: float, call: Any) -> None:
-        if call.exception() is not None:
-            failed.append(call.exception())
-        took_s.append(time.monotonic() - sent_s)
+    async def put(due_s: float) -> None:
+        await client.put(PUT.key, PUT.value)
+        took_s.append(time.monotonic() - due_s)
 
-    with ThreadPoolExecutor(1) as pool:
-        working, began_s, sent_count = pool.submit(work), time.monotonic(), 0
+    async with AsyncClient(endpoint, timeout=load.CALL_TIMEOUT_S) as client, asyncio.TaskGroup() as tasks:
+        await client.put(PUT.key, PUT.value)  # connects
+        working, due_s = tasks.create_task(asyncio.to_thread(work)), time.monotonic()
         while not working.done():
-            noting = partial(note, time.monotonic())
-            client.kv.Put.future(PUT, timeout=load.CALL_TIMEOUT_S).add_done_callback(noting)
-            sent_count += 1
-            time.sleep(max(0.0, began_s + sent_count / PUTS_PER_S - time.monotonic()))
-        working.result()
-    while len(took_s) < sent_count:
-        time.sleep(1 / PUTS_PER_S)
-    if failed:
-        raise failed[0]
-    return max(took_s) * 1000
+            tasks.create_task(put(due_s))
+            due_s += 1 / PUTS_PER_S
+            if due_s > time.monotonic():
+                await asyncio.sleep(due_s - time.monotonic())
+    return took_s
