@@ -95,6 +95,58 @@ def test_the_library_is_used(tree: Path) -> None:
     assert run(program, tree) == "actcd.core.tuples actcd.core.types\n"
 
 
+HOLDER = """
+class Holder:
+    def __init__(self) -> None:
+        self.value: object = None
+        self.pair: tuple[int, object] = (0, None)
+
+    def replace(self, value: object) -> None:
+        self.value = value
+
+    def replace_pair(self, value: object) -> None:
+        self.pair = (1, value)
+"""
+
+REPLACES = """
+import actcd.daemon
+from actcd.core.tuples import Holder
+
+class Old:
+    def __del__(self):
+        print(type(holder.value).__name__, type(holder.pair[1]).__name__)
+
+holder = Holder()
+print(type(holder.replace).__name__)
+holder.value = Old()
+holder.replace("new")
+holder.value = Old()
+holder.value = b"new"
+holder.replace_pair(Old())
+holder.replace_pair(1.0)
+"""
+
+
+@pytest.mark.long
+@pytest.mark.skipif(bool(missing_requirement()), reason=missing_requirement())
+def test_a_replaced_attribute_is_not_visible_while_it_is_freed(tree: Path) -> None:
+    """Another thread may read the attribute at this time, like the finalizer here, and would get freed memory."""
+    pytest.importorskip("mypyc", reason="the extra 'compile' is not installed")
+    with (tree / "core" / "tuples.py").open("a") as edited:
+        edited.write(HOLDER)
+    run(
+        "from pathlib import Path; from tools import compiled; compiled.MODULES.clear();"
+        " compiled.MODULES['core'] = 'tuples types'; compiled.build(Path.cwd())",
+        tree,
+    )
+    assert run(REPLACES, tree).splitlines() == [
+        "builtin_function_or_method",
+        "str NoneType",
+        "bytes NoneType",
+        "bytes float",
+    ]
+
+
 def test_code_that_cannot_be_compiled_is_reported(tree: Path) -> None:
     """`make lint` names the place, without a build."""
     pytest.importorskip("mypyc", reason="the extra 'compile' is not installed")
