@@ -218,7 +218,13 @@ class Server:
             ) from None
 
     def close(self) -> None:
-        """Kill the process if it runs, and release its ports. The data and the log are kept."""
+        """Kill the process if it runs, and release its ports. The data and the log are kept.
+
+        If it has ended by itself, the end of its log is printed, which pytest shows with a failure.
+        """
+        code = None if self.process is None else self.process.poll()
+        if code not in {None, 0, -signal.SIGKILL, -signal.SIGTERM, -signal.SIGINT} and self.log_path.exists():
+            print(f"{self.program.name} in {self.directory} has left with {code}:\n{self.log_tail()}")
         self.kill()
         self.client_reservation.close()
         self.peer_reservation.close()

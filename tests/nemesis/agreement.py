@@ -62,8 +62,6 @@ OWN_RANGE: Final = (b"k/", b"k0")
 """Each role permits it at least, so that limited users write often."""
 GRANTS_MAX: Final = 12
 """Go's sort may change the order of permissions that begin with the same key if a role has more than this many."""
-OLD_GRANTS_MAX: Final = 6
-"""The same for etcds built with Go before 1.19."""
 
 SETTLE_S: Final = 60.0
 POLL_S: Final = 0.1
@@ -91,10 +89,15 @@ class Agreement:
         It names tokens differently, checks no permissions in nested transactions and on leases in transactions, refuses
         root's old tokens, grants permissions on ranges without keys, and may lose data when it is killed.
         """
-        self._drops_ranges = any(member.program.name not in {"actcd", "etcd-3.7"} for member in cluster.members)
+        self._is_before_3_7 = any(member.program.name not in {"actcd", "etcd-3.7"} for member in cluster.members)
         """Up to 3.6, only the etcd that is asked looks at the ranges of a transaction that writes.
 
         If it refuses one, its store differs from the others' afterwards, so such transactions have no ranges.
+        """
+        self._range_ends = dict([OWN_RANGE])
+        """With an etcd up to 3.6: the one end of all permissions that begin with a key.
+
+        Later releases order such permissions by their ends, which changes some verdicts on reversed ranges.
         """
         self._auth_is_on = False
         self._tokens: dict[tuple[str, str], str] = {}
@@ -224,7 +227,7 @@ class Agreement:
             for each in operations(request):  # etcd panics where the delete leaves nothing to keep
                 if each.HasField("request_put"):
                     each.request_put.ignore_value = each.request_put.ignore_lease = False
-        if self._drops_ranges:
+        if self._is_before_3_7:
             for each in operations(request):
                 if each.HasField("request_range"):
                     each.request_put.key = b"k/0"
@@ -237,7 +240,7 @@ class Agreement:
         if self._chance(0.5):
             key, range_end = max(own, key), min(own, key)
         put = pb.RequestOp(request_put=pb.PutRequest(key=own, value=self._make.value()))
-        if self._drops_ranges or self._chance(0.3):
+        if self._is_before_3_7 or self._chance(0.3):
             compare = pb.Compare(key=key, range_end=range_end, target=pb.Compare.VERSION, result=pb.Compare.GREATER)
             return pb.TxnRequest(compare=[compare], success=[put], failure=[put])
         return pb.TxnRequest(success=[pb.RequestOp(request_range=pb.RangeRequest(key=key, range_end=range_end)), put])
@@ -247,8 +250,10 @@ class Agreement:
         role, (key, range_end) = random.choice(ROLES), self._make.interval()
         if self._is_old and not is_valid_range(key, range_end):
             key, range_end = b"m", b""
+        if self._is_before_3_7:
+            range_end = self._range_ends.setdefault(key, range_end)
         match random.randrange(9):
-            case 0 | 1 | 2 if self._grants[role] < (OLD_GRANTS_MAX if self._is_old else GRANTS_MAX):
+            case 0 | 1 | 2 if self._grants[role] < GRANTS_MAX:
                 self._grants[role] += 1
                 kind = random.choice(auth_pb2.Permission.Type.values())
                 permission = auth_pb2.Permission(permType=kind, key=key, range_end=range_end)
