@@ -4,8 +4,9 @@ The hub (core/mvcc/watch_hub.py) decides which watcher receives which events. Th
 sends the resulting frames, one message per listener. Watchers that are behind catch up in rounds between other
 messages, so that they do not delay the others.
 
-Batched streams, such as that of the archive, have a second hub, which is notified at most once in BATCH_S. A write then
-costs them no message, and wakes none of their threads.
+Batched streams, such as that of the archive, receive their frames at most once in BATCH_S, joined where possible. A
+write then costs them no message, and wakes none of their threads. The events are encoded immediately all the same:
+reading them again later takes several times as long, because they have left the processor's cache.
 """
 
 from __future__ import annotations
@@ -33,13 +34,15 @@ from actcd.core.auth.rules import NO_RULES, AuthInfo, AuthRules
 from actcd.core.errors import EtcdError
 from actcd.core.metrics import SYNC_BOUNDS_S, Histogram, Sample
 from actcd.core.mvcc.watch_hub import WatchHub
+from actcd.core.mvcc.watch_messages import join_events
+from actcd.core.mvcc.watch_replay import MESSAGE_BYTES_MAX
 from actcd.core.mvcc.watch_streams import StreamId, WatchCreate
 from actcd.override import override
 from actcd.proto.rpc_pb2 import WatchRequest
 from actcd.services.errors import go_text, status_of
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
+    from collections.abc import Callable, Sequence
     from random import Random
 
     from actcd.actors.messages.apply import ApplyMessage
@@ -59,7 +62,7 @@ HISTORY_BYTES_MAX = 4 << 20
 """Maximum size of the history that is read for one round, which limits memory use with large values."""
 
 BATCH_S: Final = 0.05
-"""Longest delay of the events of a batched stream."""
+"""Longest delay of the frames of a batched stream."""
 
 
 class _BatchDue:
@@ -74,7 +77,7 @@ class _CatchUp:
 class WatchActor(NodeActor[WatchMessage | _CatchUp | _BatchDue]):
     """Manages all watchers of this member.
 
-    Owns: the hubs. Tells: ServeActors (frames). Fails when: there is a gap between events.
+    Owns: the hub. Tells: ServeActors (frames). Fails when: there is a gap between events.
     """
 
     def __init__(
@@ -99,13 +102,11 @@ class WatchActor(NodeActor[WatchMessage | _CatchUp | _BatchDue]):
         self._later = later
         self._apply = apply
         self._hub: WatchHub  # created when the start revision is known
-        self._batch_hub: WatchHub
-        self._batched: set[StreamId] = set()
-        self._batch: list[RevisionEvents] = []
-        """Revisions of which the hub of batched streams was not notified yet."""
+        self._listeners: dict[StreamId, Address[WatchFrames]] = {}
+        self._batches: dict[StreamId, list[bytes]] = {}
+        """The unsent frames of each batched stream."""
         self._is_batching = False
         """Whether a _BatchDue is scheduled."""
-        self._listeners: dict[StreamId, Address[WatchFrames]] = {}
         self._catching_up = False
         self._changed: RevisionsApplied | None = None
         self._rules = NO_RULES
@@ -125,91 +126,68 @@ class WatchActor(NodeActor[WatchMessage | _CatchUp | _BatchDue]):
             if isinstance(message, RevisionsApplied):
                 self._begin(message)
             return
+        hub = self._hub
         match message:
             case RevisionsApplied():
                 self._changed = message
                 if message.revisions:
-                    self._send_events(self._hub, message.revisions)
-                    if self._batched:
-                        self._batch.extend(message.revisions)
-                        if not self._is_batching:
-                            self._next_batch()
+                    self._send_events(message.revisions)
             case _BatchDue():
                 self._next_batch()
             case FlushBatch():
-                self._send_batch()
+                self._send_batches()
                 message.after.send()
             case Restored():
-                self._send_batch()
                 self._changed = RevisionsApplied((), message.view, message.term)
-                for hub in self._hubs():
-                    hub.restored(message.view.revision)
+                hub.restored(message.view.revision)
             case WatchRequestReceived():
                 started_s = self._clock.monotonic_s()
                 self._request(message)
                 self._control_times.observe(self._clock.monotonic_s() - started_s)
             case _CatchUp():
                 self._catching_up = False
-                for hub in self._hubs():
-                    self._send(hub.catch_up(ViewHistory(self._changed.view), watchers_max=WATCHERS_PER_ROUND_MAX))
+                self._send(hub.catch_up(ViewHistory(self._changed.view), watchers_max=WATCHERS_PER_ROUND_MAX))
+                self._send_batches()  # only sent frames can block a stream, which limits their memory
             case AuthUpdate():
                 self._rules = message.rules
-                for hub in self._hubs():
-                    self._send(hub.cancel_where(self._why_not))
+                self._send(hub.cancel_where(self._why_not))
             case TokensUsed():
                 pass  # for listeners
             case StreamBlocked():
-                self._hub_of(message.stream).blocked(message.stream)
+                hub.blocked(message.stream)
             case StreamDrained():
-                self._hub_of(message.stream).drained(message.stream)
+                hub.drained(message.stream)
             case StreamClosed():
                 self._listeners.pop(message.stream, None)
-                self._hub_of(message.stream).close_stream(message.stream)
-                self._batched.discard(message.stream)
+                self._batches.pop(message.stream, None)
+                hub.close_stream(message.stream)
             case Tick():
                 started_s = self._clock.monotonic_s()
-                if self._send(self._hub.tick(message.now_s) + self._batch_hub.tick(message.now_s)):
+                if self._send(hub.tick(message.now_s)):
                     self._progress_times.observe(self._clock.monotonic_s() - started_s)
             case Collect():
                 message.reply_to.tell(Collected(message.round, self._samples()))
-        if (self._hub.unsynced_count or self._batch_hub.unsynced_count) and not self._catching_up:
+        if hub.unsynced_count and not self._catching_up:
             self._catching_up = True
             self.actor_ref.tell(_CatchUp())
 
-    def _hubs(self) -> list[WatchHub]:
-        return [self._hub, self._batch_hub]
-
-    def _hub_of(self, stream: StreamId) -> WatchHub:
-        return self._batch_hub if stream in self._batched else self._hub
-
-    def _next_batch(self) -> None:
-        """Send the batch, and schedule the next one. After an empty batch, the next change is sent immediately."""
-        self._is_batching = bool(self._batch)
-        if self._is_batching:
-            self._send_batch()
-            self._later(BATCH_S, Delivery(self.actor_ref, _BatchDue()))
-
-    def _send_batch(self) -> None:
-        batch, self._batch = self._batch, []
-        self._send_events(self._batch_hub, batch)
-
-    def _send_events(self, hub: WatchHub, revisions: Sequence[RevisionEvents]) -> None:
-        before, started_s = hub.event_count, self._clock.monotonic_s()
-        self._send(hub.notify(revisions))
-        sent = hub.event_count - before
+    def _send_events(self, revisions: Sequence[RevisionEvents]) -> None:
+        before, started_s = self._hub.event_count, self._clock.monotonic_s()
+        self._send(self._hub.notify(revisions))
+        sent = self._hub.event_count - before
         if sent:
             took_s = self._clock.monotonic_s() - started_s
             self._event_times.observe(took_s)
             self._per_event_times.observe(took_s / sent)
 
     def _samples(self) -> list[Sample]:
-        hubs = self._hubs()
-        watchers = sum(hub.watcher_count for hub in hubs)
+        hub = self._hub
+        watchers = hub.watcher_count
         return [
-            Sample("etcd_debugging_mvcc_watch_stream_total", sum(hub.stream_count for hub in hubs)),
+            Sample("etcd_debugging_mvcc_watch_stream_total", hub.stream_count),
             Sample("etcd_debugging_mvcc_watcher_total", watchers),
-            Sample("etcd_debugging_mvcc_slow_watcher_total", watchers - sum(hub.synced_count for hub in hubs)),
-            Sample("etcd_debugging_mvcc_events_total", sum(hub.event_count for hub in hubs)),
+            Sample("etcd_debugging_mvcc_slow_watcher_total", watchers - hub.synced_count),
+            Sample("etcd_debugging_mvcc_events_total", hub.event_count),
             *(
                 Sample(family, times.distribution())
                 for family, times in (
@@ -229,10 +207,9 @@ class WatchActor(NodeActor[WatchMessage | _CatchUp | _BatchDue]):
     def _begin(self, first: RevisionsApplied) -> None:
         assert not first.revisions, first.view.revision
         self._changed = first
-        self._hub, self._batch_hub = self._new_hub(first.view.revision), self._new_hub(first.view.revision)
-
-    def _new_hub(self, revision: int) -> WatchHub:
-        return WatchHub(header=self._header, fragment_size_bytes=self._fragment_size_bytes, revision=revision)
+        self._hub = WatchHub(
+            header=self._header, fragment_size_bytes=self._fragment_size_bytes, revision=first.view.revision
+        )
 
     def _header(self, revision: int) -> bytes:
         assert self._changed is not None
@@ -240,16 +217,12 @@ class WatchActor(NodeActor[WatchMessage | _CatchUp | _BatchDue]):
 
     def _request(self, asked: WatchRequestReceived) -> None:
         stream = asked.stream
-        if asked.is_batched:
-            self._send_batch()
-            if not self._batched:  # the hub is not notified while it has no streams
-                self._batch_hub.restored(self._hub.revision)
-            self._batched.add(stream)
-        hub = self._hub_of(stream)
         if stream not in self._listeners:
             self._listeners[stream] = asked.listener
+            if asked.is_batched:
+                self._batches[stream] = []
             jitter = 1.0 + self._random.random() / 10
-            hub.open_stream(
+            self._hub.open_stream(
                 stream, now_s=self._clock.monotonic_s(), progress_interval_s=self._progress_interval_s * jitter
             )
         request = WatchRequest.FromString(asked.request)
@@ -261,27 +234,49 @@ class WatchActor(NodeActor[WatchMessage | _CatchUp | _BatchDue]):
                 # The rules may have changed since the listener checked them.
                 refusal = asked.refusal or why_not(self._rules, asked.user, create.key or b"\x00", create.range_end)
                 if refusal and create.start_revision >= 0:
-                    self._send(hub.refuse(stream, refusal))
+                    self._send(self._hub.refuse(stream, refusal))
                 else:
-                    self._send(hub.create(stream, create, history))
+                    self._send(self._hub.create(stream, create, history))
             case "cancel_request":
-                self._send(hub.cancel(stream, request.cancel_request.watch_id))
+                self._send(self._hub.cancel(stream, request.cancel_request.watch_id))
             case "progress_request":
-                self._send(hub.request_progress(stream, history))
+                self._send(self._hub.request_progress(stream, history))
             case _:
                 pass  # etcd ignores unknown requests
 
     def _why_not(self, watcher: Watcher) -> str:
         return why_not(self._rules, watcher.user, watcher.key, watcher.range_end)
 
-    def _send(self, frames: Iterable[Frame]) -> bool:
+    def _send(self, frames: list[Frame]) -> bool:
         """Send *frames* to their listeners. Return False if there are none."""
         by_listener: dict[Address[WatchFrames], list[tuple[StreamId, bytes]]] = {}
+        batches = self._batches
         for stream, encoded in frames:
-            by_listener.setdefault(self._listeners[stream], []).append((stream, encoded))
+            if batches and stream in batches:
+                batches[stream].append(encoded)
+            else:
+                by_listener.setdefault(self._listeners[stream], []).append((stream, encoded))
         for listener, listed in by_listener.items():
             listener.tell(WatchFrames(listed))
-        return bool(by_listener)
+        if batches and not self._is_batching:
+            self._next_batch()
+        return bool(frames)
+
+    def _next_batch(self) -> None:
+        """Send the batches, and schedule the next ones. After empty batches, the next frame is sent immediately."""
+        self._is_batching = any(self._batches.values())
+        if self._is_batching:
+            self._send_batches()
+            self._later(BATCH_S, Delivery(self.actor_ref, _BatchDue()))
+
+    def _send_batches(self) -> None:
+        size_bytes_max = min(self._fragment_size_bytes, MESSAGE_BYTES_MAX)
+        for stream, batch in self._batches.items():
+            if batch:
+                self._listeners[stream].tell(
+                    WatchFrames([(stream, each) for each in join_events(batch, size_bytes_max)])
+                )
+                batch.clear()
 
 
 class ViewHistory:

@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.event import EventType
-from actcd.core.mvcc.varint import varint
+from actcd.core.mvcc.varint import read_varint, varint
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 NO_WATCH_ID: Final = -1
 """Watch id of a response that does not concern a single watcher: a rejected create request, or a progress request."""
 
+_WATCH_ID_TAG: Final = b"\x10"
 _CREATED: Final = b"\x18\x01"
 _CANCELED: Final = b"\x20\x01"
 _COMPACT_REVISION_TAG: Final = b"\x28"
@@ -31,7 +32,7 @@ _DELETE_TYPE: Final = b"\x08\x01"
 
 
 def watch_id_field(watch_id: int) -> bytes:
-    return b"\x10" + varint(watch_id) if watch_id else b""
+    return _WATCH_ID_TAG + varint(watch_id) if watch_id else b""
 
 
 def event_field(event: Event, *, prev_kv: bool) -> bytes:
@@ -92,6 +93,34 @@ def fragments(header: bytes, id_field: bytes, events: Sequence[bytes], size_byte
         piece.append(event)
         size_bytes += len(event)
     yield first + b"".join(piece)
+
+
+def join_events(responses: Sequence[bytes], size_bytes_max: int) -> list[bytes]:
+    """Join neighbouring *responses* with events of the same watcher, as far as the result stays below the limit.
+
+    Parsers merge concatenated messages: the events are appended, and the last header counts.
+    """
+    runs: list[list[bytes]] = []
+    last_id: int | None = None
+    size_bytes = 0
+    for response in responses:
+        watch_id = _receiver_of_events(response)
+        size_bytes += len(response)
+        if watch_id is None or watch_id != last_id or size_bytes >= size_bytes_max:
+            runs.append([])
+            size_bytes = len(response)
+        runs[-1].append(response)
+        last_id = watch_id
+    return [b"".join(run) for run in runs]
+
+
+def _receiver_of_events(response: bytes) -> int | None:
+    """Return the watch id of *response*, or None if it has no events or announces another fragment."""
+    header_bytes, at = read_varint(response, 1)
+    watch_id, at = 0, at + header_bytes
+    if response[at : at + 1] == _WATCH_ID_TAG:
+        watch_id, at = read_varint(response, at + 1)
+    return watch_id if response[at : at + 1] == _EVENTS_TAG else None
 
 
 def _reason_field(reason: str) -> bytes:

@@ -256,6 +256,8 @@ def create_batched(watching, stream=ONE, **fields):
 def test_a_batched_stream_gets_changes_together_and_delays_no_other(watching):
     watching.tell(watching.write(b"a"))
     create_batched(watching)
+    assert [each.created for each in watching.sent()] == [True]
+    watching.tell(watching.timers.pop())
     watching.create(TWO, watching.other)
     for _ in range(3):
         watching.tell(watching.write(b"a"))

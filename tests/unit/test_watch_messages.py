@@ -72,3 +72,35 @@ def test_an_event_above_the_limit_has_its_own_message() -> None:
     responses = [parse(piece) for piece in watch_messages.fragments(HEADER, b"", events, 10)]
     assert [len(response.events) for response in responses] == [1, 1, 1]
     assert [response.fragment for response in responses] == [True, True, False]
+
+
+def test_joined_responses_have_the_events_of_one_watcher_and_the_last_header():
+    def response(revision, watch_id=0, events_count=1, **fields):
+        events = [{"kv": {"key": b"k", "mod_revision": revision}}] * events_count
+        return rpc_pb2.WatchResponse(header={"revision": revision}, watch_id=watch_id, events=events, **fields)
+
+    def joined(size_bytes_max):
+        made = watch_messages.join_events([each.SerializeToString() for each in responses], size_bytes_max)
+        return [rpc_pb2.WatchResponse.FromString(each) for each in made]
+
+    responses = [
+        response(1, events_count=0, created=True),
+        response(2),
+        response(3, events_count=2),
+        response(3, watch_id=300),
+        response(4, watch_id=300),
+        response(5, watch_id=300, fragment=True),
+        response(5, watch_id=300),
+        response(6, watch_id=300, events_count=0),
+        response(7, watch_id=300, events_count=0),
+    ]
+    assert [(each.watch_id, each.header.revision, [e.kv.mod_revision for e in each.events]) for each in joined(99)] == [
+        (0, 1, []),
+        (0, 3, [2, 3, 3]),
+        (300, 4, [3, 4]),
+        (300, 5, [5]),
+        (300, 5, [5]),
+        (300, 6, []),
+        (300, 7, []),
+    ]
+    assert joined(20) == responses
