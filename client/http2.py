@@ -88,13 +88,16 @@ class Call:
     __slots__ = (
         "_block",
         "_connection",
+        "_is_compressed",
+        "_missing_bytes",
+        "_pieces",
         "held_bytes",
         "id",
         "is_abandoned",
+        "is_partial",
         "messages",
         "outcome",
         "owed_bytes",
-        "partial",
         "send_window",
         "unsent",
         "unsent_end",
@@ -103,7 +106,13 @@ class Call:
     def __init__(self, connection: Connection, block: bytes) -> None:
         self._connection = connection
         self._block = block
-        self.partial = bytearray()
+        self.is_partial = False
+        """Whether a message has begun to arrive."""
+        self._pieces: list[memoryview] = []
+        """The received part of a prefix or message.  It is copied only once, when it is complete."""
+        self._missing_bytes = _PREFIX.size
+        self._is_compressed: bool | None = None
+        """None until the prefix of the message has arrived."""
         self.id = 0
         """Zero until the server's limit of concurrent calls allows the call to begin."""
         self.messages: deque[bytes] = deque()
@@ -138,35 +147,42 @@ class Call:
         block, self._block = self._block, b""
         return _HEAD.pack(len(block) << 8 | HEADERS, END_HEADERS, stream_id) + block
 
-    def feed(self, payload: bytes) -> None:
+    def feed(self, payload: memoryview) -> None:
         """Cut messages out of DATA; raises TooLargeError and zlib.error."""
         bytes_max = self._connection.limits.message_bytes_max
-        if not self.partial and len(payload) >= 5:
+        if not self.is_partial and len(payload) >= 5:
             compressed, size = _PREFIX.unpack_from(payload)
             # One message in one frame, which is nearly always so.
             if size == len(payload) - 5 and not compressed and size <= bytes_max:
                 self.held_bytes += size
-                self.messages.append(payload[5:])
+                self.messages.append(payload[5:].tobytes())
                 return
-        partial = self.partial
-        partial += payload
-        position = 0
-        while len(partial) - position >= 5:
-            compressed, size = _PREFIX.unpack_from(partial, position)
-            if size > bytes_max:
-                raise TooLargeError(f"received message larger than max ({size} vs. {bytes_max})")
-            end = position + 5 + size
-            if len(partial) < end:
-                break
-            message = bytes(memoryview(partial)[position + 5 : end])
-            if compressed:
-                message = zlib.decompressobj(_GZIP_WINDOW).decompress(message, bytes_max + 1)
-                if len(message) > bytes_max:
-                    raise TooLargeError(f"received message larger than max ({bytes_max})")
-            self.messages.append(message)
-            self.held_bytes += len(message)
-            position = end
-        del partial[:position]
+        while len(payload) >= self._missing_bytes:
+            whole = b"".join([*self._pieces, payload[: self._missing_bytes]])
+            self._pieces, payload = [], payload[self._missing_bytes :]
+            if self._is_compressed is None:
+                self._take_prefix(whole, bytes_max)
+            else:
+                self._take_message(whole, bytes_max)
+        if payload:
+            self._pieces.append(payload)
+            self._missing_bytes -= len(payload)
+        self.is_partial = bool(self._pieces) or self._is_compressed is not None
+
+    def _take_prefix(self, prefix: bytes, bytes_max: int) -> None:
+        compressed, size = _PREFIX.unpack(prefix)
+        if size > bytes_max:
+            raise TooLargeError(f"received message larger than max ({size} vs. {bytes_max})")
+        self._is_compressed, self._missing_bytes = bool(compressed), size
+
+    def _take_message(self, message: bytes, bytes_max: int) -> None:
+        if self._is_compressed:
+            message = zlib.decompressobj(_GZIP_WINDOW).decompress(message, bytes_max + 1)
+            if len(message) > bytes_max:
+                raise TooLargeError(f"received message larger than max ({bytes_max})")
+        self.messages.append(message)
+        self.held_bytes += len(message)
+        self._is_compressed, self._missing_bytes = None, _PREFIX.size
 
 
 class Connection:
@@ -308,7 +324,7 @@ class Connection:
             if kind == DATA:
                 self._received_bytes += stop - start
                 if call is not None:
-                    self._data(call, flags, data[start:stop])
+                    self._data(call, flags, memoryview(data)[start:stop])
             elif kind == HEADERS:
                 self._headers(call, flags, stream_id, data[start:stop])
             else:
@@ -328,7 +344,7 @@ class Connection:
         call = self.calls.get(stream_id)
         if (
             call is None
-            or call.partial
+            or call.is_partial
             or call.is_abandoned
             or size > self.limits.message_bytes_max
             or call.owed_bytes >= CALL_WINDOW_BYTES // 4
@@ -342,7 +358,7 @@ class Connection:
         self.progressed.append(call)
         return True
 
-    def _data(self, call: Call, flags: int, payload: bytes) -> None:
+    def _data(self, call: Call, flags: int, payload: memoryview) -> None:
         if call.is_abandoned:
             self.cancel(call)
             return

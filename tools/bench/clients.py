@@ -9,7 +9,7 @@ from typing import Final
 
 from actcd.client import Client, Put
 from tests.e2e.harness import ROOT
-from tools.bench.client_load import CLIENTS, EVENTS_COUNT, LIVE_COUNT
+from tools.bench.client_load import CLIENTS, EVENTS_COUNT, LIVE_COUNT, VALUE
 from tools.bench.rows import Bench, Row
 
 OTHERS: Final = ("aetcd==1.0.0", "etcd3aio==0.3.0", "etcd3gw==2.8.0")
@@ -36,7 +36,7 @@ def python_clients() -> Row:
         with Client(bench.server.endpoint) as writer:
             first_revision = writer.revision() + 1
             for start in range(0, EVENTS_COUNT, 10):
-                writer.txn(then=[Put(f"history/{number:05}", number) for number in range(start, start + 10)])
+                writer.txn(then=[Put(f"history/{number:05}", VALUE) for number in range(start, start + 10)])
             for name in CLIENTS:
                 interpreter = sys.executable if name.startswith("actcd") else python
                 found = run_client(interpreter, name, bench.server.endpoint, bench.seconds, first_revision, writer)
@@ -57,7 +57,7 @@ def run_client(
         assert client.stdout is not None
         if client.stdout.readline() == "ready\n":
             for number in range(LIVE_COUNT):
-                writer.put(f"live/{name}/{number}", number)
+                writer.put(f"live/{name}/{number}", VALUE)
         figures: dict[str, float] = json.loads(client.stdout.readline())
     return figures
 
