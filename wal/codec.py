@@ -45,7 +45,7 @@ class Metadata(NamedTuple):
 class SnapshotRecord(NamedTuple):
     """The record of a saved snapshot. *conf_state* is None in logs of etcd before 3.5, and for index 0."""
 
-    index: Index  # type: ignore[assignment]  # hides tuple.index, which nobody needs here
+    index: Index  # type: ignore[assignment]  # hides the unused tuple.index
     term: Term
     conf_state: ConfState | None
 

@@ -49,7 +49,7 @@ class ListLeases(NamedTuple):
 class AppliedIndex(NamedTuple):
     """From ApplyActor: all entries up to *index* are applied, and all resulting messages were sent before."""
 
-    index: Index  # type: ignore[assignment]  # hides tuple.index, which nobody needs here
+    index: Index  # type: ignore[assignment]  # hides the unused tuple.index
 
 
 LeaseMessage = (

@@ -71,7 +71,7 @@ class SnapshotStatus(NamedTuple):
 class SnapshotInstalled(NamedTuple):
     """The store has been replaced by the snapshot at *index*."""
 
-    index: Index  # type: ignore[assignment]  # hides tuple.index, which nobody needs here
+    index: Index  # type: ignore[assignment]  # hides the unused tuple.index
 
 
 class SetTransport(NamedTuple):
@@ -101,7 +101,7 @@ class Stable(NamedTuple):
     """The log is durable up to this point. Ignored if the term has changed."""
 
     term: Term
-    index: Index  # type: ignore[assignment]  # hides tuple.index, which nobody needs here
+    index: Index  # type: ignore[assignment]  # hides the unused tuple.index
 
 
 class DiskStallUpdate(NamedTuple):
@@ -119,7 +119,7 @@ class LogSpaceUpdate(NamedTuple):
 class Applied(NamedTuple):
     """The state machine has applied all entries up to *index*."""
 
-    index: Index  # type: ignore[assignment]  # hides tuple.index, which nobody needs here
+    index: Index  # type: ignore[assignment]  # hides the unused tuple.index
 
 
 class ConfChangeApplied(NamedTuple):

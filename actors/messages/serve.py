@@ -49,7 +49,7 @@ class ReadIndexResult(NamedTuple):
     """From RaftActor: the round *context* is confirmed. Its reads may be served when *index* is applied."""
 
     context: int
-    index: Index  # type: ignore[assignment]  # hides tuple.index, which nobody needs here
+    index: Index  # type: ignore[assignment]  # hides the unused tuple.index
 
 
 class Published(NamedTuple):

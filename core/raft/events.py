@@ -86,7 +86,7 @@ class QuorumLost(NamedTuple):
 class TruncatedLog(NamedTuple):
     """Uncommitted entries from *index* on were replaced by those of another leader."""
 
-    index: Index  # type: ignore[assignment]  # hides tuple.index, which nobody needs here
+    index: Index  # type: ignore[assignment]  # hides the unused tuple.index
     term: Term
     event_kind: str = "truncated log"
 
@@ -95,14 +95,14 @@ class SnapshotSent(NamedTuple):
     """The leader requested that a snapshot be sent to a member, which needs entries that were compacted."""
 
     peer_id: MemberId
-    index: Index  # type: ignore[assignment]  # hides tuple.index, which nobody needs here
+    index: Index  # type: ignore[assignment]  # hides the unused tuple.index
     event_kind: str = "snapshot sent"
 
 
 class SnapshotRestored(NamedTuple):
     """The log was replaced by a snapshot from the leader, and starts after it."""
 
-    index: Index  # type: ignore[assignment]  # hides tuple.index, which nobody needs here
+    index: Index  # type: ignore[assignment]  # hides the unused tuple.index
     term: Term
     event_kind: str = "snapshot restored"
 

@@ -30,7 +30,7 @@ class Entry(NamedTuple):
     """One entry of the log. *data* is empty in the first entry of each leader."""
 
     term: Term
-    index: Index  # type: ignore[assignment]  # hides tuple.index, which nobody needs here
+    index: Index  # type: ignore[assignment]  # hides the unused tuple.index
     type: EntryType
     data: bytes
 
@@ -145,7 +145,7 @@ class Message(NamedTuple):
     sender: MemberId
     term: Term = Term(0)
     log_term: Term = Term(0)
-    index: Index = Index(0)  # type: ignore[assignment]  # hides tuple.index, which nobody needs here
+    index: Index = Index(0)  # type: ignore[assignment]  # hides the unused tuple.index
     entries: tuple[Entry, ...] = ()
     commit: Index = Index(0)
     reject: bool = False

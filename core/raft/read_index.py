@@ -24,7 +24,7 @@ class Read(NamedTuple):
 
     requester: MemberId
     context: bytes
-    index: Index  # type: ignore[assignment]  # hides tuple.index, which nobody needs here
+    index: Index  # type: ignore[assignment]  # hides the unused tuple.index
 
 
 class ReadOnlyQueue:

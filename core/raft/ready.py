@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 class ReadState(NamedTuple):
     """The linearizable read with this *context* may be served once *index* has been applied."""
 
-    index: Index  # type: ignore[assignment]  # hides tuple.index, which nobody needs here
+    index: Index  # type: ignore[assignment]  # hides the unused tuple.index
     context: int
 
 
@@ -27,7 +27,7 @@ class StablePoint(NamedTuple):
     """Arguments for RaftNode.stable once a Ready is durable: the node's term and last index at that Ready."""
 
     term: Term
-    index: Index  # type: ignore[assignment]  # hides tuple.index, which nobody needs here
+    index: Index  # type: ignore[assignment]  # hides the unused tuple.index
 
 
 class Ready(NamedTuple):
