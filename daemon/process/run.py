@@ -6,11 +6,13 @@ daemon/server.py.
 
 from __future__ import annotations
 
+import faulthandler
 import gc
 import os
 import signal
 import sys
 import traceback
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from actcd.daemon.discovery.cancellation import Cancelled
@@ -53,6 +55,8 @@ def run(config: Config, notes: Sequence[ConfigWarning]) -> int:
     write_notes(logger, notes)
     stop = StopSignal()
     sys.setswitchinterval(SWITCH_INTERVAL_S)
+    with suppress(RuntimeError, ValueError):  # standard error may be closed
+        faulthandler.enable()  # a crash in compiled code would otherwise leave no trace
     try:
         serve(config, logger, stop)
     except REFUSALS as refused:

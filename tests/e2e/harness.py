@@ -224,7 +224,7 @@ class Server:
         """
         code = None if self.process is None else self.process.poll()
         if code not in {None, 0, -signal.SIGKILL, -signal.SIGTERM, -signal.SIGINT} and self.log_path.exists():
-            print(f"{self.program.name} in {self.directory} has left with {code}:\n{self.log_tail()}")
+            print(f"{self.program.name} in {self.directory} has left with {code}:\n{self.log_tail(16_000)}")
         self.kill()
         self.client_reservation.close()
         self.peer_reservation.close()

@@ -3,7 +3,9 @@
 import http.client
 import json
 import os
+import resource
 import shutil
+import signal
 import socket
 import subprocess
 import threading
@@ -42,6 +44,15 @@ def test_systemd_is_notified_of_start_and_stop(tmp_path: Path, monkeypatch: pyte
             assert systemd.recv(100) == b"READY=1"
             server.stop()
             assert systemd.recv(100) == b"STOPPING=1"
+
+
+@pytest.mark.skipif(not hasattr(resource, "prlimit"), reason="needs Linux to prevent a core dump")
+def test_a_crash_in_compiled_code_prints_the_stacks(tmp_path):
+    with running(Server(actcd(), tmp_path)) as server:
+        resource.prlimit(server.pid, resource.RLIMIT_CORE, (0, 0))
+        assert server.stop(signal.SIGSEGV) == -signal.SIGSEGV
+        assert "Segmentation fault" in server.log_path.read_text()
+        assert "in run_forever" in server.log_path.read_text()
 
 
 @pytest.mark.skipif(shutil.which("systemd-analyze") is None, reason="systemd-analyze is not installed")
