@@ -55,7 +55,7 @@ def sell_in_two_shops(etcd, shop, meanwhile=lambda: None):
     return history
 
 
-def test_a_lock_that_nobody_looks_at(etcd):
+def test_an_unchecked_lock(etcd):
     """`with client.lock()` continues even if the lock was not acquired."""
     history = sell_in_two_shops(etcd, Shop)
     with pytest.raises(AssertionError, match="the quick shop wrote /stock/tea while the slow shop held the lock"):
@@ -65,7 +65,7 @@ def test_a_lock_that_nobody_looks_at(etcd):
     assert etcd.dump("/stock/") == {"/stock/tea": "9"}  # although two were sold
 
 
-def test_a_lock_that_the_store_looks_at(etcd):
+def test_a_lock_that_the_store_checks(etcd):
     history = sell_in_two_shops(etcd, CarefulShop)
     assert history.locks_exclusive("/locks/", guards="/stock/")
     assert history.no_lost_updates()

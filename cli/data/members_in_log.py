@@ -48,8 +48,8 @@ def membership_from_log(snapshot: Snapshot | None, entries: Iterable[Entry]) -> 
             ]
         )
     # The entries were committed, so the limit of learners does not apply.
-    nobody = ResponseHeaders(0, MemberId(0))
-    applier = Applier(Store.open(backend), nobody, 0, decode_change, NO_QUOTA, learners_max=sys.maxsize)
+    no_headers = ResponseHeaders(0, MemberId(0))
+    applier = Applier(Store.open(backend), no_headers, 0, decode_change, NO_QUOTA, learners_max=sys.maxsize)
     applier.apply([entry if _is_about_members(entry) else entry._replace(data=b"") for entry in entries], Term(0))
     return applier
 

@@ -293,15 +293,15 @@ class Leader(RoleBehaviour):
         needs its own log. The only voter of a cluster remains leader.
         """
         node = self.node
-        heard = [
+        active = [
             (progress.match, member)
             for member, progress in self.progress.items()
             if member != node.id and progress.active and confchange.votes(node.conf_state, member)
         ]
         if any(member != node.id and confchange.votes(node.conf_state, member) for member in self.progress):
-            to = max(heard)[1] if heard else NO_NODE
+            to = max(active)[1] if active else NO_NODE
             node.emit(events.DiskStalled(node.term, to))
-            if heard:
+            if active:
                 self.transfer_leader(to)
             else:
                 node.become_follower(node.term, NO_NODE)

@@ -191,11 +191,11 @@ def test_listeners_share_the_use_of_tokens(listener: Guarded) -> None:
 
 def test_a_certificate_identifies_its_user_if_configured(listener: Guarded) -> None:
     """This needs client-cert-auth, and a call without a token that does not come through a gateway."""
-    heard: list[object] = []
+    received: list[object] = []
 
     def identify(asking: FakeCall) -> object:
-        listener.turn(lambda: listener.actor.identify(asking, heard.append, heard.append))
-        return heard.pop()
+        listener.turn(lambda: listener.actor.identify(asking, received.append, received.append))
+        return received.pop()
 
     with_certificate, gateway, with_token = call(), call(), call(Guarded.TOKEN)
     for each in (with_certificate, gateway, with_token):
@@ -210,16 +210,16 @@ def test_a_certificate_identifies_its_user_if_configured(listener: Guarded) -> N
 
 def test_the_queue_of_passwords_is_bounded(listener: Guarded) -> None:
     """Hashing is slow on purpose. Above a minute's worth of work, passwords are rejected."""
-    heard: list[object] = []
-    listener.turn(*[lambda: listener.actor.hash_password(call(), lambda: "hash", heard.append)] * HASHES_WAITING_MAX)
+    received: list[object] = []
+    listener.turn(*[lambda: listener.actor.hash_password(call(), lambda: "hash", received.append)] * HASHES_WAITING_MAX)
     refused = call()
-    listener.turn(lambda: listener.actor.hash_password(refused, lambda: "hash", heard.append))
+    listener.turn(lambda: listener.actor.hash_password(refused, lambda: "hash", received.append))
     assert failure(refused) == (Code.UNKNOWN, "etcdserver: too many requests")
     [*_, work] = listener.hasher.of(Work)
     listener.tell(Reply(work.token, work.job()))
-    assert heard == ["hash"]
+    assert received == ["hash"]
     taken = call()
-    listener.turn(lambda: listener.actor.hash_password(taken, lambda: "hash", heard.append))
+    listener.turn(lambda: listener.actor.hash_password(taken, lambda: "hash", received.append))
     assert not taken.done
 
 

@@ -110,19 +110,19 @@ class Streaming:
 
     def __init__(self, stream: Stream) -> None:
         self.stream = stream
-        self.heard: list[object] = []
+        self.received: list[object] = []
 
     def on_message(self, message: bytes) -> None:
-        self.heard.append(message)
+        self.received.append(message)
 
     def on_half_close(self) -> None:
-        self.heard.append("half closed")
+        self.received.append("half closed")
 
     def on_drained(self) -> None:
-        self.heard.append("drained")
+        self.received.append("drained")
 
     def on_closed(self, status: Status) -> None:
-        self.heard.append(status)
+        self.received.append(status)
 
 
 class Page:
@@ -375,7 +375,7 @@ def test_a_stream_waits_for_a_slow_extension() -> None:
     token = node.watch(b"a", b"b", start_revision=7)
     house.dispatcher.run()
     watch = house.streams[0]
-    create = WatchRequest.FromString(watch.heard[0]).create_request
+    create = WatchRequest.FromString(watch.received[0]).create_request
     assert (create.key, create.range_end, create.start_revision) == (b"a", b"b", 7)
     event = WatchResponse(watch_id=0, events=[{"kv": {"key": b"a"}}])
     watch.stream.send(event.SerializeToString())
@@ -383,7 +383,7 @@ def test_a_stream_waits_for_a_slow_extension() -> None:
     assert watch.stream.unsent_bytes == 2 * event.ByteSize()
     house.run()
     assert house.probe().of(WatchUpdate) == [WatchUpdate(token, event)] * 2
-    assert (watch.stream.unsent_bytes, watch.heard[1:]) == (0, ["drained"])
+    assert (watch.stream.unsent_bytes, watch.received[1:]) == (0, ["drained"])
 
 
 def test_a_compacted_watch_has_the_compact_revision() -> None:
@@ -395,7 +395,7 @@ def test_a_compacted_watch_has_the_compact_revision() -> None:
     house.run()
     ended = house.probe().of(StreamEnded)[0]
     assert (ended.token, ended.compact_revision, ended.status.code) == (token, 9, Code.OUT_OF_RANGE)
-    assert isinstance(house.streams[0].heard[-1], Status)  # its stream was closed
+    assert isinstance(house.streams[0].received[-1], Status)  # its stream was closed
 
 
 def test_keep_alive_has_a_single_result() -> None:
@@ -420,7 +420,7 @@ def test_streams_end_with_the_instance_that_opened_them() -> None:
     house.run()
     assert house.probe().of(StreamMessage) == [StreamMessage(token, b"one")]
     house.crash(RuntimeError("end"))
-    assert house.streams[0].heard == [Status(Code.CANCELLED, "context canceled")] or house.streams[0].heard[
+    assert house.streams[0].received == [Status(Code.CANCELLED, "context canceled")] or house.streams[0].received[
         -1
     ] == Status(Code.CANCELLED, "context canceled")
     house.streams[0].stream.send(b"too late")

@@ -87,7 +87,7 @@ class Middle:
         self.tell(StreamOpened(opened.number))
         return int(opened.number)
 
-    def heard(self) -> dict[int, list[bytes]]:
+    def received(self) -> dict[int, list[bytes]]:
         """Return the frames sent to clients since the last call."""
         found: dict[int, list[bytes]] = {}
         for message in self.front.messages:
@@ -132,7 +132,7 @@ def test_keep_alives_of_a_group_share_a_stream(leases: Middle) -> None:
         (second.number, renewal(8)),
     ]
     leases.tell(MessageReceived(first.number, renewed(7)))
-    assert leases.heard() == {1: [renewed(7)], 2: [renewed(7)]}
+    assert leases.received() == {1: [renewed(7)], 2: [renewed(7)]}
 
 
 def test_requests_are_repeated_at_the_next_member(leases: Middle) -> None:
@@ -155,7 +155,7 @@ def test_a_half_closed_stream_ends_after_its_last_response(leases: Middle) -> No
     number = leases.stream()
     assert leases.ended() == []
     leases.tell(MessageReceived(number, renewed(7)))
-    assert (leases.heard(), leases.ended()) == ({1: [renewed(7)]}, [((1,), OK)])
+    assert (leases.received(), leases.ended()) == ({1: [renewed(7)]}, [((1,), OK)])
     assert leases.asked(CloseStream) == [CloseStream(number, leases.actor.actor_ref)]
 
 
@@ -169,7 +169,7 @@ def test_the_last_client_closes_the_stream_of_leases(leases: Middle) -> None:
     leases.tell(ClientClosed(2), ClientClosed(2), ClientMessage(2, renewal(7)), ClientHalfClosed(9))
     assert [each.number for each in leases.asked(CloseStream)] == [number]
     leases.tell(MessageReceived(number, renewed(7)), StreamEnded(number, LOST), StreamOpened(number), Tick(1.0))
-    assert (leases.heard(), leases.ended(), leases.asked(OpenStream)) == ({}, [], [])
+    assert (leases.received(), leases.ended(), leases.asked(OpenStream)) == ({}, [], [])
 
 
 def test_an_invalid_message_ends_its_own_stream(leases: Middle) -> None:
@@ -240,17 +240,17 @@ def test_equal_watchers_share_one_of_the_member(watches: Middle) -> None:
     number = watches.stream()
     [watch_id] = member_creates(watches, number)
     watches.tell(MessageReceived(number, event(watch_id, b"k", 5)))
-    heard = watches.heard()
-    assert [revisions(heard[client]) for client in (1, 2)] == [[5], [5]]
+    received = watches.received()
+    assert [revisions(received[client]) for client in (1, 2)] == [[5], [5]]
     watches.tell(StreamEnded(number, LOST), Tick(1.0))
-    assert (watches.heard(), watches.ended()) == ({}, [])
+    assert (watches.received(), watches.ended()) == ({}, [])
     number = watches.stream()
     [again] = [WatchRequest.FromString(each.body).create_request for each in watches.upstream.of(SendMessage)]
     assert (again.key, again.start_revision) == (b"k", 6)
     [watch_id] = member_creates(watches, number)
     watches.tell(MessageReceived(number, event(watch_id, b"k", 7)))
-    heard = watches.heard()
-    assert [revisions(heard[client]) for client in (1, 2)] == [[7], [7]]
+    received = watches.received()
+    assert [revisions(received[client]) for client in (1, 2)] == [[7], [7]]
     numbers = Told()
     watches.tell(Collect(1, numbers))
     samples = {sample.family: sample.value for sample in numbers.last(Collected).samples}
@@ -263,7 +263,7 @@ def test_watching_needs_the_permission_to_read(watches: Middle) -> None:
     watches.tell(ClientMessage(1, create(b"k")))
     [check] = watches.asked(Forward)
     watches.tell(Reply(check.token, Status(Code.PERMISSION_DENIED, "etcdserver: permission denied")))
-    [frame] = watches.heard()[1]
+    [frame] = watches.received()[1]
     told = WatchResponse.FromString(frame)
     assert (told.created, told.canceled, told.cancel_reason) == (True, True, "etcdserver: permission denied")
     watches.tell(ClientMessage(2, create(b"k")))
@@ -295,9 +295,9 @@ def test_a_slow_reader_is_skipped_and_catches_up(watches: Middle) -> None:
     allow(watches)
     number = watches.stream()
     [watch_id] = member_creates(watches, number)
-    watches.heard()
+    watches.received()
     watches.tell(ClientBlocked(1, blocked=True), MessageReceived(number, event(watch_id, b"k", 5)))
-    assert list(watches.heard()) == [2]
+    assert list(watches.received()) == [2]
     watches.tell(ClientBlocked(1, blocked=False))
     [again] = [WatchRequest.FromString(each.body).create_request for each in watches.upstream.of(SendMessage)]
     assert again.start_revision == 5
@@ -313,7 +313,7 @@ def test_the_last_client_closes_the_stream_of_watches(watches: Middle) -> None:
     assert [each.number for each in watches.asked(CloseStream)] == [number]
     allow(watches)
     watches.tell(MessageReceived(number, event(0, b"k", 5)), StreamEnded(number, LOST), Tick(1.0))
-    assert (watches.heard(), watches.asked(OpenStream)) == ({}, [])
+    assert (watches.received(), watches.asked(OpenStream)) == ({}, [])
 
 
 def test_a_member_that_sends_an_invalid_message_is_replaced(watches: Middle) -> None:

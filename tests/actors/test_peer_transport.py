@@ -353,11 +353,11 @@ def test_an_invalid_member_id_is_not_found(transport: Transport, member: str) ->
 
 def test_renewals_are_answered_by_token(transport: Transport) -> None:
     """Other members forward their clients' renewals to this one."""
-    heard: list[object] = []
-    transport.actor.renew(5, heard.append)
+    answers: list[object] = []
+    transport.actor.renew(5, answers.append)
     renew = transport.lease.last(KeepAlive)
     transport.tell(KeepAliveResults([(token, 10) for token, _ in renew.asks]))
-    assert heard == [10]
+    assert answers == [10]
 
 
 def test_listeners_open_and_drain(transport: Transport) -> None:

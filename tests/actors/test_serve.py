@@ -626,43 +626,43 @@ def test_a_round_without_a_leader_waits_for_one(listener: Listener) -> None:
 
 def test_replies_are_matched_by_token(listener: Listener) -> None:
     """Replies may come in any order."""
-    heard: list[object] = []
+    received: list[object] = []
     actor = listener.actor
     listener.turn(
-        lambda: actor.queries.lease_times(LeaseId(5), heard.append),
-        lambda: actor.queries.list_leases(heard.append),
-        lambda: actor.queries.defragment(lambda *_: heard.append("defragmented")),
+        lambda: actor.queries.lease_times(LeaseId(5), received.append),
+        lambda: actor.queries.list_leases(received.append),
+        lambda: actor.queries.defragment(lambda *_: received.append("defragmented")),
     )
     times, listing = listener.lease.of(TimeToLive)[0], listener.lease.of(ListLeases)[0]
     defragment = listener.apply.of(Defragment)[0]
     listener.tell(Reply(defragment.token, None), Reply(listing.token, [5]), Reply(times.token, "times"))
-    assert heard == ["defragmented", [5], "times"]
+    assert received == ["defragmented", [5], "times"]
 
 
 def test_queries_run_in_the_state_machine(listener: Listener) -> None:
     """The result is sent back as a message."""
-    heard: list[Any] = []
+    received: list[Any] = []
     actor = listener.actor
     asked = [actor.queries.members, actor.queries.alarms, actor.queries.sizes, actor.queries.leased_keys]
-    listener.turn(*[lambda ask=ask: ask(heard.append) for ask in asked])
-    listener.turn(lambda: actor.queries.lease_keys(LeaseId(5), heard.append))
-    assert heard == []
+    listener.turn(*[lambda ask=ask: ask(received.append) for ask in asked])
+    listener.turn(lambda: actor.queries.lease_keys(LeaseId(5), received.append))
+    assert received == []
     for inspect in listener.apply.of(LocalQuery):
         inspect.question(listener.applier)
     listener.turn()
-    assert heard == [[], [], listener.applier.sizes(), [], []]
+    assert received == [[], [], listener.applier.sizes(), [], []]
 
 
 def test_renewals_of_one_turn_share_a_message(listener: Listener) -> None:
     """A client may keep hundreds of leases alive at a time."""
-    heard: list[object] = []
+    received: list[object] = []
     listener.turn(
-        *[lambda lease=lease: listener.actor.queries.renew_lease(LeaseId(lease), heard.append) for lease in (5, 6)]
+        *[lambda lease=lease: listener.actor.queries.renew_lease(LeaseId(lease), received.append) for lease in (5, 6)]
     )
     [renew] = listener.lease.of(KeepAlive)
     assert [lease for _, lease in renew.asks] == [5, 6]
     listener.tell(KeepAliveResults([(token, 10) for token, _ in renew.asks]))
-    assert heard == [10, 10]
+    assert received == [10, 10]
 
 
 def test_a_workers_result_ends_the_call(listener: Listener) -> None:

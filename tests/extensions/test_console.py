@@ -170,8 +170,8 @@ def test_a_listener_without_samples_causes_no_peak() -> None:
     """Otherwise its whole history would appear as a single moment when it reports again."""
     history = MetricsHistory()
     listeners = [Sample("actcd_request_duration_seconds", times(n, 0, 0, 0), ("Range", "true")) for n in (900, 100)]
-    for now_s, heard in ((0.0, listeners), (1.0, listeners[1:]), (2.0, listeners)):
-        history.add(now_s, now_s, Snapshot(heard))
+    for now_s, received in ((0.0, listeners), (1.0, listeners[1:]), (2.0, listeners)):
+        history.add(now_s, now_s, Snapshot(received))
     assert [each.reads for each in history.since(0.0)] == [0.0, 0.0]
 
 

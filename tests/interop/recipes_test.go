@@ -185,7 +185,7 @@ func TestElection(t *testing.T) {
 		sessions[i] = newSession(t)
 	}
 	observed := concurrency.NewElection(newSession(t), "election").Observe(ctx)
-	var heard []string
+	var leaders []string
 	turns := make(chan string, candidates)
 	together(t, candidates+1, func(i int) error {
 		if i == candidates {
@@ -194,8 +194,8 @@ func TestElection(t *testing.T) {
 				if !open {
 					return errors.New("the observer's channel is closed")
 				}
-				heard = append(heard, string(answer.Kvs[0].Value))
-				turns <- heard[len(heard)-1]
+				leaders = append(leaders, string(answer.Kvs[0].Value))
+				turns <- leaders[len(leaders)-1]
 			}
 			return nil
 		}
@@ -209,9 +209,9 @@ func TestElection(t *testing.T) {
 		}
 		return election.Resign(ctx)
 	})
-	slices.Sort(heard)
-	if want := []string{"0", "1", "2", "3", "4"}; !slices.Equal(heard, want) {
-		t.Fatalf("%v led, not %v", heard, want)
+	slices.Sort(leaders)
+	if want := []string{"0", "1", "2", "3", "4"}; !slices.Equal(leaders, want) {
+		t.Fatalf("%v led, not %v", leaders, want)
 	}
 	if _, err := concurrency.NewElection(newSession(t), "election").Leader(ctx); !errors.Is(err, concurrency.ErrElectionNoLeader) {
 		t.Fatalf("%v, not ErrElectionNoLeader", err)

@@ -75,7 +75,7 @@ class Service:
     def __init__(self) -> None:
         self.calls: list[tuple[Call, bytes]] = []
         self.streams: list[Stream] = []
-        self.heard: list[object] = []
+        self.received: list[object] = []
 
     def unary(self, call: Call, payload: bytes) -> None:
         self.calls.append((call, payload))
@@ -85,16 +85,16 @@ class Service:
         return self
 
     def on_message(self, message: bytes) -> None:
-        self.heard.append(message)
+        self.received.append(message)
 
     def on_half_close(self) -> None:
-        self.heard.append("half closed")
+        self.received.append("half closed")
 
     def on_drained(self) -> None:
-        self.heard.append("drained")
+        self.received.append("drained")
 
     def on_closed(self, status: Status) -> None:
-        self.heard.append(status.code)
+        self.received.append(status.code)
 
 
 class Site:
@@ -214,7 +214,7 @@ def test_a_large_body_is_read_by_a_worker() -> None:
     assert len(site.service.calls) == 1
     site.ask("/v3/watch", b"{}" * (INLINE_BYTES_MAX + 1))
     site.node.run_jobs()
-    assert site.service.heard == [b""] * MESSAGES_MAX + ["half closed"]
+    assert site.service.received == [b""] * MESSAGES_MAX + ["half closed"]
 
 
 def test_a_stream_is_one_line_a_message() -> None:
@@ -222,7 +222,7 @@ def test_a_stream_is_one_line_a_message() -> None:
     site = Site()
     web = site.ask("/v3/lease/keepalive", b'{"ID":"1"} {"ID":2} x')
     asked = [LeaseKeepAliveRequest(ID=number).SerializeToString() for number in (1, 2)]
-    assert site.service.heard == [*asked, "half closed"]
+    assert site.service.received == [*asked, "half closed"]
     stream = site.service.streams[0]
     assert not web.status
     stream.send(LeaseKeepAliveResponse(ID=1, TTL=9).SerializeToString())
@@ -230,7 +230,7 @@ def test_a_stream_is_one_line_a_message() -> None:
     stream.finish()
     stream.send(b"")
     assert web.chunks == [b'{"result":{"ID":"1","TTL":"9"}}\n', b'{"result":{}}\n']
-    assert (web.status, web.done, site.service.heard[-1]) == (200, True, Code.OK)
+    assert (web.status, web.done, site.service.received[-1]) == (200, True, Code.OK)
 
 
 def test_a_stream_that_fails_says_so() -> None:
@@ -255,10 +255,10 @@ def test_a_stream_ends_with_its_client() -> None:
     web.drain()
     web.leave()
     site.service.streams[0].finish(OK)
-    assert site.service.heard[-2:] == ["drained", Code.CANCELLED]
+    assert site.service.received[-2:] == ["drained", Code.CANCELLED]
     site.ask("/v3/watch", grpc_timeout="1S")
     site.node.deadlines[-1][1]()
-    assert site.service.heard[-1] == Code.DEADLINE_EXCEEDED
+    assert site.service.received[-1] == Code.DEADLINE_EXCEEDED
 
 
 def test_pausing_holds_requests_back() -> None:
@@ -273,10 +273,10 @@ def test_pausing_holds_requests_back() -> None:
     pausing = Pausing()
     site.routes.streams["/etcdserverpb.Lease/LeaseKeepAlive"] = pausing.stream
     site.ask("/v3/lease/keepalive", b'{"ID":1}{"ID":2}')
-    assert len(pausing.heard) == 1
+    assert len(pausing.received) == 1
     pausing.streams[0].resume_reading()
     pausing.streams[0].resume_reading()
-    assert pausing.heard[-1] == "half closed"
+    assert pausing.received[-1] == "half closed"
 
 
 def test_calls_are_counted_with_those_of_grpc() -> None:
@@ -350,7 +350,7 @@ def test_the_size_limit_of_grpc_holds_for_json() -> None:
     assert not site.service.calls
     web = site.ask("/v3/watch", b'{"create_request":' + body + b"}")
     assert web.status == 429
-    assert site.service.heard == [Code.RESOURCE_EXHAUSTED]
+    assert site.service.received == [Code.RESOURCE_EXHAUSTED]
     assert site.ask("/v3/kv/put", json.dumps({"key": b64encode(bytes(98)).decode()}).encode()).status == 0
 
 

@@ -22,13 +22,13 @@ class Endless:
     """Starts a response to every request, and records its events."""
 
     def __init__(self) -> None:
-        self.heard: list[str] = []
+        self.received: list[str] = []
         self.responder: HttpResponder
 
     def handle(self, _request: HttpRequest, responder: HttpResponder) -> None:
         """Start a response."""
         self.responder = responder
-        responder.follow(lambda: self.heard.append("drained"), lambda: self.heard.append("closed"))
+        responder.follow(lambda: self.received.append("drained"), lambda: self.received.append("closed"))
         responder.start(200, [])
         responder.write(b"first")
 
@@ -55,11 +55,11 @@ def test_a_disconnected_http1_client_is_reported(end: str) -> None:
     if end == "eof":
         assert not browser.connection.eof_received()
     browser.connection.connection_lost(None if end == "eof" else ConnectionResetError())
-    assert browser.service.heard == ["closed"]
+    assert browser.service.received == ["closed"]
     assert browser.service.responder.done
     browser.service.responder.write(b"too late")
     browser.service.responder.end()
-    assert browser.service.heard == ["closed"]
+    assert browser.service.received == ["closed"]
 
 
 def test_a_finished_response_is_not_reported_to_its_service() -> None:
@@ -68,7 +68,7 @@ def test_a_finished_response_is_not_reported_to_its_service() -> None:
     browser.service.responder.end()
     browser.world.loop.turn()
     browser.connection.connection_lost(None)
-    assert browser.service.heard == []
+    assert browser.service.received == []
     assert bytes(browser.transport.written).endswith(b"5\r\nfirst\r\n0\r\n\r\n")
 
 
@@ -77,7 +77,7 @@ def test_an_http1_client_that_reads_again_is_reported() -> None:
     browser = Browser()
     browser.connection.pause_writing()
     browser.connection.resume_writing()
-    assert browser.service.heard == ["drained"]
+    assert browser.service.received == ["drained"]
 
 
 def test_the_service_is_notified_when_unsent_data_has_been_sent() -> None:
@@ -91,7 +91,7 @@ def test_the_service_is_notified_when_unsent_data_has_been_sent() -> None:
     assert browser.service.responder.unsent_bytes == 100
     browser.transport.buffered_bytes = 10
     browser.connection.resume_writing()
-    assert (browser.service.responder.unsent_bytes, browser.service.heard) == (0, ["drained"])
+    assert (browser.service.responder.unsent_bytes, browser.service.received) == (0, ["drained"])
 
 
 class Http2Browser:
@@ -110,10 +110,10 @@ def test_a_disconnected_http2_client_is_reported() -> None:
     """The client resets its stream or closes the connection."""
     browser = Http2Browser()
     browser.client.feed(frames.reset_frame(1, frames.ErrorCode.CANCEL))
-    assert browser.service.heard == ["closed"]
+    assert browser.service.received == ["closed"]
     other = Http2Browser()
     other.client.connection.connection_lost(None)
-    assert other.service.heard == ["closed"]
+    assert other.service.received == ["closed"]
 
 
 def test_an_http2_client_that_reads_again_is_reported() -> None:
@@ -121,12 +121,12 @@ def test_an_http2_client_that_reads_again_is_reported() -> None:
     browser = Http2Browser()
     browser.service.responder.write(b"x" * 100_000)
     browser.client.world.loop.turn()
-    assert browser.service.heard == []
+    assert browser.service.received == []
     assert browser.service.responder.unsent_bytes
     browser.client.feed(frames.window_update_frame(1, 1 << 20), frames.window_update_frame(0, 1 << 20))
-    assert browser.service.heard == ["drained"]
+    assert browser.service.received == ["drained"]
     browser.service.responder.end()
-    assert browser.service.heard == ["drained"]
+    assert browser.service.received == ["drained"]
 
 
 def test_calls_are_counted_once_each() -> None:

@@ -59,33 +59,35 @@ async def conversation(*pieces: bytes) -> bytes:
         writer.write(piece)
         await writer.drain()
         await asyncio.sleep(0)
-    heard = await asyncio.wait_for(reader.read(), 5.0)
+    received = await asyncio.wait_for(reader.read(), 5.0)
     writer.close()
     await listener.close()
     assert failures == []
-    return heard
+    return received
 
 
 def test_head_and_start_of_the_body_in_one_read() -> None:
     """Bytes after the head belong to the new protocol. The first bytes of a snapshot must not be lost."""
-    heard = asyncio.run(
+    received = asyncio.run(
         conversation(b"POST /taken/a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\nabc", b"d.")
     )
-    assert heard == b"/taken/a|ABCD."
+    assert received == b"/taken/a|ABCD."
 
 
 def test_head_in_pieces() -> None:
     """A request is offered only with its complete head."""
-    heard = asyncio.run(conversation(b"POST /taken HTTP/1.1\r\nHo", b"st: x\r\nContent-Length: 9", b"\r\n\r\n", b"a."))
-    assert heard == b"/taken|A."
+    received = asyncio.run(
+        conversation(b"POST /taken HTTP/1.1\r\nHo", b"st: x\r\nContent-Length: 9", b"\r\n\r\n", b"a.")
+    )
+    assert received == b"/taken|A."
 
 
 def test_after_an_ordinary_request() -> None:
     """A connection may be taken over after it has served other requests."""
-    heard = asyncio.run(
+    received = asyncio.run(
         conversation(
             b"GET /plain HTTP/1.1\r\nHost: x\r\n\r\nPOST /taken HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\na."
         )
     )
-    assert heard.startswith(b"HTTP/1.1 200 OK\r\n")
-    assert heard.endswith(b"/plain/taken|A.")
+    assert received.startswith(b"HTTP/1.1 200 OK\r\n")
+    assert received.endswith(b"/plain/taken|A.")

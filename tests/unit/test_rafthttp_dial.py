@@ -170,15 +170,15 @@ def test_new_urls_do_not_close_connections() -> None:
         server = await asyncio.start_server(serve, "127.0.0.1", 0)
         async with server, asyncio.timeout(10.0):
             url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
-            heard = Active()
+            received = Active()
             links = RaftTransport(
                 Identity(0xC1, 0xA1, (url,), "3.5.21", "3.0.0"),
                 TransportEnv(PeerClient(None, 5.0), structlog.get_logger(), lambda: 0.0, fail),
-                heard,
+                received,
             )
             links.set_members({MemberId(2): (url,)}, ())
             await both.wait()
-            await heard.changed.wait()
+            await received.changed.wait()
             since_s = links.peers[MemberId(2)].active_since_s
             links.set_members({MemberId(2): (url, "http://127.0.0.1:1")}, ())
             # The end of a connection is read before later requests, so a closed connection would be noticed by now.

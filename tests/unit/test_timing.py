@@ -17,7 +17,7 @@ class Kept:
 
     def __init__(self) -> None:
         self.calls: list[Call] = []
-        self.heard: list[object] = []
+        self.received: list[object] = []
 
     def unary(self, call: Call, _payload: bytes) -> None:
         self.calls.append(call)
@@ -26,16 +26,16 @@ class Kept:
         return self
 
     def on_message(self, message: bytes) -> None:
-        self.heard.append(message)
+        self.received.append(message)
 
     def on_half_close(self) -> None:
-        self.heard.append("half closed")
+        self.received.append("half closed")
 
     def on_drained(self) -> None:
-        self.heard.append("drained")
+        self.received.append("drained")
 
     def on_closed(self, status: Status) -> None:
-        self.heard.append(status)
+        self.received.append(status)
 
 
 def test_calls_and_streams_are_timed() -> None:
@@ -65,4 +65,4 @@ def test_calls_and_streams_are_timed() -> None:
     assert (sum(stream.counts), stream.total) == (1, 0.75)
     assert (calls[0].answer, kept.calls[0].done, kept.calls[0].method) == (b"answer", True, FakeCall.method)
     assert (kept.calls[0].peer, kept.calls[0].common_name, kept.calls[0].deadline_s) == (FakeCall.peer, None, None)
-    assert kept.heard == [b"x", "drained", "half closed", OK]
+    assert kept.received == [b"x", "drained", "half closed", OK]
