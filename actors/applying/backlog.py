@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from actcd.actors.messages.apply import ApplyEntries
 
-SLICE_BYTES: Final = 48 << 10
-"""Size of the entries in one slice. Applying them takes 2 ms with usual values, and 20 ms with the smallest."""
+SLICE_BYTES: Final = 24 << 10
+"""Size of the entries in one slice. Applying them takes 1 ms with usual values, and 10 ms with the smallest."""
 
 
 class Backlog:

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.actor import FatalHook, M, Mailbox, NodeActor
     from actcd.actors.runtime.address import Address
 
-DRAIN_MAX_S = 0.002
+DRAIN_MAX_S = 0.001
 """Maximum time for which mailboxes are drained before the loop polls its sockets, so that no actor can starve them.
 
 Python's switch interval is added, which is 5 ms in a member embedded in another program. A thread that waits for the
@@ -150,6 +150,8 @@ class LoopDispatcher:
         """Whether another thread has scheduled a drain that has not started yet. Cleared before the mailboxes are
         read."""
         self._draining = False
+        self._yielding = False
+        """Whether a drain has used up the time of this turn of the loop. No other one runs before the next turn."""
         self._handed_over_s = 0.0
         self.trace: MessageTrace | None = None
         """Counts messages while tracing is active."""
@@ -213,10 +215,10 @@ class LoopDispatcher:
             self.loop.call_soon(self._drain)
 
     def run_and_drain(self, tell: Callable[[], None]) -> None:
-        """Call *tell*, and deliver its messages to actors of this dispatcher in this turn of the loop."""
+        """Call *tell*, and deliver its messages to actors of this dispatcher in this turn, if that has time left."""
         if self.trace is not None:
             tell = self.trace.settling(tell)
-        if self._draining or threading.get_ident() != self._thread_id:
+        if self._draining or self._yielding or threading.get_ident() != self._thread_id:
             tell()
             return
         self._draining = True  # prevents the messages from scheduling another drain
@@ -263,7 +265,13 @@ class LoopDispatcher:
         if tasks:
             self.loop.run_until_complete(asyncio.wait(tasks, timeout=CANCEL_TIMEOUT_S))
 
+    def _resume(self) -> None:
+        self._yielding = False
+        self._drain()
+
     def _drain(self) -> None:
+        if self._yielding:
+            return
         ready = self._ready
         self._scheduled = self._woken = False
         self._draining = True
@@ -272,8 +280,8 @@ class LoopDispatcher:
         until_s = began_s + self._drain_s
         while ready:
             if began_s > until_s:
-                self._scheduled = True
-                self.loop.call_soon(self._drain)
+                self._scheduled = self._yielding = True
+                self.loop.call_soon(self._resume)
                 break
             inbox = ready.popleft()
             inbox.scheduled = False

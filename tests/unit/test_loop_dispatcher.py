@@ -141,6 +141,32 @@ def test_two_actors_that_talk_to_each_other_do_not_starve_the_loop(dispatcher: L
     stop(one, two)
 
 
+def test_a_busy_actor_gets_one_drain_per_turn_however_often_it_is_woken(dispatcher):
+    """Each further drain would continue in the next turn, too, so that turns get longer while there is work."""
+    dispatcher._drain_s = 0.0  # one delivery per drain
+    journal, done = [], threading.Event()
+    ref = Counter.start(dispatcher, journal)
+
+    def work():
+        journal.append("work")
+        if not done.is_set():
+            ref.tell(work)
+
+    def turn(left):
+        journal.append("turn")
+        dispatcher.run_and_drain(lambda: None)
+        if left:
+            dispatcher.loop.call_soon(turn, left - 1)
+        else:
+            done.set()
+
+    ref.tell(work)
+    dispatcher.loop.call_soon_threadsafe(turn, 10)
+    assert done.wait(WAIT_S)
+    stop(ref)
+    assert " ".join(journal).split("turn")[2:-1] == [" work "] * 9
+
+
 def test_a_chain_of_tells_runs_in_one_turn(dispatcher: LoopDispatcher, monkeypatch: pytest.MonkeyPatch) -> None:
     """A put passes several actors. A poll of the sockets after each would delay it."""
     monkeypatch.setattr(loop_dispatcher, "DRAIN_MAX_S", WAIT_S)
