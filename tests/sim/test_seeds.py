@@ -25,7 +25,7 @@ CAUGHT_BY = {
     "cache-is-durable": 19,
     "checkpoint-before-commit": 2,
     "entries-behind-snapshot": 4,
-    "hang-at-second-snapshot": 4,
+    "hang-at-second-snapshot": 7,
     "header-of-the-newest": 1,
     "keep-received-snapshots": 24,
     "live-keys-last": 8,
