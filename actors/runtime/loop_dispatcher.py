@@ -27,12 +27,16 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.actor import FatalHook, M, Mailbox, NodeActor
     from actcd.actors.runtime.address import Address
 
-DRAIN_MAX_S = 0.001
+DRAIN_MAX_S = 0.002
 """Maximum time for which mailboxes are drained before the loop polls its sockets, so that no actor can starve them.
 
 Python's switch interval is added, which is 5 ms in a member embedded in another program. A thread that waits for the
 GIL requests it only if it was not released for this interval, and polling the sockets releases it for too short a time
 to take it."""
+
+SOCKET_TURNS_MAX: Final = 4
+"""Turns of the loop after a drain that has used up its time, unless they take as long as the drain. asyncio needs this
+many from accepting a connection to reading it, and a health probe would wait for a drain in each."""
 
 CANCEL_TIMEOUT_S: Final = 1.0
 """Maximum time that a closing loop waits for cancelled coroutines. They normally need a few turns."""
@@ -151,7 +155,7 @@ class LoopDispatcher:
         read."""
         self._draining = False
         self._yielding = False
-        """Whether a drain has used up the time of this turn of the loop. No other one runs before the next turn."""
+        """Whether a drain has used up its time. No other one runs until the sockets have had their turns."""
         self._handed_over_s = 0.0
         self.trace: MessageTrace | None = None
         """Counts messages while tracing is active."""
@@ -265,7 +269,10 @@ class LoopDispatcher:
         if tasks:
             self.loop.run_until_complete(asyncio.wait(tasks, timeout=CANCEL_TIMEOUT_S))
 
-    def _resume(self) -> None:
+    def _resume(self, turns_count: int, latest_s: float) -> None:
+        if turns_count and self.loop.time() < latest_s:
+            self.loop.call_soon(self._resume, turns_count - 1, latest_s)
+            return
         self._yielding = False
         self._drain()
 
@@ -281,7 +288,7 @@ class LoopDispatcher:
         while ready:
             if began_s > until_s:
                 self._scheduled = self._yielding = True
-                self.loop.call_soon(self._resume)
+                self.loop.call_soon(self._resume, SOCKET_TURNS_MAX, began_s + self._drain_s)
                 break
             inbox = ready.popleft()
             inbox.scheduled = False

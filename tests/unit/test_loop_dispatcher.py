@@ -141,30 +141,36 @@ def test_two_actors_that_talk_to_each_other_do_not_starve_the_loop(dispatcher: L
     stop(one, two)
 
 
-def test_a_busy_actor_gets_one_drain_per_turn_however_often_it_is_woken(dispatcher):
-    """Each further drain would continue in the next turn, too, so that turns get longer while there is work."""
-    dispatcher._drain_s = 0.0  # one delivery per drain
-    journal, done = [], threading.Event()
+@pytest.mark.parametrize(("turn_s", "turns_count"), [(0.0, loop_dispatcher.SOCKET_TURNS_MAX + 1), (1.0, 1)])
+def test_sockets_get_their_turns_between_the_drains_of_a_busy_actor(crashes, turn_s, turns_count):
+    """Wake-ups in between start no further drain. Sockets that take long get a single turn."""
+    journal, done, now_s = [], threading.Event(), [0.0]
+    dispatcher = LoopDispatcher(crashes, "Under test", lambda: now_s[0])
     ref = Counter.start(dispatcher, journal)
 
     def work():
-        journal.append("work")
+        journal.append("w")
+        now_s[0] += 1
         if not done.is_set():
             ref.tell(work)
 
     def turn(left):
-        journal.append("turn")
+        journal.append("t")
+        now_s[0] += turn_s
         dispatcher.run_and_drain(lambda: None)
         if left:
             dispatcher.loop.call_soon(turn, left - 1)
         else:
             done.set()
 
-    ref.tell(work)
-    dispatcher.loop.call_soon_threadsafe(turn, 10)
-    assert done.wait(WAIT_S)
-    stop(ref)
-    assert " ".join(journal).split("turn")[2:-1] == [" work "] * 9
+    try:
+        ref.tell(work)
+        dispatcher.loop.call_soon_threadsafe(turn, 40)
+        assert done.wait(WAIT_S)
+    finally:
+        stop(ref)
+        dispatcher.close()
+    assert set("".join(journal).strip("w").split("w")[1:-1]) == {"t" * turns_count}
 
 
 def test_a_chain_of_tells_runs_in_one_turn(dispatcher: LoopDispatcher, monkeypatch: pytest.MonkeyPatch) -> None:
