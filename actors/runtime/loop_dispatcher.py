@@ -35,8 +35,10 @@ GIL requests it only if it was not released for this interval, and polling the s
 to take it."""
 
 SOCKET_TURNS_MAX: Final = 4
-"""Turns of the loop after a drain that has used up its time, unless they take as long as the drain. asyncio needs this
-many from accepting a connection to reading it, and a health probe would wait for a drain in each."""
+"""Maximum number of turns for the sockets between two full drains. They end early once they take as long as a drain.
+
+asyncio needs four turns from accepting a connection to reading it, and a health probe would wait for a drain in each.
+"""
 
 CANCEL_TIMEOUT_S: Final = 1.0
 """Maximum time that a closing loop waits for cancelled coroutines. They normally need a few turns."""

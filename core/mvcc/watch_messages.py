@@ -104,7 +104,7 @@ def join_events(responses: Sequence[bytes], size_bytes_max: int) -> list[bytes]:
     last_id: int | None = None
     size_bytes = 0
     for response in responses:
-        watch_id = _receiver_of_events(response)
+        watch_id = _watch_id_of_events(response)
         size_bytes += len(response)
         if watch_id is None or watch_id != last_id or size_bytes >= size_bytes_max:
             runs.append([])
@@ -114,7 +114,7 @@ def join_events(responses: Sequence[bytes], size_bytes_max: int) -> list[bytes]:
     return [b"".join(run) for run in runs]
 
 
-def _receiver_of_events(response: bytes) -> int | None:
+def _watch_id_of_events(response: bytes) -> int | None:
     """Return the watch id of *response*, or None if it has no events or announces another fragment."""
     header_bytes, at = read_varint(response, 1)
     watch_id, at = 0, at + header_bytes

@@ -90,9 +90,10 @@ class Agreement:
         root's old tokens, grants permissions on ranges without keys, and may lose data when it is killed.
         """
         self._is_before_3_7 = any(member.program.name not in {"actcd", "etcd-3.7"} for member in cluster.members)
-        """Up to 3.6, only the etcd that is asked looks at the ranges of a transaction that writes.
+        """Whether an etcd up to 3.6 takes part.
 
-        If it refuses one, its store differs from the others' afterwards, so such transactions have no ranges.
+        There, only the member that receives a writing transaction checks its ranges. If it rejects one, its store
+        differs from the others' afterwards, so such transactions have no ranges.
         """
         self._range_ends = dict([OWN_RANGE])
         """With an etcd up to 3.6: the one end of all permissions that begin with a key.
