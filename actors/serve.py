@@ -18,6 +18,7 @@ from actcd.actors.messages.peer_transport import ObserveActivity
 from actcd.actors.messages.raft import ObserveRole, SoftState
 from actcd.actors.messages.serve import (
     AuthUpdate,
+    Barrier,
     Completed,
     CompletionDeferred,
     DiskSpaceUpdate,
@@ -277,6 +278,8 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
                 self._tasks.run(self._engine.start())
             case Drain():
                 self._tasks.run(self._drain(message))
+            case Barrier():
+                message.after.send()
 
     def teardown(self) -> None:
         """Fail all pending requests."""

@@ -43,6 +43,8 @@ NICENESS: Final = 5
 """On a processor that both want, the member gets three quarters of the time."""
 _STREAMED_MAX: Final = 64
 """Responses of a stream that wait for their reader. With more of them, the member waits."""
+_TAKE_S_MAX: Final = 5.0
+"""Longest wait for the reader of a stream to process its last responses, after the extension has ended."""
 _LOST: Final = "the member's extension has ended"
 
 
@@ -53,6 +55,8 @@ class _Responses:
         self._found: deque[Answer | Ended] = deque()
         self._changed = threading.Condition()
         self._closed = False
+        self._in_use = False
+        """Whether the reader has taken a response, and has not asked for the next one yet."""
 
     def put(self, message: Answer | Ended) -> None:
         """Add a response. If there are many, wait for their reader, and so let the member wait."""
@@ -64,11 +68,19 @@ class _Responses:
     def get(self, timeout_s: float | None = None) -> Answer | Ended | None:
         """Return the next response; None if there is none in time, or the call was closed."""
         with self._changed:
+            self._in_use = False
+            self._changed.notify_all()
             self._changed.wait_for(lambda: self._closed or self._found, timeout_s)
             if self._closed or not self._found:
                 return None
+            self._in_use = True
             self._changed.notify_all()
             return self._found.popleft()
+
+    def join(self, timeout_s: float) -> None:
+        """Wait until the reader has processed all responses, or has closed the call."""
+        with self._changed:
+            self._changed.wait_for(lambda: self._closed or not (self._found or self._in_use), timeout_s)
 
     def close(self) -> None:
         """Wake the waiting threads, and discard further responses."""
@@ -93,13 +105,18 @@ class MemberSource:
             self._line.send(message)
 
     def receive(self) -> None:
-        """Dispatch the extension's messages, until it ends."""
+        """Dispatch the extension's messages. Return when it has ended, and all of them are processed."""
         with suppress(EOFError, OSError):
             while True:
                 for message in self._line.recv():
                     waiting = self._waiting.get(message.token)
                     if waiting is not None:
                         waiting.put(message)
+        for waiting in list(self._waiting.values()):
+            waiting.join(_TAKE_S_MAX)
+
+    def fail_calls(self) -> None:
+        """Let pending and later calls fail, because the extension has ended."""
         self._lost = True
         for token, waiting in list(self._waiting.items()):
             waiting.put(Ended(token, Code.UNAVAILABLE, _LOST))
@@ -193,6 +210,7 @@ def record(line: Connection) -> None:
     def receive() -> None:
         source.receive()
         recording.stop()
+        source.fail_calls()  # last, because a job's failure would discard the changes that are not written yet
 
     for work in (report, receive):
         threading.Thread(target=work, name=f"archive-{work.__name__}", daemon=True).start()

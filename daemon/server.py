@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from actcd.actors.corruption import CorruptionError
 from actcd.actors.messages.membership import StepDown
-from actcd.actors.messages.serve import Drain, StartServing
+from actcd.actors.messages.serve import Barrier, Drain, StartServing
 from actcd.actors.messages.watch import FlushBatch
 from actcd.actors.runtime.address import Delivery
 from actcd.config.effective import effective_config
@@ -359,15 +359,21 @@ def stop_extensions(node: MemberActors, *, patient: bool) -> None:
         from actcd.actors.extensions.supervisor import STOP_TIMEOUT_S  # only needed with extensions
         from actcd.actors.messages.extension import StopExtensions  # only needed with extensions
 
-        if patient:  # the archive receives the last changes
-            flushed = unresolved()
-            node.watch.tell(FlushBatch(Delivery(FutureRef(flushed), None)))
-            with suppress(FutureTimeoutError):
-                flushed.result(timeout=1.0)
+        if patient:
+            flush_watches(node)
         stopped = unresolved()
         node.extensions.tell(StopExtensions(Delivery(FutureRef(stopped), None)))
         with suppress(FutureTimeoutError):
             stopped.result(timeout=STOP_TIMEOUT_S + 1.0 if patient else 1.0)
+
+
+def flush_watches(node: MemberActors) -> None:
+    """Wait until the batched events of the extensions' watches are in their mailboxes."""
+    for listener in node.inside:
+        flushed = unresolved()
+        node.watch.tell(FlushBatch(Delivery(listener, Barrier(Delivery(FutureRef(flushed), None)))))
+        with suppress(FutureTimeoutError):
+            flushed.result(timeout=DRAIN_TIMEOUT_S)
 
 
 def transfer_leadership(node: MemberActors) -> None:

@@ -124,6 +124,12 @@ class Drain(NamedTuple):
     after: AnyDelivery
 
 
+class Barrier(NamedTuple):
+    """Send *after*, which shows that the listener has handled all earlier messages."""
+
+    after: AnyDelivery
+
+
 class StartServing(NamedTuple):
     """The member is ready: start to serve clients."""
 
@@ -145,5 +151,6 @@ ServeMessage = (
     | Tick
     | StartServing
     | Drain
+    | Barrier
     | Collect
 )
