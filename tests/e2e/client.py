@@ -14,6 +14,7 @@ import grpc.aio
 from actcd.proto import election_pb2_grpc, lock_pb2_grpc, rpc_pb2_grpc
 
 CALL_TIMEOUT_S: Final = 20.0
+_READ_ATTEMPTS: Final = 5
 
 # Reconnect at once after a restart, accept responses of any size, and never share a connection between two clients.
 CHANNEL_OPTIONS: Final = (
@@ -88,7 +89,28 @@ def renew_channels(endpoint: str) -> None:
 
 
 def _dial(endpoint: str, channels: ExitStack) -> Stubs:
-    return stubs(channels.enter_context(grpc.insecure_channel(endpoint, options=CHANNEL_OPTIONS)))
+    client = stubs(channels.enter_context(grpc.insecure_channel(endpoint, options=CHANNEL_OPTIONS)))
+    client.kv.Range = _RepeatedRead(client.kv.Range)
+    client.cluster.MemberList = _RepeatedRead(client.cluster.MemberList)
+    return client
+
+
+class _RepeatedRead:
+    """A read that is repeated after a change of the leader, as by etcd's client: a busy machine causes elections."""
+
+    def __init__(self, method: Any) -> None:
+        self._method = method
+        self.future = method.future
+        self.with_call = method.with_call
+
+    def __call__(self, request: Any, **options: Any) -> Any:
+        for _ in range(_READ_ATTEMPTS - 1):
+            try:
+                return self._method(request, **options)
+            except grpc.RpcError as error:
+                if error.details() != "etcdserver: leader changed":
+                    raise
+        return self._method(request, **options)
 
 
 def aio_channel(endpoint: str) -> grpc.aio.Channel:

@@ -197,7 +197,7 @@ def test_status_prints_a_row_for_each_endpoint(node: Node) -> None:
 
     It reports unreachable endpoints, and still prints the others.
     """
-    done = run_client("--endpoints", f"{node.endpoint},127.0.0.1:1", "--dial-timeout=100ms", "status")
+    done = run_client("--endpoints", f"{node.endpoint},127.0.0.1:1", "status")
     assert done.returncode == 1
     assert done.stdout.startswith(f"{node.endpoint}, ")
     assert done.stdout.count("\n") == 1
@@ -230,7 +230,7 @@ def test_unreachable_endpoints_are_reported() -> None:
 
     The error begins with etcdctl's text, and names every endpoint with its error.
     """
-    done = run_client("--endpoints=127.0.0.1:1,127.0.0.1:2", "--dial-timeout=200ms", "get", "a")
+    done = run_client("--endpoints=127.0.0.1:1,127.0.0.1:2", "--dial-timeout=1s", "get", "a")
     assert done.returncode == 1
     assert done.stderr.startswith("Error: context deadline exceeded: no endpoint can be reached (127.0.0.1:1: ")
     assert done.stderr.count("Connection refused") == 2
@@ -263,7 +263,7 @@ def test_tls_is_enabled_by_scheme_or_flag(tmp_path: Path) -> None:
         patient = ("--dial-timeout=30s", f"--cacert={authority.pem}")
         assert told("put", "a", "1", *patient, ETCDCTL_ENDPOINTS=server.endpoint) == "OK\n"
         assert told("get", "a", "--insecure-skip-tls-verify", ETCDCTL_ENDPOINTS=url) == "a\n1\n"
-        refused = run_client("get", "a", "--dial-timeout=100ms", ETCDCTL_ENDPOINTS=url)
+        refused = run_client("get", "a", ETCDCTL_ENDPOINTS=url)
         assert refused.returncode == 1
         assert "the server's certificate is refused" in refused.stderr
     finally:

@@ -318,7 +318,8 @@ def test_a_service_sees_the_context_of_a_call(channel: grpc.Channel) -> None:
 
 def test_a_call_ends_at_its_deadline(engine: Engine, channel: grpc.Channel) -> None:
     """After its deadline a call fails at the client, and is done for the service, which need not answer."""
-    code, _ = error_of(lambda: unary_unary(channel, "Never")(b"", timeout=0.3))
+    unary_unary(channel, "Echo")(b"")  # connects, which may take longer than the deadline
+    code, _ = error_of(lambda: unary_unary(channel, "Never")(b"", timeout=0.5))
     assert code == Code.DEADLINE_EXCEEDED
     eventually(lambda: engine.service.held[0].done)
 

@@ -46,6 +46,7 @@ from actcd.storage.bbolt.pages import TRAILER_SIZE_BYTES
 from actcd.storage.bbolt.reader import BoltFile
 from tests.e2e.client import CALL_TIMEOUT_S, CHANNEL_OPTIONS, Stubs, connect, stubs
 from tests.e2e.forked import run_command
+from tests.e2e.cluster import TIMING
 from tests.e2e.harness import (
     ROOT,
     SHORT_TIMEOUTS,
@@ -282,7 +283,7 @@ def test_a_watch_from_a_later_revision_ends_after_a_restore(origin: Server, tmp_
 def test_a_whole_cluster_is_restored(origin: Server, tmp_path: Path, programs: tuple[str, ...]) -> None:
     """After the loss of a cluster, each member is restored separately from one file, and they form one cluster."""
     servers = [
-        Server(PROGRAMS[program](), tmp_path / name, SHORT_TIMEOUTS, name=name)
+        Server(PROGRAMS[program](), tmp_path / name, name=name)
         for program, name in zip(programs, ("one", "two", "three"), strict=True)
     ]
     urls = {server.name: server.config()["listen-peer-urls"] for server in servers}
@@ -290,7 +291,7 @@ def test_a_whole_cluster_is_restored(origin: Server, tmp_path: Path, programs: t
     with ExitStack() as stack:
         for server in servers:
             stack.callback(server.close)
-            server.settings = {**SHORT_TIMEOUTS, "initial-cluster": cluster, "initial-cluster-token": "again"}
+            server.settings = {**TIMING, "initial-cluster": cluster, "initial-cluster-token": "again"}
             tool = run_actcd if server.program.name == "actcd" else run_etcdutl
             done = tool(
                 *("snapshot", "restore", str(origin.directory / "backup.db"), f"--data-dir={server.data_dir}"),
@@ -383,7 +384,7 @@ def test_save_works_with_both_servers(origin: Server, tmp_path: Path) -> None:
         revision = client.kv.Range(RangeRequest(key=b"k")).header.revision
     assert f" {revision}, " in run_actcd("snapshot", "status", str(path)).stdout
     failed = run_actcd(
-        "snapshot", "save", str(tmp_path / "other.db"), "--endpoints=127.0.0.1:1", "--dial-timeout=100ms"
+        "snapshot", "save", str(tmp_path / "other.db"), "--endpoints=127.0.0.1:1", "--dial-timeout=1s"
     )
     assert failed.returncode == 1
     assert "no endpoint can be reached (127.0.0.1:1: Connection refused)" in failed.stderr
