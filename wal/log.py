@@ -53,17 +53,15 @@ def exists(folder: Path, fs: FileSystem) -> bool:
     return fs.exists(folder) and bool(segment_names(folder, fs))
 
 
-def valid_snapshots(folder: Path, fs: FileSystem, since: int = 0) -> set[tuple[Index, Term]]:
+def valid_snapshots(folder: Path, fs: FileSystem) -> set[tuple[Index, Term]]:
     """Return the index and term of each committed snapshot that the log has a record of.
 
-    Snapshots before *since* may be missing, because segments that end before it are not read. Checksums are not
-    verified, and reading ends at the first invalid record; `WriteAheadLog.open` reports damage.
+    Checksums are not verified, and reading ends at the first invalid record; `WriteAheadLog.open` reports damage.
     """
     snapshots: list[SnapshotRecord] = []
     commit = 0
     try:
-        names = segment_names(folder, fs)
-        for name in names[max([at for at, name in enumerate(names) if name.first_index <= since], default=0) :]:
+        for name in segment_names(folder, fs):
             with suppress(ValueError):
                 for kind, content in peek_records(_content(folder / str(name), fs), frozenset({STATE, SNAPSHOT})):
                     if kind == STATE:
@@ -176,6 +174,7 @@ class WriteAheadLog:
         fs: FileSystem,
         from_snapshot: tuple[Index, Term],
         *,
+        if_committed: bool = False,
         segment_size_bytes: int = SEGMENT_SIZE_BYTES,
         max_wals: int = 0,
     ) -> tuple[Self, Replay]:
@@ -183,10 +182,11 @@ class WriteAheadLog:
 
         A tail torn by a crash is cut off, saved in ``<file>.broken`` if there is space, and reported in the result.
         Everything that was read is durable afterwards, even if it was only in the page cache. Raises WalCorrupt for any
-        other damage, SnapshotNotFound, WalLocked, DiskFull and WalFailed.
+        other damage, SnapshotNotFound (with *if_committed* also for a snapshot that is not committed), WalLocked,
+        DiskFull and WalFailed. No file is changed before the first two.
         """
         index, term = from_snapshot
-        replayer = Replayer(index, term)
+        replayer = Replayer(index, term, if_committed=if_committed)
         try:
             names = segment_names(folder, fs)
             names = names[first_needed(names, index, term) :]

@@ -10,6 +10,7 @@ from contextlib import ExitStack
 from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.core.types import Index, Term
+from actcd.wal.errors import SnapshotNotFound, WalCorrupt
 from actcd.wal.log import WriteAheadLog, valid_snapshots
 from actcd.wal.segment import SEGMENT_SIZE_BYTES
 
@@ -40,14 +41,21 @@ def recover(
     max_wals: int = 0,
 ) -> Recovered:
     """Open the log in *folder* at the latest snapshot. Raises the errors of `WriteAheadLog.open`."""
-    newest = snapshots.newest_index
-    snapshot = snapshots.newest(valid_snapshots(folder, fs, newest)) if newest else None
-    if newest and snapshot is None:  # the record of an older snapshot is in an earlier segment
-        snapshot = snapshots.newest(valid_snapshots(folder, fs))
-    start = (Index(0), Term(0)) if snapshot is None else (snapshot.metadata.index, snapshot.metadata.term)
-    log, replay = WriteAheadLog.open(folder, fs, start, segment_size_bytes=segment_size_bytes, max_wals=max_wals)
+
+    def open_at(snapshot: Snapshot | None, *, if_committed: bool = False) -> Recovered:
+        start = (Index(0), Term(0)) if snapshot is None else (snapshot.metadata.index, snapshot.metadata.term)
+        log, replay = WriteAheadLog.open(
+            folder, fs, start, if_committed=if_committed, segment_size_bytes=segment_size_bytes, max_wals=max_wals
+        )
+        return Recovered(log, replay, start, snapshot)
+
+    try:
+        # The latest file is usually valid. Finding that out beforehand would read the segments twice.
+        recovered = open_at(snapshots.newest(), if_committed=True)
+    except (SnapshotNotFound, WalCorrupt):
+        recovered = open_at(snapshots.newest(valid_snapshots(folder, fs)))
     with ExitStack() as opened:
-        opened.callback(log.close)
-        snapshots.forget_after(*start)
+        opened.callback(recovered.log.close)
+        snapshots.forget_after(*recovered.start)
         opened.pop_all()
-    return Recovered(log, replay, start, snapshot)
+    return recovered

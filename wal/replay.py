@@ -61,7 +61,7 @@ def first_needed(names: Sequence[SegmentName], index: Index, term: Term) -> int:
 class Replayer:
     """Collects the contents of the segments, which must be passed in order."""
 
-    def __init__(self, index: Index, term: Term) -> None:
+    def __init__(self, index: Index, term: Term, *, if_committed: bool = False) -> None:
         self.metadata: Metadata | None = None
         self.hard_state = NO_HARD_STATE
         self.entries: list[Entry] = []
@@ -73,6 +73,7 @@ class Replayer:
         self._crc: int | None = None
         self._index = index
         self._term = term
+        self._if_committed = if_committed
         self._term_at_index = Term(0) if index == 0 else None
         self._found = False
         self._skipped: SnapshotRecord | None = None
@@ -111,9 +112,11 @@ class Replayer:
         return Position(reader.offset, reader.crc)
 
     def finish(self) -> Replay:
-        """Return the contents of all segments. Raises SnapshotNotFound if they have no record of the snapshot."""
+        """Return the contents of all segments. Raises SnapshotNotFound if the snapshot cannot be their start."""
         if not self._found:
             raise SnapshotNotFound(self._index, self._term, "the log has no record of it")
+        if self._if_committed and self.hard_state.commit < self._index:
+            raise SnapshotNotFound(self._index, self._term, "it is not committed")
         assert self.metadata is not None
         return Replay(self.metadata, self.hard_state, self.entries, self.torn)
 

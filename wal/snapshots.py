@@ -36,9 +36,6 @@ class _SnapshotName(NamedTuple):
         return f"{self.term:016x}-{self.snapshot_index:016x}.snap"
 
 
-_NONE = _SnapshotName(Term(0), Index(0))
-
-
 class Snapshotter:
     """The snapshot files in *folder*. `purge` keeps the latest *max_snapshots*, or all for 0."""
 
@@ -59,18 +56,13 @@ class Snapshotter:
         except OSError as error:
             raise failure(str(self._folder / str(name)), error) from error
 
-    @property
-    def newest_index(self) -> Index:
-        """Index of the latest snapshot according to its file name, whether it is usable or not. 0 if there is none."""
-        return max(self._names(), default=_NONE).snapshot_index
-
-    def newest(self, valid: AbstractSet[tuple[Index, Term]]) -> Snapshot | None:
-        """Return the latest readable snapshot of the *valid* pairs of index and term, or None.
+    def newest(self, valid: AbstractSet[tuple[Index, Term]] | None = None) -> Snapshot | None:
+        """Return the latest readable snapshot, or None. *valid* limits the choice to these pairs of index and term.
 
         Damaged files are renamed to ``<file>.broken``. Raises WalFailed or DiskFull.
         """
         for name in reversed(self._names()):
-            if (name.snapshot_index, name.term) not in valid:
+            if valid is not None and (name.snapshot_index, name.term) not in valid:
                 continue
             path = self._folder / str(name)
             try:

@@ -284,7 +284,6 @@ def test_a_snapshot_is_where_reading_starts() -> None:
     fs.crash()
     assert valid_snapshots(FOLDER, fs) == {FROM_THE_START, (50, 1)}
     replace(fs, FIRST_NAME, b"not read")
-    assert valid_snapshots(FOLDER, fs, since=50) == {(50, 1)}
     replay = reopened(fs, 50, 1)
     assert replay.entries == [entry(index) for index in range(51, 61)]
     assert (replay.hard_state, replay.metadata) == (state(60), METADATA_HERE)
