@@ -71,6 +71,8 @@ _UNMERGED_MIN: Final = 50_000
 """Fewer deleted history rows never cause a merge. An iterator steps over this many in 8 ms."""
 _MERGED_BYTES_PER_ROW: Final = 200
 """Maximum work of such a merge for each deleted row."""
+_REPLAYED_BYTES_MAX: Final = 2 << 20
+"""A longer log of LevelDB is written to a table at the stop, because a start needs 30 ms for each MiB of it."""
 _ROLL_TIMEOUT_S: Final = 2.0
 """Maximum time for which a defragmentation waits for the batches of the last record file. They take 0.1 s."""
 
@@ -325,6 +327,9 @@ class LevelDbBackend(LevelDbReader):
         """Close the database, which releases its lock, and delete the second names of its files."""
         if self._has_log:
             self.log.close()
+            with suppress(OSError, plyvel.Error):  # then the next start reads the log
+                if self._files.size_bytes(".log") > _REPLAYED_BYTES_MAX:
+                    self._write_tables()
         self._source.close()
         self._second_names.clear()
 

@@ -30,6 +30,8 @@ class SnapshotPolicy(NamedTuple):
     """Number of applied entries between two snapshots."""
     last_index: Index
     """Index of the latest snapshot."""
+    unsaved_bytes: int
+    """Size of the entries after it that were applied before the start."""
 
 
 class SnapshotTrigger:
@@ -58,7 +60,7 @@ class SnapshotTrigger:
         self._sync = sync
         self.last_index = policy.last_index
         """Index of the latest snapshot, saved or received."""
-        self._unsaved_bytes = 0
+        self._unsaved_bytes = policy.unsaved_bytes
         self._saving = False
         self._forced = False
 

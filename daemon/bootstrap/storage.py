@@ -92,6 +92,8 @@ class BootstrappedServer(NamedTuple):
     wal: WriteAheadLog
     snapshots: Snapshotter
     snapshot_index: Index
+    unsaved_bytes: int
+    """Size of the entries after the snapshot that the store has applied."""
     raft: RaftNode
     applier: Applier
     restarted: bool
@@ -211,6 +213,7 @@ def _stand_up(
         recovered.wal,
         snapshots,
         recovered.snapshot[0],
+        sum(len(entry.data) for entry in recovered.entries if entry.index <= store.applied_index),
         raft,
         applier,
         restarted,

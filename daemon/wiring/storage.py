@@ -74,7 +74,7 @@ def spawn_storage(wiring: Wiring) -> StorageActors:
         clock=env.clock,
         replace_store=partial(take_snapshot, booted),
         discard_received=partial(discard_received, booted.snap_folder, fs=booted.fs),
-        snapshot=SnapshotPolicy(config.member.snapshot_count, booted.snapshot_index),
+        snapshot=SnapshotPolicy(config.member.snapshot_count, booted.snapshot_index, booted.unsaved_bytes),
         slow_apply_s=features.warning_apply_duration_s,
         compaction=CompactionRate(features.compaction_batch_limit, features.compaction_sleep_interval_s),
         logger=env.log_of("apply"),

@@ -89,6 +89,7 @@ class Machine:
         snapshot_entries: int = 1000,
         quota_bytes: int | None = None,
         last_snapshot: int = 0,
+        unsaved_bytes: int = 0,
         revisions_per_batch: int = 1,
         clock: FakeClock | None = None,
         backend: MemoryBackend | None = None,
@@ -118,7 +119,7 @@ class Machine:
             clock=clock or self.dispatcher.clock,
             replace_store=self._replace_store,
             discard_received=self.discarded.append,
-            snapshot=SnapshotPolicy(snapshot_entries, Index(last_snapshot)),
+            snapshot=SnapshotPolicy(snapshot_entries, Index(last_snapshot), unsaved_bytes),
             slow_apply_s=SLOW_S,
             compaction=CompactionRate(revisions_per_batch, PAUSE_S),
             logger=self.dispatcher.logger,
@@ -597,6 +598,16 @@ def test_large_entries_make_a_snapshot_due_before_their_number_does(monkeypatch:
         machine.work()
         machine.work()
     assert [saved.snapshot.metadata.index for saved in machine.of(SaveSnapshot)] == [3]
+
+
+def test_entries_from_before_the_start_count_for_the_next_snapshot() -> None:
+    """Otherwise the log that a start reads would grow with each restart."""
+    machine = Machine(unsaved_bytes=snapshot_trigger.UNSAVED_BYTES_MAX - 1500)
+    for number in range(3):
+        machine.apply(machine.log.put(b"%d" % number, b"x" * 1000))
+        machine.work()
+        machine.work()
+    assert [saved.snapshot.metadata.index for saved in machine.of(SaveSnapshot)] == [2]
 
 
 def test_a_slow_batch_is_logged(machine: Machine) -> None:

@@ -109,3 +109,14 @@ def test_writes_of_a_killed_process_are_durable_after_opening(tmp_path: Path) ->
         assert backend.get(b"written") == b"not synced"
     finally:
         backend.close()
+
+
+def test_a_stop_leaves_no_long_log_for_the_next_start(tmp_path: Path) -> None:
+    rows = [(b"c%08d" % number, bytes(1000)) for number in range(3000)]
+    backend = open_leveldb(tmp_path)
+    backend.write(rows)
+    backend.close()
+    assert sum(path.stat().st_size for path in tmp_path.glob("*.log")) == 0
+    backend = open_leveldb(tmp_path)
+    assert list(backend.scan(b"c", b"d")) == rows
+    backend.close()
