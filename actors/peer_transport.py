@@ -206,9 +206,9 @@ class PeerTransportActor(NodeActor[PeerTransportMessage], TransportHandler, Peer
     def receive(self, sender: MemberId, messages: Sequence[Message]) -> None:
         del sender
         self._untaken += 1
-        self._raft.tell(Step(messages, Delivery(self.actor_ref, StepAck())))
         if self._untaken > UNTAKEN_BATCHES_MAX and not self._paused:
             self._set_paused(paused=True)
+        self._dispatcher.run_and_drain(partial(self._raft.tell, Step(messages, Delivery(self.actor_ref, StepAck()))))
 
     @override
     def unreachable(self, member: MemberId) -> None:
