@@ -35,9 +35,10 @@ GIL requests it only if it was not released for this interval, and polling the s
 to take it."""
 
 SOCKET_TURNS_MAX: Final = 4
-"""Maximum number of turns for the sockets between two full drains. They end early once they take as long as a drain.
+"""Maximum number of turns for the sockets between two full drains. They end once they take as long as the last drain.
 
 asyncio needs four turns from accepting a connection to reading it, and a health probe would wait for a drain in each.
+Their time is not fixed, because on an overloaded machine a single turn would use it up.
 """
 
 CANCEL_TIMEOUT_S: Final = 1.0
@@ -285,12 +286,12 @@ class LoopDispatcher:
         self._scheduled = self._woken = False
         self._draining = True
         now_s = self.loop.time
-        began_s = now_s()
+        began_s = first_s = now_s()
         until_s = began_s + self._drain_s
         while ready:
             if began_s > until_s:
                 self._scheduled = self._yielding = True
-                self.loop.call_soon(self._resume, SOCKET_TURNS_MAX, began_s + self._drain_s)
+                self.loop.call_soon(self._resume, SOCKET_TURNS_MAX, began_s + (began_s - first_s))
                 break
             inbox = ready.popleft()
             inbox.scheduled = False
