@@ -383,9 +383,7 @@ def test_save_works_with_both_servers(origin: Server, tmp_path: Path) -> None:
     with connect(origin.endpoint) as client:
         revision = client.kv.Range(RangeRequest(key=b"k")).header.revision
     assert f" {revision}, " in run_actcd("snapshot", "status", str(path)).stdout
-    failed = run_actcd(
-        "snapshot", "save", str(tmp_path / "other.db"), "--endpoints=127.0.0.1:1", "--dial-timeout=1s"
-    )
+    failed = run_actcd("snapshot", "save", str(tmp_path / "other.db"), "--endpoints=127.0.0.1:1", "--dial-timeout=1s")
     assert failed.returncode == 1
     assert "no endpoint can be reached (127.0.0.1:1: Connection refused)" in failed.stderr
     assert [found.name for found in tmp_path.iterdir()] == ["saved.db"]
