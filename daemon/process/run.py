@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING
 from actcd.daemon.discovery.cancellation import Cancelled
 from actcd.daemon.logging.logger import make_logger, route_standard_library, write_notes
 from actcd.daemon.process.actor_system import ThreadActorSystem
+from actcd.daemon.process.merge_priority import lower_merge_priority
 from actcd.daemon.process.rlimit import raise_limit
 from actcd.daemon.process.system import lock_memory
 from actcd.daemon.process.systemd import notify_ready, notify_stopping
@@ -109,6 +110,7 @@ class StopSignal:
 def serve(config: Config, logger: structlog.stdlib.BoundLogger, stop: StopSignal) -> None:
     """Start, serve until *stop*, and stop.  Raises an exception if the start fails; a crash ends the process."""
     raise_limit(logger)
+    lower_merge_priority()
     if config.member.memory_mlock:
         try:
             lock_memory()

@@ -1,0 +1,37 @@
+"""Lowers the priority of LevelDB's merges, so that requests and heartbeats come first on busy processors.
+
+LevelDB has one thread for the merges of all databases in a process, and no setting for it. It starts the thread for the
+first merge, and on Linux a new thread has the priority of its creator. So a thread with a low priority merges an empty
+database in memory. Threads that run Python keep their priority, because the others wait for their GIL.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+from contextlib import closing, suppress
+from tempfile import TemporaryDirectory
+from threading import Thread
+from typing import Final
+
+from actcd.storage import plyvel
+
+NICENESS: Final = 5
+"""A merge gets a third of the time that a busy loop gets, which keeps up with a bulk load."""
+
+_MEMORY_FOLDER: Final = "/dev/shm"  # noqa: S108 - only the parent of a temporary folder
+
+
+def lower_merge_priority() -> None:
+    """Call this before a store is opened. It has no effect on other systems, or without /dev/shm."""
+    if sys.platform == "linux":  # elsewhere, the priority is that of the whole process
+        thread = Thread(target=_start_merge_thread, name="Merge priority")
+        thread.start()
+        thread.join()
+
+
+def _start_merge_thread() -> None:
+    with suppress(OSError, plyvel.Error), TemporaryDirectory(prefix="actcd-", dir=_MEMORY_FOLDER) as folder:
+        os.nice(NICENESS)
+        with closing(plyvel.DB(folder, create_if_missing=True)) as database:
+            database.compact_range(start=b"a", stop=b"a")
