@@ -45,8 +45,8 @@ from actcd.proto.rpc_pb2 import (
 from actcd.storage.bbolt.pages import TRAILER_SIZE_BYTES
 from actcd.storage.bbolt.reader import BoltFile
 from tests.e2e.client import CALL_TIMEOUT_S, CHANNEL_OPTIONS, Stubs, connect, stubs
-from tests.e2e.forked import run_command
 from tests.e2e.cluster import TIMING
+from tests.e2e.forked import run_command
 from tests.e2e.harness import (
     ROOT,
     SHORT_TIMEOUTS,
