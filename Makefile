@@ -12,7 +12,7 @@ COMPILE_BEHIND = $(BIN)/python -m tools.compiled background
 # Earlier versions put compiled modules next to their sources, where Python prefers them even if they are outdated.
 REMOVE_OLD = find $(addprefix actcd/,actors/ core/ net/ services/ storage/ wal/) -name '*.so' -delete
 
-.PHONY: run cluster pure compiled test test-archive test-console test-programs test-pythons check lint types fast proto lock reference interop examples bench profile fuzz fuzz-wire sim nemesis clean
+.PHONY: run cluster pure compiled test test-busy test-archive test-console test-programs test-pythons check lint types fast proto lock reference interop examples bench profile fuzz fuzz-wire sim nemesis clean
 
 # ACTCD_PURE skips compiling during the installation; "make run" and "make test" compile later (tools/compiled.py).
 $(VENV)/run.stamp: pyproject.toml constraints.txt
@@ -58,6 +58,12 @@ check: $(VENV)/dev.stamp
 
 fast: $(VENV)/dev.stamp
 	$(BIN)/pytest -n 2 --dist worksteal -m 'not e2e'
+
+# Repeats the tests with processes with twice the workers, which reveals races and timeouts that are too short:
+# make test-busy RUNS=10, make test-busy ONLY=archive.
+RUNS ?= 3
+test-busy: compiled
+	for run in $$(seq $(RUNS)); do $(BIN)/pytest -n 10 --dist worksteal -m e2e -k '$(ONLY)' || exit; done
 
 # Tests the console in an installed Chromium or Chrome. SCREENSHOTS=docs also renews the pictures in the documents.
 test-console: $(VENV)/dev.stamp
