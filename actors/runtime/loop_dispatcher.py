@@ -10,6 +10,7 @@ import asyncio
 import contextlib
 import sys
 import threading
+import time
 from collections import deque
 from typing import TYPE_CHECKING, Any, Final
 
@@ -35,10 +36,10 @@ GIL requests it only if it was not released for this interval, and polling the s
 to take it."""
 
 SOCKET_TURNS_MAX: Final = 4
-"""Maximum number of turns for the sockets between two full drains. They end once they take as long as the last drain.
+"""Maximum number of turns for the sockets between two full drains. They end early once they take as long as a drain.
 
 asyncio needs four turns from accepting a connection to reading it, and a health probe would wait for a drain in each.
-Their time is not fixed, because on an overloaded machine a single turn would use it up.
+Only their processor time counts, because on an overloaded machine one wait for a processor would end them.
 """
 
 CANCEL_TIMEOUT_S: Final = 1.0
@@ -144,8 +145,18 @@ class LoopDispatcher:
     iteration of the loop.
     """
 
-    def __init__(self, fatal: FatalHook, name: str, now_s: Callable[[], float] | None = None) -> None:
-        """*now_s* replaces the loop's monotonic clock, because calling it directly is faster."""
+    def __init__(
+        self,
+        fatal: FatalHook,
+        name: str,
+        now_s: Callable[[], float] | None = None,
+        processor_s: Callable[[], float] = time.thread_time,
+    ) -> None:
+        """*now_s* replaces the loop's monotonic clock, because calling it directly is faster.
+
+        *processor_s* returns the processor time of the calling thread.
+        """
+        self._processor_s = processor_s
         self.fatal = fatal
         self.loop = asyncio.new_event_loop()
         if now_s is not None:
@@ -273,7 +284,7 @@ class LoopDispatcher:
             self.loop.run_until_complete(asyncio.wait(tasks, timeout=CANCEL_TIMEOUT_S))
 
     def _resume(self, turns_count: int, latest_s: float) -> None:
-        if turns_count and self.loop.time() < latest_s:
+        if turns_count and self._processor_s() < latest_s:
             self.loop.call_soon(self._resume, turns_count - 1, latest_s)
             return
         self._yielding = False
@@ -286,12 +297,12 @@ class LoopDispatcher:
         self._scheduled = self._woken = False
         self._draining = True
         now_s = self.loop.time
-        began_s = first_s = now_s()
+        began_s = now_s()
         until_s = began_s + self._drain_s
         while ready:
             if began_s > until_s:
                 self._scheduled = self._yielding = True
-                self.loop.call_soon(self._resume, SOCKET_TURNS_MAX, began_s + (began_s - first_s))
+                self.loop.call_soon(self._resume, SOCKET_TURNS_MAX, self._processor_s() + self._drain_s)
                 break
             inbox = ready.popleft()
             inbox.scheduled = False

@@ -141,11 +141,14 @@ def test_two_actors_that_talk_to_each_other_do_not_starve_the_loop(dispatcher: L
     stop(one, two)
 
 
-@pytest.mark.parametrize(("turn_s", "turns_count"), [(0.0, loop_dispatcher.SOCKET_TURNS_MAX + 1), (0.5, 2), (1.0, 1)])
+@pytest.mark.parametrize(("turn_s", "turns_count"), [(0.0, loop_dispatcher.SOCKET_TURNS_MAX + 1), (1.0, 1)])
 def test_sockets_get_their_turns_between_the_drains_of_a_busy_actor(crashes, turn_s, turns_count):
-    """Wake-ups in between start no further drain. Slow turns end when they have taken as long as the drain."""
-    journal, done, now_s = [], threading.Event(), [0.0]
-    dispatcher = LoopDispatcher(crashes, "Under test", lambda: now_s[0])
+    """Wake-ups in between start no further drain.
+
+    Sockets that compute for long get a single turn. Waits for a processor do not count.
+    """
+    journal, done, now_s, processor_s = [], threading.Event(), [0.0], [0.0]
+    dispatcher = LoopDispatcher(crashes, "Under test", lambda: now_s[0], lambda: processor_s[0])
     ref = Counter.start(dispatcher, journal)
 
     def work():
@@ -156,7 +159,8 @@ def test_sockets_get_their_turns_between_the_drains_of_a_busy_actor(crashes, tur
 
     def turn(left):
         journal.append("t")
-        now_s[0] += turn_s
+        now_s[0] += 1
+        processor_s[0] += turn_s
         dispatcher.run_and_drain(lambda: None)
         if left:
             dispatcher.loop.call_soon(turn, left - 1)
