@@ -12,7 +12,7 @@ from actcd.proto import rpc_pb2
 from tests.e2e import floods
 from tests.e2e.client import CALL_TIMEOUT_S, Stubs, connect
 from tests.e2e.cluster import Cluster
-from tests.e2e.harness import actcd
+from tests.e2e.harness import actcd, wait_for
 
 pytestmark = pytest.mark.e2e
 
@@ -20,6 +20,7 @@ TIMES: Final = {"heartbeat-interval": 100, "election-timeout": 2000}
 FLOOD_S: Final = 3.0
 CONNECTIONS: Final = 20
 TRIES: Final = 3
+BACKLOG_ERRORS: Final = ("etcdserver: too many requests", "etcdserver: request timed out")
 
 
 @pytest.fixture(scope="module")
@@ -35,6 +36,15 @@ def term(client: Stubs) -> int:
     return int(client.maintenance.Status(rpc_pb2.StatusRequest(), timeout=CALL_TIMEOUT_S).raftTerm)
 
 
+def put_error(client: Stubs) -> str:
+    """Put a key, and return the text of the error; empty if there is none."""
+    try:
+        client.kv.Put(rpc_pb2.PutRequest(key=b"small", value=b"v"), timeout=CALL_TIMEOUT_S)
+    except grpc.RpcError as error:
+        return error.details()
+    return ""
+
+
 def keeps_its_term(cluster: Cluster, flood: str) -> bool:
     """Flood the leader while another client writes there. Returns whether it still leads in the same term."""
     leader = cluster.leader()
@@ -42,13 +52,15 @@ def keeps_its_term(cluster: Cluster, flood: str) -> bool:
         before = term(client)
         sending = pool.submit(floods.send, leader.client_port, flood, FLOOD_S, CONNECTIONS)
         puts = 0
-        try:
-            while not sending.done():
-                client.kv.Put(rpc_pb2.PutRequest(key=b"small", value=b"v"), timeout=CALL_TIMEOUT_S)
+        while not sending.done():
+            if error := put_error(client):
+                # Valid puts cause a backlog, which delays or rejects the writes of all clients, as in etcd.
+                if flood != "valid puts" or not error.startswith(BACKLOG_ERRORS):
+                    return False
+            else:
                 puts += 1
-        except grpc.RpcError:
-            return False
         sending.result()
+        wait_for(lambda: not put_error(client), 60.0, "the backlog is applied")
         return puts > 0 and term(client) == before
 
 
