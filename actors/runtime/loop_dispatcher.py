@@ -10,7 +10,6 @@ import asyncio
 import contextlib
 import sys
 import threading
-import time
 from collections import deque
 from typing import TYPE_CHECKING, Any, Final
 
@@ -150,17 +149,17 @@ class LoopDispatcher:
         fatal: FatalHook,
         name: str,
         now_s: Callable[[], float] | None = None,
-        processor_s: Callable[[], float] = time.thread_time,
+        processor_s: Callable[[], float] | None = None,
     ) -> None:
         """*now_s* replaces the loop's monotonic clock, because calling it directly is faster.
 
-        *processor_s* returns the processor time of the calling thread.
+        *processor_s* returns the processor time of the calling thread. Without it, the loop's clock is used.
         """
-        self._processor_s = processor_s
         self.fatal = fatal
         self.loop = asyncio.new_event_loop()
         if now_s is not None:
             self.loop.time = now_s  # type: ignore[method-assign]
+        self._processor_s: Callable[[], float] = processor_s or self.loop.time
         self._ready: deque[LoopMailbox] = deque()
         self._inboxes: list[LoopMailbox] = []
         self._scheduled = False

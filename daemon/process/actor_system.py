@@ -7,6 +7,7 @@ immediately, without teardown (fail-stop).  A member inside another program rais
 from __future__ import annotations
 
 import os
+import time
 import traceback
 from contextlib import suppress
 from queue import SimpleQueue
@@ -94,7 +95,7 @@ class ThreadActorSystem:
     def loop(self, name: str) -> LoopDispatcher:
         """Return the shared loop called *name*, which is started on first use."""
         if name not in self._loops:
-            self._loops[name] = LoopDispatcher(self.crashed, name, self.clock.monotonic_s)
+            self._loops[name] = LoopDispatcher(self.crashed, name, self.clock.monotonic_s, time.thread_time)
         return self._loops[name]
 
     def spawn(
