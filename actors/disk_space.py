@@ -78,8 +78,11 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         self._reported = DiskSpaceUpdate(BOUNDLESS_BYTES, takes_entries=True)
         self._log_space_reported = BOUNDLESS_BYTES
         self._store = StoreSizeUpdate(0, 0)
+        self._log_failed = self._measured_after_failure = False
         self._log_is_full = False
+        """Whether the log failed again after a measurement, which has released what the reserve could give."""
         self._reserving = False
+        self._is_starting = True
 
     def setup(self) -> None:
         """Subscribe to failures of the log on a full disk, and measure the free space before any client is served."""
@@ -96,7 +99,9 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
             case UnappliedEntries():
                 self._update(message)
             case DiskFullUpdate():
-                self._log_is_full = message.full
+                self._log_failed = message.full
+                self._measured_after_failure &= message.full
+                self._log_is_full = self._measured_after_failure
             case Reply():
                 self._reserving = False
             case Collect():
@@ -114,21 +119,18 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
     def _update(self, unapplied: UnappliedEntries) -> None:
         if self._reserving:
             return  # the reserve is being resized, so the free space is changing
-        free_bytes = self._reserve.free_bytes()
+        held_bytes, free_bytes = self._reserve.held_bytes, self._reserve.free_bytes()
         space = self._bounds.update(
             store_bytes=self._store.size_bytes,
             rewriting_bytes=self._store.rewriting_bytes,
             free_bytes=free_bytes,
-            held_bytes=self._reserve.held_bytes,
+            held_bytes=held_bytes,
             unapplied_bytes=unapplied.size_bytes,
             alone=unapplied.alone,
             log_free_bytes=self._log_free_bytes(),
         )
-        if space.reserve_bytes < self._reserve.held_bytes:
-            self._reserve.resize(space.reserve_bytes)  # without the worker, because the space is needed immediately
-        elif space.reserve_bytes > self._reserve.held_bytes and self._reserve.can_hold:
-            self._reserving = True
-            self._worker.tell(Work(0, partial(self._reserve.resize, space.reserve_bytes), self.actor_ref))
+        self._resize_reserve(held_bytes, space.reserve_bytes)
+        self._measured_after_failure = self._log_failed
         entries_bytes = 0 if self._log_is_full else space.entries_bytes
         # otherwise the core has subtracted entries from the limit since then
         if entries_bytes != self._log_space_reported or 0 < entries_bytes < BOUNDLESS_BYTES:
@@ -137,6 +139,17 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         now = DiskSpaceUpdate(space.growth_bytes if entries_bytes else 0, takes_entries=entries_bytes > 0)
         if now != self._reported or 0 < now.growth_bytes < BOUNDLESS_BYTES:
             self._report(now, free_bytes)
+
+    def _resize_reserve(self, held_bytes: int, size_bytes: int) -> None:
+        is_starting, self._is_starting = self._is_starting, False
+        if size_bytes < held_bytes:
+            self._reserve.shrink(size_bytes)  # without the worker, because the space is needed immediately
+        elif size_bytes > held_bytes and self._reserve.can_hold:
+            if is_starting:
+                self._reserve.grow(size_bytes)  # a member has its reserve before it serves
+            else:
+                self._reserving = True
+                self._worker.tell(Work(0, partial(self._reserve.grow, size_bytes), self.actor_ref))
 
     def _report(self, now: DiskSpaceUpdate, free_bytes: int) -> None:
         before, self._reported = self._reported, now

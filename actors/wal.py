@@ -80,8 +80,9 @@ class _SyncEnded(NamedTuple):
 class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
     """Makes the log durable.
 
-    Owns: the open segment, the snapshot files. Tells: the receivers in a message's *after*; DiskSpaceActor, when the
-    disk is full and when it no longer is; the syncer. Fails when: a write or sync fails for any other reason.
+    Owns: the open segment, the snapshot files. Tells: the receivers in a message's *after*; DiskSpaceActor, for each
+    write without space and when there is space again; the syncer. Fails when: a write or sync fails for any other
+    reason.
     """
 
     def __init__(
@@ -345,7 +346,7 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
     def _notice_full(self, reason: str) -> None:
         if not self._full:
             self._logger.error("the disk is too full for the log", reason=reason)
-            self._note_full(full=True)
+        self._note_full(full=True)
 
     def _note_full(self, *, full: bool) -> None:
         self._full = full

@@ -5,6 +5,8 @@ The file has no contents. core/alarms/disk_space.py decides on its size.
 
 from __future__ import annotations
 
+import threading
+from contextlib import closing, suppress
 from typing import TYPE_CHECKING
 
 from actcd.wal.errors import DISK_FULL_ERRNOS
@@ -12,53 +14,62 @@ from actcd.wal.errors import DISK_FULL_ERRNOS
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from actcd.wal.filesystem import FileSystem
+    from actcd.wal.filesystem import File, FileSystem
 
 
 class BallastFile:
-    """The reserve of one member. Used by one thread at a time."""
+    """The reserve of one member.
+
+    The file may be deleted at any time: by the store's writer, on its own thread, or by an operator who needs space.
+    All methods raise OSError.
+    """
 
     def __init__(self, path: Path, fs: FileSystem) -> None:
         """Use the file that an earlier process has left at *path*, if any."""
         self._path = path
         self._fs = fs
+        self._lock = threading.Lock()
+        """Held while the file is open, because deleting an open file frees no space."""
         self.can_hold = True
         """Whether the file system can reserve space."""
-        self.held_bytes = self._found_bytes()
+
+    @property
+    def held_bytes(self) -> int:
+        """The size of the reserve."""
+        with self._lock, suppress(FileNotFoundError), closing(self._fs.open_to_read(self._path)) as file:
+            return file.size()
+        return 0
 
     def free_bytes(self) -> int:
         """Return the free space on its disk, without the reserve."""
         return self._fs.free_bytes(self._path.parent)
 
-    def resize(self, size_bytes: int) -> None:
-        """Change the size of the reserve.
-
-        Without enough space to increase it, the size stays the same. Raises OSError.
-        """
-        file = self._fs.open(self._path) if self.held_bytes else self._fs.create(self._path)
+    def grow(self, size_bytes: int) -> None:
+        """Increase the reserve to *size_bytes*. Without enough space, its size stays the same."""
         try:
-            if size_bytes < self.held_bytes:
-                file.truncate(size_bytes)
-            else:
+            with self._lock, closing(self._open_or_create()) as file:
                 self.can_hold = file.preallocate(size_bytes)
         except OSError as error:
             if error.errno not in DISK_FULL_ERRNOS:
                 raise
-        finally:
-            self.held_bytes = file.size()
-            file.close()
+
+    def shrink(self, size_bytes: int) -> None:
+        """Release all of the reserve that exceeds *size_bytes*."""
+        try:
+            with self._lock, suppress(FileNotFoundError), closing(self._fs.open(self._path)) as file:
+                file.truncate(min(size_bytes, file.size()))
+        except OSError as error:
+            if error.errno not in DISK_FULL_ERRNOS:  # on a copy-on-write file system, truncation needs space
+                raise
 
     def give_up(self) -> None:
-        """Delete the reserve, which needs no free space. Raises OSError."""
-        if self._fs.exists(self._path):
-            self._fs.remove(self._path)
-        self.held_bytes = 0
+        """Delete the reserve, which needs no free space."""
+        with self._lock, suppress(FileNotFoundError):
+            if self._fs.exists(self._path):
+                self._fs.remove(self._path)
 
-    def _found_bytes(self) -> int:
-        if not self._fs.exists(self._path):
-            return 0
-        file = self._fs.open(self._path)
+    def _open_or_create(self) -> File:
         try:
-            return file.size()
-        finally:
-            file.close()
+            return self._fs.open(self._path)
+        except FileNotFoundError:
+            return self._fs.create(self._path)

@@ -56,7 +56,7 @@ class Disk:
             logger=self.dispatcher.logger,
         )
         assert self.wal.take() == [ObserveDiskFull(self.actor.actor_ref)]
-        self.answer()
+        self.answer(works=False)
         self.dispatcher.tell(self.actor, ObserveDiskSpace(self.listener))
 
     def leave(self, free_bytes: int) -> None:
@@ -69,8 +69,8 @@ class Disk:
         self.dispatcher.tell(self.actor, Tick(0.0))
         self.answer()
 
-    def answer(self) -> None:
-        """Answer as the raft core and the store, and run the worker's jobs."""
+    def answer(self, *, works: bool = True) -> None:
+        """Answer as the raft core and the store, and run the worker's jobs if it *works*."""
         for question in self.apply.take():
             applier: Any = SimpleNamespace(
                 allocated_bytes=self.measured_bytes,
@@ -85,7 +85,7 @@ class Disk:
             asked.question(core)
         self.raft.messages = [each for each in self.raft.messages if not isinstance(each, QueryRaft)]
         self.dispatcher.run()
-        for work in self.worker.take():
+        for work in self.worker.take() if works else ():
             assert isinstance(work, Work)
             self.dispatcher.tell(self.actor, Reply(work.token, work.job()))
 
@@ -104,7 +104,7 @@ def test_the_first_listener_is_notified_of_a_full_disk_before_it_serves() -> Non
 
 
 def test_with_enough_space_it_only_creates_the_reserve(disk: Disk) -> None:
-    """Listeners are notified only when space becomes scarce."""
+    """The reserve exists before a listener serves. Listeners are notified only when space becomes scarce."""
     assert disk.reserve.held_bytes == RESERVE_BYTES
     disk.tick()
     assert (disk.listener.take(), disk.raft.take()) == ([], [])
@@ -180,14 +180,39 @@ def test_unapplied_entries_count(disk: Disk) -> None:
 
 def test_a_log_without_space_stops_all_writes(disk: Disk) -> None:
     """For example because of a user's quota: the disk may have space that the log cannot use."""
-    disk.dispatcher.tell(disk.actor, DiskFullUpdate(full=True))
-    disk.tick()
+    for _ in range(2):
+        disk.dispatcher.tell(disk.actor, DiskFullUpdate(full=True))
+        disk.tick()
     assert disk.raft.take() == [LogSpaceUpdate(0)]
     assert disk.listener.take() == [DiskSpaceUpdate(0, takes_entries=False)]
     disk.dispatcher.tell(disk.actor, DiskFullUpdate(full=False))
     disk.tick()
     assert disk.raft.take() == [LogSpaceUpdate(BOUNDLESS_BYTES)]
     assert disk.listener.take() == [PLENTY]
+
+
+@pytest.mark.parametrize("store_failed_too", [False, True])
+def test_a_failed_write_of_the_log_first_gets_space_from_the_reserve(disk: Disk, store_failed_too: bool) -> None:
+    """Another program has filled the disk since the last tick. Deletes are rejected only if the log fails again."""
+    disk.leave(0)
+    if store_failed_too:
+        disk.reserve.give_up()
+    disk.dispatcher.tell(disk.actor, DiskFullUpdate(full=True))
+    disk.tick()
+    disk.tick()
+    assert disk.listener.take() == [DiskSpaceUpdate(0, takes_entries=True)]
+    disk.dispatcher.tell(disk.actor, DiskFullUpdate(full=True))
+    disk.tick()
+    assert disk.listener.take() == [DiskSpaceUpdate(0, takes_entries=False)]
+
+
+def test_a_deleted_reserve_is_created_again(disk: Disk) -> None:
+    """An operator who looks for large files may delete it. Its space must not count twice."""
+    disk.leave(0)
+    disk.fs.remove(FOLDER / "reserve")
+    disk.tick()
+    assert disk.listener.take() == [DiskSpaceUpdate(0, takes_entries=True)]
+    assert (disk.reserve.held_bytes, disk.raft.take()) == (250, [LogSpaceUpdate(229)])
 
 
 def test_a_disk_without_preallocation_is_not_tried_again(disk: Disk) -> None:

@@ -409,7 +409,9 @@ def test_a_write_without_space_is_kept_and_retried(disk: Disk) -> None:
     disk.append(1, data=b"x" * 2 * SEGMENT_SIZE_BYTES)
     disk.dispatcher.run()
     assert disk.journal == []
-    assert disk.writer.last(DiskFullUpdate).full
+    assert disk.writer.take() == [DiskFullUpdate(full=False), DiskFullUpdate(full=True)]
+    disk.dispatcher.tell(disk.wal, Tick(0.5))
+    assert disk.writer.take() == [DiskFullUpdate(full=True)]
     disk.fs.capacity_bytes = None
     disk.dispatcher.tell(disk.wal, Tick(1.0))
     assert disk.journal == [1]

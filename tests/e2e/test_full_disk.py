@@ -7,6 +7,7 @@ and so does a start. Each test has its own small file system, and is skipped whe
 import http.client
 import os
 import shutil
+import signal
 import subprocess
 import time
 from collections.abc import Callable, Iterator
@@ -256,14 +257,21 @@ def test_a_store_continues_after_a_write_without_space(tmp_path: Path) -> None:
             assert {key: found.get(key) for key in written} == written
 
 
-def test_a_server_survives_when_other_files_fill_its_disk(tmp_path: Path) -> None:
-    """When other files fill the disk, even between two checks of its space, no write ends the server."""
+@pytest.mark.parametrize("last_step_bytes", [1 << 20, 1 << 12])
+def test_a_server_survives_when_other_files_fill_its_disk(tmp_path: Path, last_step_bytes: int) -> None:
+    """When other files fill the disk, even between two checks of its space, no write ends the server.
+
+    Deletes continue to work, also if there was no space left for the log's last write.
+    """
     with small_disk(tmp_path / "disk") as disk:
         settings = {**SHORT_TIMEOUTS, "data-dir": str(disk / "data")}
         with running(Server(actcd(), tmp_path / "server", settings)) as server, connect(server.endpoint) as client:
             put = rpc_pb2.PutRequest(key=b"full/1", value=bytes(10_000))
             acknowledged = {put.key: client.kv.Put(put, timeout=CALL_TIMEOUT_S).header.revision}
-            ballast = fill(disk)
+            os.kill(server.pid, signal.SIGSTOP)  # otherwise the other file also gets the space that the server releases
+            fill(disk)
+            ballast = fill(disk, last_step_bytes)
+            os.kill(server.pid, signal.SIGCONT)
             answer = outcome(lambda: client.kv.Put(put, timeout=CALL_TIMEOUT_S))
             if isinstance(answer, rpc_pb2.PutResponse):
                 acknowledged[put.key] = answer.header.revision

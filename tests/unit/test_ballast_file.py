@@ -25,22 +25,22 @@ def fs() -> MemoryFileSystem:
 def test_it_reserves_and_releases_space(fs: MemoryFileSystem) -> None:
     """No other file can use the reserved space."""
     reserve = BallastFile(PATH, fs)
-    for size_bytes in (400, 100, 300, 0):
-        reserve.resize(size_bytes)
+    for resize, size_bytes in ((reserve.grow, 400), (reserve.shrink, 100), (reserve.grow, 300), (reserve.shrink, 0)):
+        resize(size_bytes)
         assert (reserve.held_bytes, reserve.free_bytes()) == (size_bytes, 1000 - size_bytes)
 
 
 def test_without_space_it_keeps_its_size(fs: MemoryFileSystem) -> None:
     """The file exists for full disks, so a full disk is not an error."""
     reserve = BallastFile(PATH, fs)
-    reserve.resize(300)
-    reserve.resize(1001)
+    reserve.grow(300)
+    reserve.grow(1001)
     assert (reserve.held_bytes, reserve.free_bytes()) == (300, 700)
 
 
 def test_a_restart_finds_it(fs: MemoryFileSystem) -> None:
     """A killed member leaves the file behind, and a start on a full disk needs its space."""
-    BallastFile(PATH, fs).resize(1000)
+    BallastFile(PATH, fs).grow(1000)
     found = BallastFile(PATH, fs)
     assert found.held_bytes == 1000
     found.give_up()
@@ -48,11 +48,20 @@ def test_a_restart_finds_it(fs: MemoryFileSystem) -> None:
     found.give_up()
 
 
+def test_a_deleted_reserve_stays_released(fs: MemoryFileSystem) -> None:
+    """The store may delete it between a measurement and the resulting change, and then needs all of its space."""
+    reserve = BallastFile(PATH, fs)
+    reserve.grow(400)
+    fs.remove(PATH)
+    reserve.shrink(300)
+    assert (reserve.held_bytes, reserve.free_bytes()) == (0, 1000)
+
+
 def test_a_disk_that_cannot_reserve_space_is_detected(fs: MemoryFileSystem) -> None:
     """A sparse file of zeros would only pretend to reserve space."""
     fs.preallocates = False
     reserve = BallastFile(PATH, fs)
-    reserve.resize(300)
+    reserve.grow(300)
     assert (reserve.held_bytes, reserve.can_hold) == (0, False)
 
 
@@ -61,5 +70,5 @@ def test_other_failures_are_errors(fs: MemoryFileSystem) -> None:
     reserve = BallastFile(PATH, fs)
     fs.changes_left = 1
     with pytest.raises(OSError, match="power failed") as raised:
-        reserve.resize(300)
+        reserve.grow(300)
     assert raised.value.errno == errno.EIO
