@@ -219,9 +219,9 @@ class Caller:
         reasons: dict[Endpoint, str] = {}
         while True:
             may_pass = False
-            if not self._connecting.acquire(timeout=max(deadline_s - now(), CONNECT_S_MIN)):
-                raise TimedOut(f"{about}: no connection to {self.candidates.all[0]} within the time for the call")
-            try:
+            try:  # includes acquire(), because a KeyboardInterrupt can be raised as soon as it returns
+                if not self._connecting.acquire(timeout=max(deadline_s - now(), CONNECT_S_MIN)):
+                    raise TimedOut(f"{about}: no connection to {self.candidates.all[0]} within the time for the call")
                 endpoints = self.candidates.in_order()
                 for endpoint in endpoints:
                     if self.closing.count:
@@ -243,7 +243,10 @@ class Caller:
                         self._present = line
                         return line
             finally:
-                self._connecting.release()
+                try:  # noqa: SIM105 - suppress() could be interrupted before the release
+                    self._connecting.release()
+                except RuntimeError:  # not acquired
+                    pass
             pause_s = pause_after(rounds_count)
             if not may_pass or now() + pause_s >= deadline_s:
                 tried = "; ".join(f"{endpoint}: {reason}" for endpoint, reason in reasons.items())

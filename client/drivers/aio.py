@@ -102,23 +102,26 @@ class Signal:
 
 
 class Lock:
-    """A lock with the methods of threading.Lock.  Unlike asyncio's, it can be used in one loop after another."""
+    """A lock with the methods of threading's.  Unlike asyncio's, it can be used in one loop after another."""
 
     def __init__(self) -> None:
-        self._is_held = False
+        self._owner: asyncio.Task[Any] | None = None
         self._released = Signal()
 
     async def acquire(self, timeout: float | None = None) -> bool:  # noqa: ASYNC109 - as threading.Lock has it
         """Return False if the lock was not free within *timeout* seconds."""
         deadline_s = None if timeout is None else now() + timeout
-        while self._is_held:
+        while self._owner is not None:
             if not await self._released.wait(self._released.count, None if deadline_s is None else deadline_s - now()):
                 return False
-        self._is_held = True
+        self._owner = asyncio.current_task()
         return True
 
     def release(self) -> None:
-        self._is_held = False
+        """Release the lock; raises RuntimeError if the current task does not hold it."""
+        if self._owner is None or self._owner is not asyncio.current_task():
+            raise RuntimeError("the lock is not held by this task")
+        self._owner = None
         self._released.set()
 
     async def __aenter__(self) -> None:

@@ -2,6 +2,9 @@
 
 All threads of a client share a connection.  One of the waiting threads reads for all; when it has its own answer,
 another one takes over.  So a program with a single thread needs no second one.
+
+KeyboardInterrupt can be raised after any call.  Therefore locks change inside of the ``try`` that restores them, and a
+connection ends if it is interrupted while bytes are between its socket and its state.
 """
 
 from __future__ import annotations
@@ -29,8 +32,10 @@ if TYPE_CHECKING:
 READ_BYTES: Final = 262_144
 LOOK_S: Final = 1.0
 _CLOCK: Final = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
+_INTERRUPTED: Final = "the client was interrupted while it transferred data"
 
-Lock = threading.Lock
+Lock = threading.RLock
+"""Only its owner can release it."""
 Cancelled = KeyboardInterrupt
 
 
@@ -247,8 +252,8 @@ class Channel:
         """Wait, without the lock, until *call* has progressed or the reading thread has stopped reading."""
         turn = self._waiting[call] = threading.Lock()
         turn.acquire()
-        self._lock.release()
         try:
+            self._lock.release()
             turn.acquire(timeout=-1 if timeout_s is None else timeout_s)
         finally:
             self._lock.acquire()
@@ -257,13 +262,15 @@ class Channel:
     def _wait_for_input(self, timeout_s: float | None) -> None:
         """Wait once, without the lock, for input to any call, and process it."""
         wait_s = self._look_s if timeout_s is None else min(self._look_s, timeout_s)
-        self._is_reading = True
-        self._lock.release()
         try:
+            self._is_reading = True
+            self._lock.release()
             ready = self._input.poll(1000 * wait_s)
         finally:
-            self._lock.acquire()
-            self._is_reading = False
+            try:
+                self._lock.acquire()
+            finally:
+                self._is_reading = False
         if self._http2.closed:
             self._release()
         elif not ready:
@@ -286,6 +293,13 @@ class Channel:
 
     def _read(self) -> None:
         """Process received bytes, without blocking."""
+        try:
+            self._receive_bytes()
+        except BaseException:
+            self._end(_INTERRUPTED)
+            raise
+
+    def _receive_bytes(self) -> None:
         try:
             received_count = self._socket.recv_into(self._buffer)
         except (BlockingIOError, InterruptedError):
@@ -318,6 +332,13 @@ class Channel:
 
         Output that does not fit into the socket's buffer is sent by the reading thread.
         """
+        try:
+            return self._send_bytes()
+        except BaseException:
+            self._end(_INTERRUPTED)
+            raise
+
+    def _send_bytes(self) -> bool:
         output = self._unsent + self._wire.take_output()
         if not output or self._http2.closed:
             return not self._http2.closed

@@ -57,7 +57,6 @@ from tests.e2e.harness import (
     real_etcd,
     run_etcdctl,
     running,
-    wait_for,
 )
 
 if TYPE_CHECKING:
@@ -395,9 +394,12 @@ def test_an_interrupted_save_leaves_nothing(tmp_path: Path) -> None:
         where = f"--endpoints=127.0.0.1:{silent.getsockname()[1]}"
         command = [sys.executable, "-m", "actcd", "snapshot", "save", str(tmp_path / "saved.db"), where]
         with subprocess.Popen([*command, "--dial-timeout=30s"], cwd=ROOT, stderr=subprocess.PIPE, text=True) as save:
-            wait_for(lambda: any(tmp_path.iterdir()), CALL_TIMEOUT_S, "it has begun")
-            save.send_signal(signal.SIGINT)
-            assert save.communicate(timeout=CALL_TIMEOUT_S)[1].endswith("Error: interrupted\n")
+            silent.settimeout(CALL_TIMEOUT_S)
+            with silent.accept()[0] as connection:
+                assert connection.recv(1)  # its imports are over, during which Python can ignore an interrupt
+                assert any(tmp_path.iterdir())
+                save.send_signal(signal.SIGINT)
+                assert save.communicate(timeout=CALL_TIMEOUT_S)[1].endswith("Error: interrupted\n")
     assert save.returncode == 1
     assert not list(tmp_path.iterdir())
 
