@@ -32,13 +32,14 @@ class BallastFile:
         """Held while the file is open, because deleting an open file frees no space."""
         self.can_hold = True
         """Whether the file system can reserve space."""
+        self._size_bytes = 0
+        with suppress(FileNotFoundError), closing(fs.open_to_read(path)) as file:
+            self._size_bytes = file.size()
 
     @property
     def held_bytes(self) -> int:
-        """The size of the reserve."""
-        with self._lock, suppress(FileNotFoundError), closing(self._fs.open_to_read(self._path)) as file:
-            return file.size()
-        return 0
+        """The size of the reserve. This opens no file, so it works in a process without free descriptors."""
+        return self._size_bytes if self._fs.exists(self._path) else 0
 
     def free_bytes(self) -> int:
         """Return the free space on its disk, without the reserve."""
@@ -48,7 +49,9 @@ class BallastFile:
         """Increase the reserve to *size_bytes*. Without enough space, its size stays the same."""
         try:
             with self._lock, closing(self._open_or_create()) as file:
+                self._size_bytes = file.size()
                 self.can_hold = file.preallocate(size_bytes)
+                self._size_bytes = file.size()
         except OSError as error:
             if error.errno not in DISK_FULL_ERRNOS:
                 raise
@@ -58,6 +61,7 @@ class BallastFile:
         try:
             with self._lock, suppress(FileNotFoundError), closing(self._fs.open(self._path)) as file:
                 file.truncate(min(size_bytes, file.size()))
+                self._size_bytes = file.size()
         except OSError as error:
             if error.errno not in DISK_FULL_ERRNOS:  # on a copy-on-write file system, truncation needs space
                 raise

@@ -22,7 +22,7 @@ PLANTED_SEEDS_MAX = 50
 yet that another one was elected."""
 CAUGHT_BY = {
     "acknowledge-before-sync": 1,
-    "cache-is-durable": 28,
+    "cache-is-durable": 29,
     "checkpoint-before-commit": 7,
     "entries-behind-snapshot": 8,
     "hang-at-second-snapshot": 2,
