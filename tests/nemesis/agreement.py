@@ -181,6 +181,9 @@ class Agreement:
             in_flight.append(call.future(request, timeout=CALL_TIMEOUT_S, metadata=self._metadata(user, member)))
             if service == "auth" and self._is_old:
                 _wait(in_flight)
+                for each in members:  # a member that has not applied the change would propose with the old revision
+                    with suppress(grpc.RpcError):  # etcd 3.5.1 can reject this read for the same reason, after waiting
+                        self._call(each, "kv", "Range", pb.RangeRequest(key=b"none"))
             elif method == "UserChangePassword":
                 # The user's tokens end.  Without a new login, no later request would reach the check of permissions.
                 _wait(in_flight)
