@@ -80,7 +80,7 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         self._store = StoreSizeUpdate(0, 0)
         self._log_failed = self._measured_after_failure = False
         self._log_is_full = False
-        """Whether the log failed again after a measurement, which has released what the reserve could give."""
+        """Whether a write of the log failed again after a measurement, which releases reserved space if needed."""
         self._reserving = False
         self._is_starting = True
 

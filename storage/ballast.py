@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class BallastFile:
-    """The reserve of one member.
+    """The file that reserves disk space for one member.
 
     The file may be deleted at any time: by the store's writer, on its own thread, or by an operator who needs space.
     All methods raise OSError.

@@ -207,7 +207,7 @@ def test_a_failed_write_of_the_log_first_gets_space_from_the_reserve(disk: Disk,
 
 
 def test_a_deleted_reserve_is_created_again(disk: Disk) -> None:
-    """An operator who looks for large files may delete it. Its space must not count twice."""
+    """After an operator deletes the reserve file, its space counts as free space only."""
     disk.leave(0)
     disk.fs.remove(FOLDER / "reserve")
     disk.tick()
