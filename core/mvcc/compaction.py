@@ -141,7 +141,7 @@ class _Superseded:
         before = self._newest.pop(key, None)
         # Earlier revisions were already removed by the last compaction, and LevelDB is slow at searching ranges with
         # many deleted rows.
-        if before is None and main > self._finished and (tombstone or _may_follow(kv, key)):
+        if before is None and main > self._finished and (tombstone or may_follow(kv, key)):
             before = self._predecessor(prefix, revision)
         if before is not None:
             doomed[before] = doomed[record_key_of_history(before)] = None
@@ -160,7 +160,7 @@ class _Superseded:
         return None if found is None or found[1] == TOMBSTONE else found[0]
 
 
-def _may_follow(kv: bytes, key: bytes) -> bool:
+def may_follow(kv: bytes, key: bytes) -> bool:
     """Return whether the put *kv* may have a predecessor.
 
     etcd's restore marks a raised revision by a put of the empty key. It has no contents, and so no version.

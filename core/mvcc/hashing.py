@@ -8,10 +8,9 @@ The CRC function is passed in: crc32c(crc so far, data) -> crc.
 from __future__ import annotations
 
 from collections import deque
-from itertools import chain, islice
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from actcd.core.mvcc.compaction import NEVER, finished_revision
+from actcd.core.mvcc.compaction import NEVER, finished_revision, may_follow
 from actcd.core.mvcc.key_encoding import (
     FROM_KEY,
     TOMBSTONE,
@@ -22,6 +21,7 @@ from actcd.core.mvcc.key_encoding import (
     record_revision,
     record_start,
 )
+from actcd.core.mvcc.key_set import KeySet
 from actcd.core.mvcc.record import key_of, revision_of_row
 
 if TYPE_CHECKING:
@@ -31,13 +31,13 @@ if TYPE_CHECKING:
 
     Crc32c = Callable[[int, bytes], int]
 
+Records = list[tuple[bytes, bytes]]
+"""Keys of records, with their KeyValues."""
+
 COMPACTION_HASHES_MAX = 10
 _RECORDS_PER_STEP: Final = 500
 _STEP_SIZE_BYTES: Final = 1 << 20
 _KEY_BUCKET = "key"
-_CHANGES_MAX = 100_000
-"""Maximum number of changed keys that are kept in memory, some 10 MiB, to avoid a lookup for each key. Reading them
-takes a quarter of a second."""
 _NOT_HASHED = frozenset({b"consistent_index", b"term", b"storageVersion"})
 """Keys of bucket meta that may differ between equal members."""
 
@@ -132,51 +132,85 @@ def _hash(view: View, made: HashKv, crc32c: Crc32c, *, keeps_more: bool) -> Gene
     never counts. *keeps_more* is set if the compaction keeps more than the live revisions.
     """
     crc = crc32c(0, _KEY_BUCKET.encode())
-    newer = view.reader.scan(record_start(made.compact_revision + 1), record_start(made.revision + 1))
-    records = chain(_kept(view, made, keeps_more=keeps_more), newer) if made.compact_revision >= 0 else newer
-    parts: list[bytes] = []
+    if made.compact_revision >= 0:
+        kept = _Kept(view, made, keeps_more=keeps_more)
+        for records in _steps(view, kept.finished + 1, kept.revision):
+            kept.note_changes(records)
+            yield
+        for records in _steps(view, 0, min(made.compact_revision, made.revision)):
+            crc = crc32c(crc, _joined(kept.among(records)))
+            yield
+    for records in _steps(view, made.compact_revision + 1, made.revision):
+        crc = crc32c(crc, _joined(records))
+        yield
+    return made._replace(hash=crc)
+
+
+def _steps(view: View, first: int, last: int) -> Iterator[Records]:
+    """Yield the records of the revisions from *first* to *last*, as many at a time as are read without a pause."""
+    scan = view.reader.scan(record_start(first), record_start(last + 1))
+    while records := _step(scan):
+        yield records
+
+
+def _step(scan: Iterator[tuple[bytes, bytes]]) -> Records:
+    records: Records = []
     size_bytes = 0
+    for record in scan:
+        records.append(record)
+        size_bytes += len(record[1])
+        if len(records) == _RECORDS_PER_STEP or size_bytes >= _STEP_SIZE_BYTES:
+            break
+    return records
+
+
+def _joined(records: Records) -> bytes:
+    parts: list[bytes] = []
     for at, kv in records:
         parts.append(at[1:])
         parts.append(kv)
-        size_bytes += len(kv)
-        if len(parts) >= 2 * _RECORDS_PER_STEP or size_bytes >= _STEP_SIZE_BYTES:
-            crc = crc32c(crc, b"".join(parts))
-            parts, size_bytes = [], 0
-            yield
-    return made._replace(hash=crc32c(crc, b"".join(parts)))
+    return b"".join(parts)
 
 
-def _kept(view: View, made: HashKv, *, keeps_more: bool) -> Iterator[tuple[bytes, bytes]]:
-    """Yield the records at or below the compact revision that count for the hash."""
-    keeps_any = keeps_more or _keeps_any(view, made.revision)
-    kept_at = made.revision if keeps_any else made.compact_revision
-    changed = _changed_since(view, made.compact_revision, kept_at)
-    for at, kv in view.reader.scan(record_start(0), record_start(min(made.compact_revision, made.revision) + 1)):
+class _Kept:
+    """Selects the records at or below the compact revision that count for a hash: the latest puts at *revision*.
+
+    The last complete removal, at *finished*, has left only the latest put of each key. So the keys that have changed
+    since then show which of these puts are superseded. Only later puts of such keys need a lookup.
+    """
+
+    __slots__ = ("_changed", "_hashed_revision", "_keeps_any", "_view", "finished", "revision")
+
+    def __init__(self, view: View, made: HashKv, *, keeps_more: bool) -> None:
+        self._view = view
+        self._hashed_revision = made.revision
+        self._keeps_any = keeps_more or _keeps_any(view, made.revision)
+        self._changed = KeySet()
+        self.revision = made.revision if self._keeps_any else made.compact_revision
+        self.finished = min(finished_revision(view.reader), made.compact_revision)
+
+    def note_changes(self, records: Records) -> None:
+        """Call this first, with all records after *finished* and not after *revision*."""
+        for at, kv in records:
+            key = key_of(kv)
+            if record_revision(at)[2] or may_follow(kv, key):
+                self._changed.add(key)
+
+    def among(self, records: Records) -> Records:
+        """Return those of *records* that count."""
+        return [record for record in records if self._counts(record[0], record[1])]
+
+    def _counts(self, at: bytes, kv: bytes) -> bool:
         main, sub, tombstone = record_revision(at)
         if tombstone:
-            continue
+            return False
         key = key_of(kv)
-        if changed is not None and kv:  # older versions never removed the mark of a raised revision
-            if key in changed:
-                continue
-        elif view.last_change(key, kept_at) != (main, sub, False):
-            continue
-        if not (keeps_any and _follows_tombstone(view, key, main, sub, made.revision)):
-            yield at, kv
-
-
-def _changed_since(view: View, compact_revision: int, revision: int) -> set[bytes] | None:
-    """Return the keys that were changed after *compact_revision* and not after *revision*.
-
-    If the removal for *compact_revision* is complete, an earlier put is the latest one of its key, unless the key is in
-    this set. Returns None if the removal is not complete, or if there are too many keys.
-    """
-    if compact_revision < 0 or finished_revision(view.reader) < compact_revision:
-        return None
-    changes = view.reader.scan_values(record_start(compact_revision + 1), record_start(revision + 1))
-    changed = {key_of(kv) for kv in islice(changes, _CHANGES_MAX)}
-    return changed if next(changes, None) is None else None
+        if not kv or key in self._changed:
+            if kv and main <= self.finished:  # older versions never removed the mark of a raised revision
+                return False
+            if self._view.last_change(key, self.revision) != (main, sub, False):
+                return False
+        return not (self._keeps_any and _follows_tombstone(self._view, key, main, sub, self._hashed_revision))
 
 
 def _keeps_any(view: View, revision: int) -> bool:

@@ -65,12 +65,22 @@ def _expected(model: NaiveHistory, revision: int) -> int:
 
 
 @settings(max_examples=200, deadline=None)
-@given(steps=STEPS, compact_back=st.integers(0, 8), back=st.integers(0, 8), removed=st.sampled_from([0, 1, 2, 3, 100]))
-@example(steps=CAME_BACK_AT_ONCE, compact_back=0, back=0, removed=0)
-def test_hash_kv_follows_the_rule(steps: list[Step], compact_back: int, back: int, removed: int) -> None:
+@given(
+    steps=STEPS,
+    earlier=st.integers(0, 8),
+    compact_back=st.integers(0, 8),
+    back=st.integers(0, 8),
+    removed=st.sampled_from([0, 1, 2, 3, 100]),
+)
+@example(steps=CAME_BACK_AT_ONCE, earlier=0, compact_back=0, back=0, removed=0)
+def test_hash_kv_follows_the_rule(steps: list[Step], earlier: int, compact_back: int, back: int, removed: int) -> None:
     """Members with the same state must agree, however far the removal has progressed, and so must etcd."""
     store, model = _run(steps)
     compact_revision = store.revision - compact_back
+    if 0 < earlier < compact_revision:
+        store.begin_compaction(earlier)
+        while not store.compaction_step(1):
+            pass
     if compact_revision > 0:
         store.begin_compaction(compact_revision)
         model.compact_revision = compact_revision
