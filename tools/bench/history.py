@@ -8,7 +8,7 @@ from actcd.proto import rpc_pb2
 from tests.e2e.client import Stubs, connect
 from tests.e2e.harness import Server, running
 from tools.bench import load
-from tools.bench.rows import RANGE_KEYS_COUNT, Bench, Row
+from tools.bench.rows import PUT, RANGE_KEYS_COUNT, Bench, Row
 
 KEYS_COUNT: Final = 500_000
 """Each is written twice, in random order."""
@@ -23,6 +23,8 @@ UNITS: Final[Mapping[str, str]] = {
     f"snapshot of {CHANGES}": "s",
     f"compaction of {CHANGES}": "s",
     f"range of {RANGE_KEYS_COUNT} of {KEYS_COUNT:,} keys after that, 1 client": "/s",
+    f"hash of {KEYS_COUNT:,} compacted keys": "s",
+    f"hash of {KEYS_COUNT:,} compacted keys that have all changed since": "s",
 }
 
 
@@ -39,12 +41,20 @@ def _measure(bench: Bench) -> Mapping[str, float]:
         last_keys = rpc_pb2.RangeRequest(key=load.key(PREFIX, KEYS_COUNT - RANGE_KEYS_COUNT), range_end=PREFIX_END)
         figures = [
             _timed(lambda: _catch_up(client)),
-            _timed(lambda: client.maintenance.HashKV(rpc_pb2.HashKVRequest(), timeout=TIMEOUT_S)),
+            _hash_s(client),
             _timed(lambda: sum(1 for _ in client.maintenance.Snapshot(rpc_pb2.SnapshotRequest(), timeout=TIMEOUT_S))),
             _timed(lambda: client.kv.Compact(compaction, timeout=TIMEOUT_S)),
             Bench(server, bench.seconds, bench.directory).drive("KV/Range", last_keys, 1).requests_per_s,
         ]
+        client.kv.Put(PUT, timeout=TIMEOUT_S)  # the hash at the compact revision is cached
+        figures.append(_hash_s(client))
+        load.fill_at_random(server.endpoint, PREFIX, KEYS_COUNT)
+        figures.append(_hash_s(client))
     return dict(zip(UNITS, figures, strict=True))
+
+
+def _hash_s(client: Stubs) -> float:
+    return _timed(lambda: client.maintenance.HashKV(rpc_pb2.HashKVRequest(), timeout=TIMEOUT_S))
 
 
 def _catch_up(client: Stubs) -> None:

@@ -1,6 +1,7 @@
 """The longest put in a cluster of three during a compaction, a defragmentation, and the addition of a member."""
 
 import asyncio
+import gc
 import time
 from collections.abc import Callable, Mapping
 from contextlib import closing
@@ -15,15 +16,15 @@ from tools.bench.members import MEMBERS_COUNT, SETTINGS
 from tools.bench.rows import PUT, Bench, Row
 
 KEYS_COUNT: Final = 500_000
-WRITES_PER_KEY: Final = 3
-"""So that the compaction removes a million versions."""
+OVERWRITES_COUNT: Final = 2
+"""For each key, so that the compaction removes a million versions."""
 PUTS_PER_S: Final = 1000
 IDLE_S: Final = 5.0
 TIMEOUT_S: Final = 600.0
 
 WORKS: Final = (
     "with nothing beside",
-    f"while {KEYS_COUNT * (WRITES_PER_KEY - 1):,} revisions are compacted",
+    f"while {KEYS_COUNT * OVERWRITES_COUNT:,} revisions are compacted",
     "while the leader is defragmented",
     f"while a new member gets a snapshot of {KEYS_COUNT:,} keys",
 )
@@ -40,20 +41,35 @@ def _measure(bench: Bench) -> Mapping[str, float]:
     with closing(cluster):
         cluster.found(MEMBERS_COUNT)
         leader = cluster.leader()
-        for _ in range(WRITES_PER_KEY):
-            load.fill_at_random(leader.endpoint, b"upkeep/", KEYS_COUNT)
-        compaction = rpc_pb2.CompactionRequest(revision=load.revision(leader.endpoint), physical=True)
         with connect(leader.endpoint) as client:
+            # A cluster in use has been compacted before, which makes the hash of the next compaction more expensive.
+            client.kv.Compact(_write(leader.endpoint, 1), timeout=TIMEOUT_S)
+            compaction = _write(leader.endpoint, OVERWRITES_COUNT)
             works: list[Callable[[], object]] = [
                 lambda: time.sleep(IDLE_S),
                 lambda: client.kv.Compact(compaction, timeout=TIMEOUT_S),
                 lambda: client.maintenance.Defragment(rpc_pb2.DefragmentRequest(), timeout=TIMEOUT_S),
                 lambda: cluster.join(program=program).wait_until_ready(TIMEOUT_S),
             ]
-            figures = [max(asyncio.run(_put_times_s(leader.endpoint, work))) * 1000 for work in works]
+            figures = [_longest_put_ms(leader.endpoint, work) for work in works]
         if cluster.leader() is not leader:
             raise SystemExit("upkeep: the leader has changed")
     return dict(zip(UNITS, figures, strict=True))
+
+
+def _write(endpoint: str, times_count: int) -> rpc_pb2.CompactionRequest:
+    """Put each key *times_count* times, and return the request that compacts these revisions."""
+    for _ in range(times_count):
+        load.fill_at_random(endpoint, b"upkeep/", KEYS_COUNT)
+    return rpc_pb2.CompactionRequest(revision=load.revision(endpoint), physical=True)
+
+
+def _longest_put_ms(endpoint: str, work: Callable[[], object]) -> float:
+    gc.disable()  # a full collection stops this client for 60 ms, which would count against the server
+    try:
+        return max(asyncio.run(_put_times_s(endpoint, work))) * 1000
+    finally:
+        gc.enable()
 
 
 async def _put_times_s(endpoint: str, work: Callable[[], object]) -> list[float]:
