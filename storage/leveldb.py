@@ -42,7 +42,7 @@ from actcd.wal.datasync import sync_path
 from actcd.wal.errors import DISK_FULL_ERRNOS
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
+    from collections.abc import Callable, Collection, Iterable, Iterator
     from pathlib import Path
 
     from actcd.core.mvcc.backend import Reader
@@ -130,6 +130,8 @@ class LevelDbBackend(LevelDbReader):
         self.open_snapshots = OpenSnapshots()
         self._unmerged_count = 0
         """Number of history rows that were deleted since the history was last merged."""
+        self._dying: set[int] = set()
+        """Numbers of the record files that have lost records since the last collection of garbage."""
         self._writing = Lock()
         """Held during each write, so that the files of the record log and their manifest change together."""
         self._cleaning = Lock()
@@ -173,6 +175,7 @@ class LevelDbBackend(LevelDbReader):
                 if segment is not None:
                     segment.dead_count += 1
                     changed.add(segment)
+                    self._dying.add(segment.number)
             self._unmerged_count += len(removed)
             for segment in changed:
                 rows.put(segment.row.key, segment.row.value)
@@ -273,10 +276,10 @@ class LevelDbBackend(LevelDbReader):
             with self._writing:
                 segments[-1].finish()
 
-    def _clean(self, garbage_share: float) -> bool:
+    def _clean(self, garbage_share: float, dying: Collection[int] = ()) -> bool:
         """Rewrite some record files without their deleted records. Return False if there was nothing to do."""
         with self._cleaning:
-            run = choose(self.log.segments, garbage_share)
+            run = choose(self.log.segments, garbage_share, dying)
             cleaned = bool(run) and self._rewrite(run)
             run.clear()  # files are deleted only after their last reference
             self.log.delete_obsolete()
@@ -317,7 +320,9 @@ class LevelDbBackend(LevelDbReader):
 
     def collect_garbage(self) -> None:
         """Clean a part of the record log, and drop deleted history rows."""
-        self._clean(GARBAGE_SHARE_MIN)
+        with self._writing:
+            dying, self._dying = self._dying, set()
+        self._clean(GARBAGE_SHARE_MIN, dying)
         history_bytes = self._source.approximate_size(HISTORY, after(HISTORY))
         if self._unmerged_count >= max(_UNMERGED_MIN, history_bytes // _MERGED_BYTES_PER_ROW):
             self._unmerged_count = 0

@@ -14,13 +14,15 @@ from actcd.storage.records.segment import READ_SIZE_BYTES_MAX, SEGMENT_SIZE_BYTE
 from actcd.wal.datasync import sync_path
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Collection, Iterator, Sequence
 
     from actcd.storage.records.log import RecordLog
 
 GARBAGE_SHARE_MIN: Final = 0.5
 """A file is rewritten when at least this fraction of its records is deleted. So each byte is copied once at most, on
 average."""
+DYING_GARBAGE_SHARE_MIN: Final = 0.9
+"""The same for a file from which a compaction is removing records, because those that are copied may be next."""
 SMALL_SIZE_BYTES: Final = 1 << 20
 """Files with less live data than this are merged with a neighbour that is rewritten, because few of many revisions
 remain permanently."""
@@ -31,13 +33,17 @@ PIECE_SIZE_BYTES: Final = 1 << 20
 _POSITIONS_BETWEEN_RESTS: Final = 512
 
 
-def choose(segments: Sequence[RecordSegment], garbage_share: float) -> list[RecordSegment]:
-    """Return neighbouring files that should be rewritten as one of limited size; empty if there are none."""
+def choose(segments: Sequence[RecordSegment], garbage_share: float, dying: Collection[int] = ()) -> list[RecordSegment]:
+    """Return neighbouring files that should be rewritten as one of limited size; empty if there are none.
+
+    *dying* has the numbers of the files that have just lost records.
+    """
     run: list[RecordSegment] = []
     worthwhile = False
     live_bytes = 0
     for segment in segments:
-        is_garbage = segment.dead_count > 0 and segment.dead_count >= garbage_share * len(segment)
+        share = DYING_GARBAGE_SHARE_MIN if segment.number in dying else garbage_share
+        is_garbage = segment.dead_count > 0 and segment.dead_count >= share * len(segment)
         is_wanted = segment.is_complete and (is_garbage or segment.live_bytes < SMALL_SIZE_BYTES)
         if run and not (
             is_wanted

@@ -165,7 +165,8 @@ def test_a_kill_at_any_write_leaves_the_state_before_or_after_the_batch(seed, tm
             for name in ("pwrite", "ftruncate", "fsync", "unlink"):
                 patched.setattr(os, name, then_copy(getattr(os, name)))
             pair.disk.flush()
-            pair.backend.collect_garbage()
+            for _ in range(2):  # the first spares the files that have just lost records
+                pair.backend.collect_garbage()
         while copies:
             backend = open_leveldb(copies[-1], durable=False)
             assert state(Store.open(backend).view()) in (before, state(pair.memory.view()))
@@ -173,6 +174,23 @@ def test_a_kill_at_any_write_leaves_the_state_before_or_after_the_batch(seed, tm
             shutil.rmtree(copies.pop())
         pair.backend.compact()
         pair.reopen()
+    pair.backend.close()
+
+
+@pytest.mark.parametrize(("overwritten_count", "waits"), [(12, True), (19, False)])
+def test_a_file_that_is_losing_records_is_rewritten_later_unless_few_remain(overwritten_count, waits, tmp_path):
+    pair = Pair(tmp_path / "db", Random(1))
+    for count in (20, overwritten_count):  # a file for each
+        pair.changes = [(b"key%d" % number, b"v" * 50) for number in range(count)]
+        pair.change()
+    pair.disk.begin_compaction(pair.disk.revision)
+    pair.disk.compaction_step(100)
+    pair.disk.flush()
+    first = pair.backend.log.segments[0].number
+    pair.backend.collect_garbage()
+    assert (pair.backend.log.segments[0].number == first) == waits
+    pair.backend.collect_garbage()
+    assert pair.backend.log.segments[0].number != first
     pair.backend.close()
 
 
