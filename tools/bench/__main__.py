@@ -19,6 +19,7 @@ from tools.bench import archive, floods, h2load, history, random_load, report, s
 from tools.bench.clients import python_clients
 from tools.bench.members import three_members
 from tools.bench.rows import Bench, Row, restart_with_a_million_keys, rows
+from tools.bench.steal_time import noting_steal_time
 
 
 def plain() -> Program:
@@ -41,9 +42,10 @@ def measure_round(
     with running(Server(program, directory / "server")) as server:
         bench = Bench(server, seconds, directory)
         for row in chosen:
-            for name, value in row.measure(bench).items():
-                figures[name].append(value)
-                print(f"  {program.name}: {name}: {value:,.2f} {row.units[name]}", flush=True)
+            with noting_steal_time():
+                for name, value in row.measure(bench).items():
+                    figures[name].append(value)
+                    print(f"  {program.name}: {name}: {value:,.2f} {row.units[name]}", flush=True)
 
 
 def version_of(program: Program) -> str:
