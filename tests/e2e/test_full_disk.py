@@ -302,7 +302,8 @@ def test_a_member_with_a_full_disk_does_not_delay_the_cluster(tmp_path: Path) ->
                 def is_put() -> bool:  # a put may be lost while the member with the full disk transfers the leadership
                     return not isinstance(outcome(lambda: client.kv.Put(put, timeout=5.0)), Failure)
 
-                for number in range(60):
+                # Log, store and reserve each need this many megabytes, and all three must fit on the disk.
+                for number in range(45):
                     put.key = b"full/%d" % number
                     wait_for(is_put, 60.0, "the others take a put")
                 assert outcome(lambda: near.kv.Put(put, timeout=CALL_TIMEOUT_S)) == NO_SPACE
