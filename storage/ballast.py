@@ -33,6 +33,7 @@ class BallastFile:
         self.can_hold = True
         """Whether the file system can reserve space."""
         self._size_bytes = 0
+        """The size of the file when it was last open."""
         with suppress(FileNotFoundError), closing(fs.open_to_read(path)) as file:
             self._size_bytes = file.size()
 

@@ -74,7 +74,7 @@ _MERGED_BYTES_PER_ROW: Final = 200
 _REPLAYED_BYTES_MAX: Final = 2 << 20
 """A longer log of LevelDB is written to a table at the stop, because a start needs 30 ms for each MiB of it."""
 _ROLL_TIMEOUT_S: Final = 2.0
-"""Maximum time for which a defragmentation waits for the batches of the last record file. They take 0.1 s."""
+"""Maximum time for which a defragmentation waits for pending writes to the last record file, normally 0.1 s."""
 
 
 class LevelDbBatch:

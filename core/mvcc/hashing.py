@@ -190,14 +190,14 @@ class _Kept:
         self.finished = min(finished_revision(view.reader), made.compact_revision)
 
     def note_changes(self, records: Records) -> None:
-        """Call this first, with all records after *finished* and not after *revision*."""
+        """Collect changed keys. Before among(), pass all records after *finished* and not after *revision*."""
         for at, kv in records:
             key = key_of(kv)
             if record_revision(at)[2] or may_follow(kv, key):
                 self._changed.add(key)
 
     def among(self, records: Records) -> Records:
-        """Return those of *records* that count."""
+        """Return those of *records* that the hash includes."""
         return [record for record in records if self._counts(record[0], record[1])]
 
     def _counts(self, at: bytes, kv: bytes) -> bool:
@@ -205,11 +205,12 @@ class _Kept:
         if tombstone:
             return False
         key = key_of(kv)
-        if not kv or key in self._changed:
-            if kv and main <= self.finished:  # older versions never removed the mark of a raised revision
-                return False
-            if self._view.last_change(key, self.revision) != (main, sub, False):
-                return False
+        changed = key in self._changed
+        if changed and kv and main <= self.finished:
+            return False
+        # An empty record marks a raised revision. It always needs a lookup, because older versions never removed it.
+        if (changed or not kv) and self._view.last_change(key, self.revision) != (main, sub, False):
+            return False
         return not (self._keeps_any and _follows_tombstone(self._view, key, main, sub, self._hashed_revision))
 
 

@@ -108,7 +108,7 @@ def test_a_tombstone_stays_at_the_compact_revision_and_goes_with_the_next() -> N
 
 
 def test_records_seen_by_the_last_compaction_need_no_look_up() -> None:
-    """LevelDB would search all removed records in vain: 27 ms after two thousand deletions."""
+    """A lookup would make LevelDB scan all removed rows, which takes 27 ms after two thousand deletions."""
     backend = CountingBackend()
     bench = Bench(backend)
     bench.put(b"a")
