@@ -42,12 +42,18 @@ _ports = random.SystemRandom()
 SHORT_TIMEOUTS: Final[Mapping[str, object]] = {"heartbeat-interval": 20, "election-timeout": 100}
 """For tests that restart servers often. The shortest lease is then 1 s."""
 
+COMMIT_EACH_ENTRY: Final = (("backend-batch-limit", 1),)
+"""The periodic commit of etcd 3.5.1 can store the index of an entry without its changes, which a kill then loses (its
+issue 13766). With this setting, there is nothing left for a periodic commit."""
+
 
 class Program(NamedTuple):
     """A server program: its name, and the command before ``--config-file``."""
 
     name: str
     command: tuple[str, ...]
+    settings: tuple[tuple[str, object], ...] = ()
+    """Defaults for each server of this program."""
 
 
 def etcd_tool(name: str) -> str:
@@ -60,7 +66,7 @@ def etcd_tool(name: str) -> str:
 
 def real_etcd() -> Program:
     """The reference: etcd 3.5.1."""
-    return Program("etcd", (etcd_tool("etcd"),))
+    return Program("etcd", (etcd_tool("etcd"),), COMMIT_EACH_ENTRY)
 
 
 def actcd() -> Program:
@@ -146,6 +152,7 @@ class Server:
             "initial-advertise-peer-urls": peer_url,
             "initial-cluster": f"{self.name}={peer_url}",
             "log-level": "warn",
+            **dict(self.program.settings),
             **self.settings,
         }
 

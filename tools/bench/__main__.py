@@ -29,7 +29,8 @@ def plain() -> Program:
 
 def etcd() -> Program:
     """Return the newest etcd that `make reference` has built, else that of the development environment."""
-    return real_etcd() if releases.missing(releases.NEWEST) else releases.etcd()._replace(name="etcd")
+    program = real_etcd() if releases.missing(releases.NEWEST) else releases.etcd()
+    return Program("etcd", program.command)  # without the settings for tests
 
 
 PROGRAMS = {"actcd": actcd, "plain": plain, "etcd": etcd}
