@@ -1,6 +1,6 @@
 """Send snapshots of this member's store to other members.
 
-The file is created and read by a worker, piece by piece. The peer verifies it before it responds.
+A worker builds the file piece by piece, while it is sent. The peer verifies it before it responds.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ CHECKED_BYTES_PER_S_MIN: Final = 1 << 20
 
 
 class OutgoingSnapshots:
-    """The snapshots that one actor sends. Belongs to its thread. *worker* creates and reads the files."""
+    """The snapshots that one actor sends. Belongs to its thread. *worker* builds the files."""
 
     def __init__(
         self,
@@ -96,7 +96,7 @@ class OutgoingSnapshots:
             raise PeerUnreachable("this member is unknown")
         snapshot, export = await self._export_store()
         try:
-            while not await self._run_in_worker(export.build):
+            while not await self._run_in_worker(export.prepare):
                 pass
             head = encode_message(message._replace(snapshot=snapshot), EntryEncoder())
             start = len(head).to_bytes(8, "big") + head

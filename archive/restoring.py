@@ -16,7 +16,7 @@ from actcd.archive.errors import ArchiveError, DamagedSegment, NoSuchObject
 from actcd.archive.layout import AUTH_BUCKETS
 from actcd.archive.moments import show_moment
 from actcd.archive.state import Size, State, measure
-from actcd.storage.bbolt.writer import BoltWriter
+from actcd.storage.bbolt.writer import write_buckets
 from actcd.wal.datasync import full_sync
 
 if TYPE_CHECKING:
@@ -111,12 +111,7 @@ def write_snapshot(state: State, path: Path, progress: Progress) -> int:
     descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
     try:
         with os.fdopen(descriptor, "w+b") as file:
-            writer = BoltWriter(file)
-            for name, items in state.buckets():
-                for _ in writer.bucket(name.encode(), _counted(items, progress)):
-                    pass
-            for _ in writer.finish():
-                pass
+            write_buckets(file, ((name.encode(), _counted(items, progress)) for name, items in state.buckets()))
             size_bytes = _add_digest(file)
             file.flush()
             full_sync(descriptor)
@@ -126,9 +121,9 @@ def write_snapshot(state: State, path: Path, progress: Progress) -> int:
         raise
 
 
-def _counted(items: Iterable[tuple[bytes, bytes]], progress: Progress) -> Iterator[tuple[bytes, bytes]]:
+def _counted(items: Iterable[tuple[bytes, bytes]], progress: Progress) -> Iterator[list[bytes]]:
     for count, item in enumerate(items, 1):
-        yield item
+        yield list(item)
         if not count % _ROWS_PER_REPORT:
             progress("revisions written", count)
 

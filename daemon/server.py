@@ -424,7 +424,7 @@ def disk_of(
     background_sync = kernels or BackgroundSync(THREAD)
     resources.callback(background_sync.release)
     logger.info("method of log syncs", made_by=background_sync.name)
-    return DiskEnv(lambda view: Export(view, directory.snap), background_sync)
+    return DiskEnv(Export, background_sync)
 
 
 def log_bootstrap_result(booted: BootstrappedServer, logger: structlog.stdlib.BoundLogger) -> None:

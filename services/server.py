@@ -53,18 +53,18 @@ class Export(Protocol):
     """
 
     size_bytes: int
-    """Valid after the file is built."""
+    """Valid after prepare()."""
     storage_version: str
     """Version of the file's layout; empty if the file does not contain it."""
 
-    def build(self) -> bool:
-        """Write another part of the file; return whether it is complete.  Raises OSError."""
+    def prepare(self) -> bool:
+        """Make another step to find the file's size; return whether the file can be read.  Raises OSError."""
 
     def read(self, size_bytes: int) -> bytes:
-        """Return at most *size_bytes* of the next bytes.  Raises OSError."""
+        """Return at most *size_bytes* of the next bytes; empty at the end.  Raises OSError."""
 
     def close(self) -> None:
-        """Release the file.  Repeated calls have no effect."""
+        """Release the view.  Repeated calls have no effect."""
 
 
 class WatchStreams(Protocol):

@@ -1,4 +1,4 @@
-"""The snapshots that clients of one listener download.  They are created, read and removed on a separate thread."""
+"""The snapshots that clients of one listener download.  They are prepared, read and closed on a separate thread."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from actcd.services.server import Export
 
 EXPORTS_MAX = 4
-"""Simultaneous exports.  Each takes as much disk space as the store."""
+"""Simultaneous exports.  Each keeps a view, whose deleted data cannot be freed."""
 
 
 class SnapshotExports:

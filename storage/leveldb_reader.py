@@ -6,13 +6,15 @@ older records in LevelDB, too.
 
 from __future__ import annotations
 
+from heapq import merge
 from itertools import chain, islice
 from threading import Lock
 from typing import TYPE_CHECKING, Any, Final
 
 from actcd.core.mvcc.key_encoding import DEAD, RECORDS, after
 from actcd.core.mvcc.record import POINTER_SIZE_BYTES, RECORD_TAG, tagged
-from actcd.storage.records.places import as_place
+from actcd.core.mvcc.record_parts import parts_of, sizes_of
+from actcd.storage.records.places import as_place, place_of_key
 from actcd.storage.records.segment import DamagedRecord
 
 if TYPE_CHECKING:
@@ -60,6 +62,14 @@ class LevelDbReader:
     def resolve(self, rows: list[bytes]) -> list[bytes]:
         """Return the records that live *rows* refer to."""
         return resolve(rows, self.log_start, self.records, self.get)
+
+    def record_parts(self, start: bytes, stop: bytes, ignored: list[bytes]) -> Iterator[list[bytes]]:
+        """Yield keys without their prefix and values alternately, several records at a time."""
+        return record_parts(self, start, stop, ignored)
+
+    def record_part_sizes(self, start: bytes, stop: bytes, ignored: list[bytes]) -> Iterator[list[int]]:
+        """Yield the sizes of record_parts()."""
+        return record_part_sizes(self, start, stop, ignored)
 
     def scan(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[tuple[bytes, bytes]]:
         """Return keys and values in order."""
@@ -136,6 +146,14 @@ class LevelDbSnapshot:
     def resolve(self, rows: list[bytes]) -> list[bytes]:
         """Return the records that live *rows* refer to."""
         return resolve(rows, self._first, self.records, self.get)
+
+    def record_parts(self, start: bytes, stop: bytes, ignored: list[bytes]) -> Iterator[list[bytes]]:
+        """Yield keys without their prefix and values alternately, several records at a time."""
+        return record_parts(self, start, stop, ignored)
+
+    def record_part_sizes(self, start: bytes, stop: bytes, ignored: list[bytes]) -> Iterator[list[int]]:
+        """Yield the sizes of record_parts()."""
+        return record_part_sizes(self, start, stop, ignored)
 
     def scan(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[tuple[bytes, bytes]]:
         """Return keys and values in order."""
@@ -269,6 +287,32 @@ def scan_record_keys(
             yield key
     if old and reverse:
         yield from _keys(rows.scan_rows(start, stop, reverse=True))
+
+
+def record_parts(
+    rows: LevelDbReader | LevelDbSnapshot, start: bytes, stop: bytes, ignored: list[bytes]
+) -> Iterator[list[bytes]]:
+    """Yield the parts of the records that are rows of LevelDB, then of those in the log."""
+    yield from parts_of(rows.scan_rows(start, stop), set(ignored))
+    absent = _absent(rows, start, stop, ignored)
+    yield from rows.records.parts(as_place(start), as_place(stop), absent)
+
+
+def record_part_sizes(
+    rows: LevelDbReader | LevelDbSnapshot, start: bytes, stop: bytes, ignored: list[bytes]
+) -> Iterator[list[int]]:
+    """Like record_parts, but yield the sizes."""
+    yield from map(sizes_of, parts_of(rows.scan_rows(start, stop), set(ignored)))
+    absent = _absent(rows, start, stop, ignored)
+    yield from rows.records.part_sizes(as_place(start), as_place(stop), absent)
+
+
+def _absent(
+    rows: LevelDbReader | LevelDbSnapshot, start: bytes, stop: bytes, ignored: list[bytes]
+) -> Iterator[tuple[int, int]]:
+    """Return the places of the records that are marked as deleted, or *ignored*, in order."""
+    marks = _keys(rows.scan_rows(DEAD + start[1:], _dead_stop(stop)))
+    return iter(merge(map(place_of_key, marks), map(place_of_key, ignored)))
 
 
 def _dead_stop(stop: bytes) -> bytes:

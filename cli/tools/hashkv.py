@@ -21,7 +21,6 @@ if TYPE_CHECKING:
     from actcd.cli.tools.commands import Given
     from actcd.core.mvcc.view import View
 
-_RECORDS_PER_STEP = 500
 _REVISION = number_option("rev", "Revision of the hash; the latest if not given")
 _WRITE_OUT = write_out("simple", "json", "fields", "table")
 
@@ -48,8 +47,8 @@ def hash_with_progress(view: View, revision: int, progress: Progress) -> HashKv:
             except StopIteration as stop:
                 made: HashKv = stop.value
                 return made
-            count += _RECORDS_PER_STEP
-            progress("records", count)
+            count += 1
+            progress("batches read", count)
     except EtcdError as error:
         raise NotUsable(
             f"revision {revision}: {error} (it contains revisions {max(view.compact_revision, 1)} to {view.revision})"

@@ -14,6 +14,7 @@ from sortedcontainers import SortedDict
 from actcd.core.mvcc.key_encoding import LAYOUT
 from actcd.core.mvcc.open_snapshots import OpenSnapshots
 from actcd.core.mvcc.record import POINTER_SIZE_BYTES, POINTER_TAG, RECORD_TAG, tagged
+from actcd.core.mvcc.record_parts import parts_of, sizes_of
 from actcd.override import override
 
 if TYPE_CHECKING:
@@ -41,6 +42,15 @@ class Reader(Protocol):
 
     def resolve(self, rows: list[bytes]) -> list[bytes]:
         """Return the records that live *rows* refer to (core/mvcc/record.py), in the form of responses."""
+
+    def record_parts(self, start: bytes, stop: bytes, ignored: list[bytes]) -> Iterator[list[bytes]]:
+        """Yield the records of a range as in etcd's bucket "key", several at a time, for hashes and snapshots.
+
+        In each list, keys without their prefix alternate with values. The sorted keys *ignored* are left out.
+        """
+
+    def record_part_sizes(self, start: bytes, stop: bytes, ignored: list[bytes]) -> Iterator[list[int]]:
+        """Like record_parts(), but yield the sizes of the parts, which is much faster."""
 
     def finder(self) -> Find:
         """Return a function that finds the last key of [start, stop) with its value, or None, in the current map.
@@ -160,6 +170,14 @@ class MemoryReader(Reader):
     @override
     def resolve(self, rows: list[bytes]) -> list[bytes]:
         return [row if row[0] == RECORD_TAG else tagged(self._items[row[1:POINTER_SIZE_BYTES]]) for row in rows]
+
+    @override
+    def record_parts(self, start: bytes, stop: bytes, ignored: list[bytes]) -> Iterator[list[bytes]]:
+        return parts_of(self.scan(start, stop), set(ignored))
+
+    @override
+    def record_part_sizes(self, start: bytes, stop: bytes, ignored: list[bytes]) -> Iterator[list[int]]:
+        return map(sizes_of, self.record_parts(start, stop, ignored))
 
     @override
     def finder(self) -> Find:

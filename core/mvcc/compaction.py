@@ -56,7 +56,7 @@ class Compaction:
         self.removed_count = 0
         """Number of revisions removed since the start."""
         scheduled = _read_mark(staging, SCHEDULED)
-        self._finished = finished_revision(staging)
+        self._finished = _read_mark(staging, FINISHED)
         self.revision = max(scheduled, self._finished)
         self._targets: deque[int] = deque([scheduled] if scheduled > self._finished else [])
         self._cursor = record_start(max(self._finished, 0))
@@ -109,11 +109,6 @@ class Compaction:
         removed[FINISHED] = _mark(self._finished)
 
 
-def finished_revision(reader: Reader) -> int:
-    """Return the last compact revision whose removal is complete."""
-    return _read_mark(reader, FINISHED)
-
-
 class _Superseded:
     """Finds the revisions that a compaction at *target* removes, given all records of a scan in order.
 
@@ -141,7 +136,7 @@ class _Superseded:
         before = self._newest.pop(key, None)
         # Earlier revisions were already removed by the last compaction, and LevelDB is slow at searching ranges with
         # many deleted rows.
-        if before is None and main > self._finished and (tombstone or may_follow(kv, key)):
+        if before is None and main > self._finished and (tombstone or _may_follow(kv, key)):
             before = self._predecessor(prefix, revision)
         if before is not None:
             doomed[before] = doomed[record_key_of_history(before)] = None
@@ -160,7 +155,7 @@ class _Superseded:
         return None if found is None or found[1] == TOMBSTONE else found[0]
 
 
-def may_follow(kv: bytes, key: bytes) -> bool:
+def _may_follow(kv: bytes, key: bytes) -> bool:
     """Return whether the put *kv* may have a predecessor.
 
     etcd's restore marks a raised revision by a put of the empty key. It has no contents, and so no version.

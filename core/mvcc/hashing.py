@@ -10,19 +10,21 @@ from __future__ import annotations
 from collections import deque
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from actcd.core.mvcc.compaction import NEVER, finished_revision, may_follow
+from actcd.core.mvcc.compaction import NEVER
 from actcd.core.mvcc.key_encoding import (
+    CURRENT,
     FROM_KEY,
     TOMBSTONE,
     Bucket,
+    after,
     history_key,
     history_prefix,
     history_revision,
-    record_revision,
     record_start,
+    revision_at,
 )
-from actcd.core.mvcc.key_set import KeySet
-from actcd.core.mvcc.record import key_of, revision_of_row
+from actcd.core.mvcc.record import key_of, revision_of_row, untagged
+from actcd.core.mvcc.revision_set import RevisionSet
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterator
@@ -31,12 +33,8 @@ if TYPE_CHECKING:
 
     Crc32c = Callable[[int, bytes], int]
 
-Records = list[tuple[bytes, bytes]]
-"""Keys of records, with their KeyValues."""
-
 COMPACTION_HASHES_MAX = 10
-_RECORDS_PER_STEP: Final = 500
-_STEP_SIZE_BYTES: Final = 1 << 20
+_ROWS_PER_STEP: Final = 500
 _KEY_BUCKET = "key"
 _NOT_HASHED = frozenset({b"consistent_index", b"term", b"storageVersion"})
 """Keys of bucket meta that may differ between equal members."""
@@ -133,104 +131,78 @@ def _hash(view: View, made: HashKv, crc32c: Crc32c, *, keeps_more: bool) -> Gene
     """
     crc = crc32c(0, _KEY_BUCKET.encode())
     if made.compact_revision >= 0:
-        kept = _Kept(view, made, keeps_more=keeps_more)
-        for records in _steps(view, kept.finished + 1, kept.revision):
-            kept.note_changes(records)
+        last = min(made.compact_revision, made.revision)
+        keeps_any = keeps_more or (yield from _keeps_any(view, made.revision))
+        kept = yield from _latest_puts(view, made.revision if keeps_any else made.compact_revision, last)
+        for parts in view.revision_parts(kept.first_main(last + 1), last):
+            crc = crc32c(crc, _joined(view, parts, kept, made.revision if keeps_any else NEVER))
             yield
-        for records in _steps(view, 0, min(made.compact_revision, made.revision)):
-            crc = crc32c(crc, _joined(kept.among(records)))
-            yield
-    for records in _steps(view, made.compact_revision + 1, made.revision):
-        crc = crc32c(crc, _joined(records))
+    for parts in view.revision_parts(made.compact_revision + 1, made.revision):
+        crc = crc32c(crc, b"".join(parts))
         yield
     return made._replace(hash=crc)
 
 
-def _steps(view: View, first: int, last: int) -> Iterator[Records]:
-    """Yield the records of the revisions from *first* to *last*, as many at a time as are read without a pause."""
-    scan = view.reader.scan(record_start(first), record_start(last + 1))
-    while records := _step(scan):
-        yield records
+def _latest_puts(view: View, revision: int, last: int) -> Generator[None, None, RevisionSet]:
+    """Return the revisions up to *last* of the keys that are live at *revision*."""
+    puts = RevisionSet()
+    current = revision == view.reader.revision
+    rows = view.reader.scan_values(CURRENT, after(CURRENT)) if current else _rows_at(view, revision)
+    for count, row in enumerate(rows, 1):
+        if row:
+            main, sub = revision_of_row(row)
+            if main <= last:
+                main, sub = _completed(view, row, main, sub, revision)
+                puts.add(main, sub)
+        if count % _ROWS_PER_STEP == 0:
+            yield
+    return puts
 
 
-def _step(scan: Iterator[tuple[bytes, bytes]]) -> Records:
-    records: Records = []
-    size_bytes = 0
-    for record in scan:
-        records.append(record)
-        size_bytes += len(record[1])
-        if len(records) == _RECORDS_PER_STEP or size_bytes >= _STEP_SIZE_BYTES:
-            break
-    return records
+def _rows_at(view: View, revision: int) -> Iterator[bytes]:
+    for _, row in view.versions_at(b"", FROM_KEY, revision):
+        yield row
 
 
-def _joined(records: Records) -> bytes:
-    parts: list[bytes] = []
-    for at, kv in records:
-        parts.append(at[1:])
-        parts.append(kv)
-    return b"".join(parts)
+def _completed(view: View, row: bytes, main: int, sub: int, revision: int) -> tuple[int, int]:
+    """Return the revision of a live *row*. The first layout has its sub revision only in the history."""
+    if sub >= 0:
+        return main, sub
+    change = view.last_change(key_of(untagged(row)), revision)
+    return (main, 0) if change is None else (change[0], change[1])
 
 
-class _Kept:
-    """Selects the records at or below the compact revision that count for a hash: the latest puts at *revision*.
-
-    The last complete removal, at *finished*, has left only the latest put of each key. So the keys that have changed
-    since then show which of these puts are superseded. Only later puts of such keys need a lookup.
-    """
-
-    __slots__ = ("_changed", "_hashed_revision", "_keeps_any", "_view", "finished", "revision")
-
-    def __init__(self, view: View, made: HashKv, *, keeps_more: bool) -> None:
-        self._view = view
-        self._hashed_revision = made.revision
-        self._keeps_any = keeps_more or _keeps_any(view, made.revision)
-        self._changed = KeySet()
-        self.revision = made.revision if self._keeps_any else made.compact_revision
-        self.finished = min(finished_revision(view.reader), made.compact_revision)
-
-    def note_changes(self, records: Records) -> None:
-        """Collect changed keys. Before among(), pass all records after *finished* and not after *revision*."""
-        for at, kv in records:
-            key = key_of(kv)
-            if record_revision(at)[2] or may_follow(kv, key):
-                self._changed.add(key)
-
-    def among(self, records: Records) -> Records:
-        """Return those of *records* that the hash includes."""
-        return [record for record in records if self._counts(record[0], record[1])]
-
-    def _counts(self, at: bytes, kv: bytes) -> bool:
-        main, sub, tombstone = record_revision(at)
-        if tombstone:
-            return False
-        key = key_of(kv)
-        changed = key in self._changed
-        if changed and kv and main <= self.finished:
-            return False
-        # An empty record marks a raised revision. It always needs a lookup, because older versions never removed it.
-        if (changed or not kv) and self._view.last_change(key, self.revision) != (main, sub, False):
-            return False
-        return not (self._keeps_any and _follows_tombstone(self._view, key, main, sub, self._hashed_revision))
+def _joined(view: View, parts: list[bytes], kept: RevisionSet, revision: int) -> bytes:
+    """Return the *parts* of the *kept* records, except for puts that follow a tombstone at *revision*."""
+    included: list[bytes] = []
+    for at in range(0, len(parts), 2):
+        main, sub = revision_at(parts[at], 0)
+        if kept.has(main, sub) and not (
+            main == revision and _follows_tombstone(view, key_of(parts[at + 1]), main, sub)
+        ):
+            included.append(parts[at])
+            included.append(parts[at + 1])
+    return b"".join(included)
 
 
-def _keeps_any(view: View, revision: int) -> bool:
-    for key, row in view.versions_at(b"", FROM_KEY, revision):
-        main, sub = revision_of_row(row)
-        if sub < 0:  # from the first layout, which has the sub revision only in the history
-            change = view.last_change(key, revision)
-            sub = 0 if change is None else change[1]
-        if not _follows_tombstone(view, key, main, sub, revision):
-            return True
+def _keeps_any(view: View, revision: int) -> Generator[None, None, bool]:
+    for count, (key, row) in enumerate(view.versions_at(b"", FROM_KEY, revision), 1):
+        if row:
+            main, sub = revision_of_row(row)
+            if main != revision or not _follows_tombstone(view, key, *_completed(view, row, main, sub, revision)):
+                return True
+        if count % _ROWS_PER_STEP == 0:
+            yield
     return False
 
 
-def _follows_tombstone(view: View, key: bytes, main: int, sub: int, revision: int) -> bool:
-    """Return whether the put is the second change of *key* at *revision* itself, after a delete.
+def _follows_tombstone(view: View, key: bytes, main: int, sub: int) -> bool:
+    """Return whether the put is the second change of *key* in its revision, after a delete.
 
-    In this case, etcd considers the generation of the key that the delete has ended, which does not include this put.
+    If that is the hashed revision, etcd considers the generation of the key that the delete has ended, which does not
+    include this put.
     """
-    if main != revision or sub == 0:
+    if sub == 0:
         return False
     prefix = history_prefix(key)
     before = view.reader.finder()(prefix, history_key(key, main, sub))

@@ -32,7 +32,6 @@ FROM_KEY: Final = b"\x00"
 """As range_end: all keys from the first one on."""
 
 _pack_record_key: Final = Struct(">cQcQ").pack
-_unpack_record_key: Final = Struct(">xQxQ").unpack_from
 _RECORD_KEY_SIZE_BYTES: Final = 18
 _REVISION: Final = Struct(">QI")
 _pack_revision: Final = _REVISION.pack
@@ -90,8 +89,20 @@ def record_start(main: int) -> bytes:
 
 def record_revision(key: bytes) -> tuple[int, int, bool]:
     """Return main revision, sub revision and whether it is a tombstone, given the key of a record."""
-    main, sub = _unpack_record_key(key)
+    main, sub = revision_at(key, 1)
     return main, sub, len(key) > _RECORD_KEY_SIZE_BYTES
+
+
+def revision_at(data: bytes, at: int) -> tuple[int, int]:
+    """Return main and sub revision of a record key without its prefix, which begins at *at*.
+
+    Compiled, this takes a fifth of the time of struct, which creates objects.
+    """
+    return _number_at(data, at) << 32 | _number_at(data, at + 4), _number_at(data, at + 13)
+
+
+def _number_at(data: bytes, at: int) -> int:
+    return data[at] << 24 | data[at + 1] << 16 | data[at + 2] << 8 | data[at + 3]
 
 
 def escape(key: bytes) -> bytes:

@@ -10,16 +10,15 @@ KeyValue's fields are always written in the order of their numbers, as by etcd, 
 
 from __future__ import annotations
 
-from struct import Struct
 from typing import Final, NamedTuple
 
+from actcd.core.mvcc.key_encoding import revision_at
 from actcd.core.mvcc.varint import field, read_varint, signed, varint
 
 RECORD_TAG: Final = 0x12
 POINTER_TAG: Final = b"\x00"
 POINTER_SIZE_BYTES: Final = 19
 """Size of a pointer without a hint."""
-_POINTED_MAIN: Final = Struct(">2xQ5xI")
 
 
 class KeyValue(NamedTuple):
@@ -103,8 +102,7 @@ def revision_of_row(row: bytes) -> tuple[int, int]:
     if row[0] == RECORD_TAG:
         kv = untagged(row)
         return (mod_revision_of(kv) if kv else 0), -1
-    main, sub = _POINTED_MAIN.unpack_from(row)
-    return main, sub
+    return revision_at(row, 2)
 
 
 def decode_kv(kv: bytes) -> KeyValue:

@@ -44,6 +44,8 @@ if TYPE_CHECKING:
 
 
 _NO_VERSION: Final = (None, b"")
+_SKIPPED: Final = (b"", b"")
+_LAST_REVISION: Final = (1 << 63) - 1
 
 HISTORY_SIZE_BYTES_MAX = 8 << 20
 """Maximum size of one read of the history, except for a single revision that is larger."""
@@ -160,6 +162,14 @@ class View:
         """Return the keys and values of etcd's bucket "key" from *start_revision* on, in order."""
         return _unprefixed(self.reader.scan(record_start(start_revision), after(RECORDS)))
 
+    def revision_parts(self, first: int = 0, last: int = _LAST_REVISION) -> Iterator[list[bytes]]:
+        """Like revisions(), but return parts (core/mvcc/record_parts.py), from *first* to *last*."""
+        return self.reader.record_parts(record_start(first), record_start(last + 1), [])
+
+    def revision_part_sizes(self) -> Iterator[list[int]]:
+        """Return the sizes of all revision_parts(), which is much faster."""
+        return self.reader.record_part_sizes(record_start(0), record_start(_LAST_REVISION + 1), [])
+
     def bucket_get(self, bucket: Bucket, key: bytes) -> bytes | None:
         """Return the value of *key* in *bucket*, or None."""
         return self.reader.get(bucket.prefix + key)
@@ -174,25 +184,23 @@ class View:
         return map(attached_parts, self.reader.scan_keys(b"a", b"b"))
 
     def versions_at(self, key: bytes, range_end: bytes, revision: int) -> Iterator[tuple[bytes, bytes]]:
-        """Yield the keys of [key, range_end) that were live at *revision*, in order, with their live rows then."""
+        """Yield the keys of [key, range_end) that were live at *revision*, in order, with their live rows then.
+
+        For each stored row that is skipped, it yields an empty one, so that the caller can pause.
+        """
         replaced = self._replaced_at(key, range_end, revision)
         other, other_row = next(replaced, _NO_VERSION)
         for at, row in self.reader.scan(*bounds(CURRENT, key, range_end)):
-            name = at[1:]
-            while other is not None and other < name:
-                if other_row:
+            name, older_row = at[1:], b""
+            while other is not None and other <= name:
+                if other == name and other_row:
+                    older_row = other_row
+                else:
                     yield other, other_row
                 other, other_row = next(replaced, _NO_VERSION)
-            same = other == name
-            if revision_of_row(row)[0] <= revision:
-                yield name, row
-            elif same and other_row:
-                yield name, other_row
-            if same:
-                other, other_row = next(replaced, _NO_VERSION)
+            yield name, row if revision_of_row(row)[0] <= revision else older_row
         while other is not None:
-            if other_row:
-                yield other, other_row
+            yield other, other_row
             other, other_row = next(replaced, _NO_VERSION)
 
     def last_change(self, key: bytes, revision: int) -> tuple[int, int, bool] | None:
@@ -209,7 +217,10 @@ class View:
         return *history_revision(at), mark == TOMBSTONE
 
     def _replaced_at(self, key: bytes, range_end: bytes, revision: int) -> Iterator[tuple[bytes | None, bytes]]:
-        """Yield each key that has a history at *revision*, with its latest row there; empty for a tombstone."""
+        """Yield each key that has a history at *revision*, with its latest row there; empty for a tombstone.
+
+        Other rows of the history yield _SKIPPED.
+        """
         below = revision_suffix(revision + 1)
         newest = b""
         row = b""
@@ -217,6 +228,8 @@ class View:
             if newest and at[:-REVISION_SIZE_BYTES] != newest[:-REVISION_SIZE_BYTES]:
                 yield unescape(newest[1:-REVISION_SIZE_BYTES]), row
                 newest = b""
+            else:
+                yield _SKIPPED
             if at[-REVISION_SIZE_BYTES:] < below:
                 newest = at
                 row = b"" if mark == TOMBSTONE else POINTER_TAG + record_key_of_history(at)
@@ -225,7 +238,8 @@ class View:
 
     def _rows_at(self, key: bytes, range_end: bytes, revision: int) -> Iterator[bytes]:
         for _, row in self.versions_at(key, range_end, revision if revision > 0 else self.revision):
-            yield row
+            if row:
+                yield row
 
     def _resolved(self, rows: Iterator[bytes]) -> Iterator[bytes]:
         for row in rows:  # one by one, because a value may have several megabytes

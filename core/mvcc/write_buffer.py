@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX, APPLIED_TERM
 from actcd.core.mvcc.record import POINTER_SIZE_BYTES, RECORD_TAG, tagged, untagged
+from actcd.core.mvcc.record_parts import parts_of, sizes_of
 from actcd.core.mvcc.staged_rows import Generation
 
 if TYPE_CHECKING:
@@ -108,6 +109,29 @@ class LayeredReader:
         if self._touches(start, stop):
             return _values(self.scan(start, stop))
         return self._committed.scan_values(start, stop)
+
+    def record_parts(self, start: bytes, stop: bytes, ignored: list[bytes]) -> Iterator[list[bytes]]:
+        """Yield keys without their prefix and values alternately, of committed and then of staged records."""
+        staged_keys, added = self._staged_records(start, stop, ignored)
+        yield from self._committed.record_parts(start, stop, staged_keys)
+        yield from added
+
+    def record_part_sizes(self, start: bytes, stop: bytes, ignored: list[bytes]) -> Iterator[list[int]]:
+        """Yield the sizes of record_parts()."""
+        staged_keys, added = self._staged_records(start, stop, ignored)
+        yield from self._committed.record_part_sizes(start, stop, staged_keys)
+        yield from map(sizes_of, added)
+
+    def _staged_records(
+        self, start: bytes, stop: bytes, ignored: list[bytes]
+    ) -> tuple[list[bytes], Iterator[list[bytes]]]:
+        """Return the keys to ignore among the committed records, and the parts of new ones, which follow these."""
+        staged: dict[bytes, bytes | None] = {}
+        for layer in reversed(self._layers):
+            staged.update(layer.records.between(start, stop))
+        staged.update(dict.fromkeys(ignored))
+        keys = sorted(staged)
+        return keys, parts_of([(at, kv) for at in keys if (kv := staged[at]) is not None], ())
 
     def pin(self) -> LayeredReader:
         """Return a reader of the same state for one other thread."""

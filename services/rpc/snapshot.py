@@ -1,20 +1,20 @@
 """Maintenance.Snapshot: the store as one file, streamed at the client's pace.
 
-A call builds the file, then sends its chunks, then the SHA-256 of all chunks.  Each step is a job on another thread,
-and starts when the previous one is complete and its output sent.  So a slow client delays no other request and takes
-little memory.  The export defines the contents of the file.  Spec: Snapshot in the Maintenance section of the etcd v3
-API.
+A call finds the file's size, then sends its chunks, then the SHA-256 of all chunks.  Each step is a job on another
+thread, which builds the next chunks while the previous ones are sent, but no more.  So a slow client delays no other
+request and takes little memory.  The export defines the contents of the file.  Spec: Snapshot in the Maintenance
+section of the etcd v3 API.
 """
 
 from __future__ import annotations
 
-from errno import EIO
 from hashlib import sha256
 from typing import TYPE_CHECKING
 
 from google.protobuf.message import DecodeError
 
 from actcd.core.errors import EtcdError, without_traceback
+from actcd.core.mvcc.varint import varint
 from actcd.net.rpc import Code, Status
 from actcd.proto.rpc_pb2 import SnapshotRequest, SnapshotResponse
 from actcd.services.errors import status_of, undecodable_message
@@ -27,8 +27,9 @@ if TYPE_CHECKING:
 
 CHUNK_SIZE_BYTES = 32 << 10
 """Largest size of the data in one message (etcd's size)."""
-CHUNKS_PER_READ = 16
-"""Chunks that are read at once.  They limit the memory that a slow client takes."""
+READ_SIZE_BYTES = 1 << 20
+"""Most bytes that are read at once.  A slow client takes twice as much memory."""
+_BLOB_TAG = b"\x1a"
 
 
 class SnapshotStream:
@@ -59,14 +60,14 @@ class SnapshotStream:
             self._stream.finish(status_of(opened))
             return
         self._export = opened
-        self._do(opened.build, self._built)
+        self._do(opened.prepare, self._prepared)
 
     def on_half_close(self) -> None:
         """Do nothing: responses follow."""
 
     def on_drained(self) -> None:
         """Read the next chunks, because all previous ones were sent."""
-        if self._export is not None and self._left_bytes and not self._working:
+        if self._export is not None and not self._working and self._left_bytes:
             self._do(self._read, self._send)
 
     def on_closed(self, status: Status) -> None:
@@ -96,47 +97,44 @@ class SnapshotStream:
 
         self._node.exports.run_in_worker(outcome, go_on)
 
-    def _built(self, whole: object) -> None:
+    def _prepared(self, ready: object) -> None:
         export = self._export
         assert export is not None
-        if whole:
+        if ready:
             self._left_bytes = export.size_bytes
             self._do(self._read, self._send)
         else:
-            self._do(export.build, self._built)
+            self._do(export.prepare, self._prepared)
 
     def _read(self) -> list[bytes]:
         """Return the next messages.
 
-        Runs on the other thread, which alone uses the digest and the file at that time.
+        Runs on the other thread, which alone uses the digest, the export and the count of bytes at that time.
         """
         export = self._export
         if export is None:
             return []  # the client left before this job began
-        left_bytes = self._left_bytes
+        data = memoryview(export.read(READ_SIZE_BYTES))
+        self._digest.update(data)
         messages: list[bytes] = []
-        for _ in range(CHUNKS_PER_READ):
-            if not left_bytes:
-                break
-            chunk = export.read(CHUNK_SIZE_BYTES)
-            if not chunk:
-                raise OSError(EIO, "the snapshot file is truncated")
-            self._digest.update(chunk)
-            left_bytes -= len(chunk)
-            message = SnapshotResponse(remaining_bytes=left_bytes, blob=chunk, version=export.storage_version)
-            messages.append(message.SerializeToString())
+        for start in range(0, len(data), CHUNK_SIZE_BYTES):
+            chunk = data[start : start + CHUNK_SIZE_BYTES]
+            self._left_bytes -= len(chunk)
+            others = SnapshotResponse(remaining_bytes=self._left_bytes, version=export.storage_version)
+            # protobuf would copy the chunk three times
+            messages.append(b"".join((others.SerializeToString(), _BLOB_TAG, varint(len(chunk)), chunk)))
         return messages
 
     def _send(self, messages: object) -> None:
         assert isinstance(messages, list), type(messages)
         stream = self._stream
+        was_drained = not stream.unsent_bytes
         for message in messages:
             stream.send(message)
-        self._left_bytes = max(0, self._left_bytes - len(messages) * CHUNK_SIZE_BYTES)
         if not self._left_bytes:
             trailer = SnapshotResponse(remaining_bytes=0, blob=self._digest.digest())
             self._error = ""
             stream.send(trailer.SerializeToString())
             stream.finish()
-        elif not stream.unsent_bytes:
+        elif was_drained:
             self._do(self._read, self._send)

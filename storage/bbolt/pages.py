@@ -1,7 +1,7 @@
 """The parts of a bbolt file: page header, meta page, element tables, trailer.
 
-This module only defines their encoding; writer.py and reader.py use it. All numbers are little-endian, as on all common
-machines. Format: docs/internals/bbolt-format.md.
+This module only defines their encoding; builder.py and reader.py use it. All numbers are little-endian, as on all
+common machines. Format: docs/internals/bbolt-format.md.
 """
 
 from __future__ import annotations

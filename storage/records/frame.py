@@ -47,6 +47,26 @@ def decode_frames(frames: bytes) -> list[tuple[bytes, bytes]]:
     return items
 
 
+def split_frames(frames: bytes) -> list[bytes]:
+    """Return the parts (core/mvcc/record_parts.py) of the intact *frames*."""
+    parts: list[bytes] = []
+    start = 0
+    while start < len(frames):
+        key_end, kv_start, kv_end = frame_parts(frames, start)
+        parts.append(frames[start + 1 : key_end])
+        parts.append(frames[kv_start:kv_end])
+        start = kv_end + CHECKSUM_SIZE_BYTES
+    return parts
+
+
+def kv_size_in(frame_size: int, key_size: int) -> int:
+    """Return the size of the KeyValue in a frame, given the sizes of the frame and of its key."""
+    kv_size, limit = frame_size - key_size - 2 - CHECKSUM_SIZE_BYTES, 0x80  # with the tag and one byte of length
+    while kv_size >= limit:
+        kv_size, limit = kv_size - 1, limit << 7
+    return kv_size
+
+
 def frame_parts(frames: bytes, start: int) -> tuple[int, int, int]:
     """Return the end of the key, and start and end of the KeyValue, of the intact frame at *start*."""
     key_end = start + KEY_SIZE_BYTES

@@ -15,10 +15,17 @@ from contextlib import suppress
 from struct import Struct
 from typing import TYPE_CHECKING, Any, Final
 
-from actcd.storage.records.frame import CHECKSUM_SIZE_BYTES, are_intact, decode_frames, frame_parts
+from actcd.storage.records.frame import (
+    CHECKSUM_SIZE_BYTES,
+    are_intact,
+    decode_frames,
+    frame_parts,
+    kv_size_in,
+    split_frames,
+)
 from actcd.storage.records.index import INDEX_SUFFIX, map_index, write_index
 from actcd.storage.records.manifest import ManifestRow
-from actcd.storage.records.places import place_of_key
+from actcd.storage.records.places import KEY_SIZE_BYTES, place_of_key
 from actcd.wal.datasync import datasync
 
 if TYPE_CHECKING:
@@ -36,6 +43,8 @@ READ_SIZE_BYTES_MIN: Final = 8 << 10
 READ_SIZE_BYTES_MAX: Final = 128 << 10
 """The reads of a scan grow from the first size to the second, because many scans end early. They do not use the
 mapping, so that they do not count as memory in use."""
+_LOW_BYTE: Final = array("Q", [1]).tobytes().index(1)
+"""Position of the lowest byte in a key of the index."""
 
 
 class DamagedRecord(Exception):
@@ -243,6 +252,23 @@ class RecordSegment:
             begin = self.position_after(begin, size_bytes, end)
             yield decode_frames(self._read_frames(start, self.start_of(begin)))
             size_bytes = min(2 * size_bytes, READ_SIZE_BYTES_MAX)
+
+    def parts(self, begin: int, end: int) -> list[bytes]:
+        """Return the parts (core/mvcc/record_parts.py) of the frames between two positions. Raises DamagedRecord."""
+        return split_frames(self._read_frames(self.start_of(begin), self.start_of(end)))
+
+    def part_sizes(self, begin: int, end: int) -> list[int]:
+        """Return the sizes of parts(), from the index."""
+        low_bytes: bytes = self.keys[begin:end].tobytes()[_LOW_BYTE::8]
+        ends: list[int] = self.ends[begin:end].tolist()
+        sizes: list[int] = []
+        start = self.start_of(begin)
+        for number in range(end - begin):
+            key_size = KEY_SIZE_BYTES + (low_bytes[number] & 1)  # with the mark of a tombstone
+            sizes.append(key_size - 1)
+            sizes.append(kv_size_in(ends[number] - start, key_size))
+            start = ends[number]
+        return sizes
 
     def _read_frames(self, start: int, end: int) -> bytes:
         return self._verified(os.pread(self._descriptor, end - start, start), start, end)

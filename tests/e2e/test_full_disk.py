@@ -261,7 +261,7 @@ def test_a_store_continues_after_a_write_without_space(tmp_path: Path) -> None:
 def test_a_server_survives_when_other_files_fill_its_disk(tmp_path: Path, last_step_bytes: int) -> None:
     """When other files fill the disk, even between two checks of its space, no write ends the server.
 
-    Deletes continue to work, also if there was no space left for the log's last write.
+    Deletes and snapshots continue to work, also if there was no space left for the log's last write.
     """
     with small_disk(tmp_path / "disk") as disk:
         settings = {**SHORT_TIMEOUTS, "data-dir": str(disk / "data")}
@@ -280,6 +280,8 @@ def test_a_server_survives_when_other_files_fill_its_disk(tmp_path: Path, last_s
             wait_for(lambda: page(server, "/health")[0] == 503, 10.0, "it says that it has no room")
             client.kv.DeleteRange(rpc_pb2.DeleteRangeRequest(key=b"none"), timeout=CALL_TIMEOUT_S)
             assert revisions(client) == acknowledged
+            snapshot = client.maintenance.Snapshot(rpc_pb2.SnapshotRequest(), timeout=CALL_TIMEOUT_S)
+            assert put.value in b"".join(each.blob for each in snapshot).partition(put.key)[2]
             ballast.unlink()
             wait_for(lambda: accepts_a_put(server), CALL_TIMEOUT_S, "writes work again")
 

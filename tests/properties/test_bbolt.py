@@ -10,12 +10,13 @@ from typing import TYPE_CHECKING
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from actcd.storage.bbolt.builder import BoltBuilder
 from actcd.storage.bbolt.pages import PAGE_HEADER_SIZE_BYTES, SECTOR_SIZE_BYTES, TRAILER_SIZE_BYTES, Meta
 from actcd.storage.bbolt.reader import BoltCorrupt, BoltFile
-from actcd.storage.bbolt.writer import BoltWriter
+from actcd.storage.bbolt.writer import write_buckets
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Mapping
+    from collections.abc import Mapping
 
 PAGE_SIZES = st.sampled_from([512, 1024, 4096])
 SMALL = st.dictionaries(st.binary(min_size=1, max_size=40), st.binary(max_size=200), max_size=60)
@@ -34,20 +35,9 @@ BUCKETS = st.dictionaries(st.binary(min_size=1, max_size=20), st.one_of(SMALL, L
 def written(buckets: Mapping[bytes, Mapping[bytes, bytes]], page_size_bytes: int = 4096) -> bytes:
     """Return a file with these buckets."""
     file = io.BytesIO()
-    writer = BoltWriter(file, page_size_bytes)
-    for name, items in buckets.items():
-        for _ in writer.bucket(name, sorted(items.items())):
-            pass
-    assert _returned(writer.finish()) == len(file.getvalue())
+    lists = [(name, map(list, sorted(items.items()))) for name, items in buckets.items()]
+    assert write_buckets(file, lists, page_size_bytes) == len(file.getvalue())
     return file.getvalue()
-
-
-def _returned(steps: Generator[None, None, int]) -> int:
-    while True:
-        try:
-            next(steps)
-        except StopIteration as stop:
-            return int(stop.value)
 
 
 def read(path: Path) -> dict[bytes, dict[bytes, bytes]]:
@@ -70,6 +60,20 @@ def test_written_buckets_are_read_back(buckets: dict[bytes, dict[bytes, bytes]],
     data = written(buckets, page_size_bytes)
     assert len(data) % SECTOR_SIZE_BYTES == 0
     assert read_bytes(data) == buckets
+
+
+@given(buckets=BUCKETS, page_size_bytes=PAGE_SIZES, items_per_list=st.integers(1, 50))
+@settings(max_examples=120, deadline=None)
+def test_a_dry_run_finds_the_head_of_the_file(buckets, page_size_bytes, items_per_list):
+    plan = BoltBuilder(page_size_bytes)
+    for name, items in buckets.items():
+        sizes = [len(part) for item in sorted(items.items()) for part in item]
+        lists = [sizes[at : at + 2 * items_per_list] for at in range(0, len(sizes), 2 * items_per_list)]
+        list(plan.skip_bucket(name, [[], *lists]))
+    plan.finish()
+    data = written(buckets, page_size_bytes)
+    assert len(data) == plan.size_bytes
+    assert data.startswith(plan.head())
 
 
 @given(buckets=BUCKETS, data=st.data())

@@ -153,32 +153,22 @@ def test_a_raised_revision_without_a_key_is_imported(tmp_path: Path) -> None:
 def test_an_export_has_the_state_of_its_beginning(tmp_path: Path) -> None:
     """Writes continue while a snapshot is built and read, and must not appear in it."""
     store = store_with([[("put", b"k%d" % number, b"v" * 5000, 0)] for number in range(2000)])
-    exported = Export(store.view(), tmp_path)
-    assert not exported.build()
+    exported = Export(store.view().pin())
     transaction = store.transaction()
     transaction.put(b"k1", b"later")
     transaction.end()
     store.advance(store.applied_index + 1, 3)
     store.flush()
-    while not exported.build():
+    while not exported.prepare():
         pass
     pieces = list(iter(lambda: exported.read(1 << 20), b""))
     exported.close()
     assert sum(map(len, pieces)) == exported.size_bytes
-    assert not list(tmp_path.iterdir())
     (tmp_path / "db").write_bytes(b"".join(pieces))
     with BoltFile(tmp_path / "db") as file:
         values = [value for _, value in file.items(b"key")]
     assert len(values) == 2000
     assert not any(b"later" in value for value in values)
-
-
-def test_an_export_leaves_space_on_the_disk(tmp_path: Path) -> None:
-    """A backup is less important than the member's log, which needs the same disk."""
-    exported = Export(store_with([]).view(), tmp_path, free_bytes_min=1 << 62)
-    with pytest.raises(OSError, match="are free on the disk"):
-        exported.build()
-    exported.close()
 
 
 @pytest.mark.parametrize(

@@ -17,6 +17,7 @@ from actcd.core.mvcc.integrity_check import check_integrity
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.write_buffer import BULK_KEYS_MIN
 from actcd.storage import leveldb
+from actcd.storage.bbolt.export import Export, export
 from actcd.storage.leveldb import open_leveldb
 
 KEYS = [b"key%d" % number for number in range(12)]
@@ -30,6 +31,12 @@ def small_files(monkeypatch):
         monkeypatch.setattr(f"actcd.storage.records.{module}.SEGMENT_SIZE_BYTES", 600)
     monkeypatch.setattr("actcd.storage.records.cleaning.SMALL_SIZE_BYTES", 100)
     monkeypatch.setattr("actcd.wal.chunked_delete.PIECE_BYTES", 300)
+
+
+def check_parts(view):
+    parts = [part for some in view.revision_parts() for part in some]
+    assert parts == [part for item in view.revisions() for part in item]
+    assert [size for some in view.revision_part_sizes() for size in some] == [len(part) for part in parts]
 
 
 class Pair:
@@ -92,6 +99,8 @@ class Pair:
         for revision in range(max(self.disk.compact_revision, 0), self.disk.revision + 1):
             assert len({tuple(view.range(b"key", b"kez", revision)) for view in views}) == 1
         assert len({hash_kv(view, 0, google_crc32c.extend) for view in views}) == 1
+        for view in views:
+            check_parts(view)
         assert check_integrity(views[0]) == check_integrity(views[1]) == ""
 
 
@@ -128,6 +137,7 @@ def test_the_store_on_disk_reads_like_the_one_in_memory(seed, tmp_path):
         pair.check()
         for view, revisions, records in held:
             assert list(view.revisions()) == revisions
+            check_parts(view)
             assert view.range(b"key", b"kez") == records
     held.clear()
     pair.backend.close()
@@ -212,6 +222,8 @@ def test_views_stay_readable_while_other_threads_write_and_clean(tmp_path, monke
                 held = [*held[-5:], (pair.disk.view().pin(), state(pair.memory.view()))]
                 for view, expected in [*held, (pair.disk.view(), held[-1][1])]:
                     assert state(view) == expected
+                for view, _ in held:
+                    check_parts(view)
                 written.result()
                 pair.disk.settle()
         finally:
@@ -234,6 +246,52 @@ def test_revisions_may_jump_by_billions(tmp_path):
     pair.backend.compact()
     pair.reopen()
     assert state(pair.disk.view()) == state(pair.memory.view())
+    pair.backend.close()
+
+
+def test_the_index_has_the_size_of_every_record(tmp_path):
+    """The length of a record takes one to four bytes of its frame."""
+    store = Store.open(backend := open_leveldb(tmp_path / "db", durable=False))
+    for limit in (1 << 7, 1 << 14, 1 << 21):
+        for size in range(limit - 20, limit - 4):
+            transaction = store.transaction()
+            transaction.put(b"k", bytes(size))
+            transaction.delete_range(b"k", b"")
+            transaction.end()
+    store.flush()
+    sizes = {len(kv) for _, kv in store.view().revisions()}
+    assert sizes >= {(1 << bits) + more for bits in (7, 14, 21) for more in (-1, 0)}
+    check_parts(store.view())
+    backend.close()
+
+
+def test_a_streamed_snapshot_equals_the_written_one(tmp_path, monkeypatch):
+    """It has records in several files, removed ones, and staged ones, while the store changes and is defragmented."""
+    monkeypatch.setattr("actcd.storage.records.log.SEGMENT_SIZE_BYTES", 200_000)
+    pair = Pair(tmp_path / "db", Random(1))
+    for number in range(12_000):
+        pair.changes = [(b"%d" % pair.random.randrange(5000), pair.random.choice((None, b"v", bytes(300), bytes(99))))]
+        pair.change()
+        if number % 5000 == 0:
+            pair.disk.flush()
+    pair.disk.begin_compaction(8000)
+    pair.disk.compaction_step(500)
+    pair.disk.flush()
+    pair.disk.compaction_step(100)
+    pair.changes = [(b"staged", bytes(1 << 20))]
+    pair.change()
+    export(pair.disk.view().pin(), tmp_path / "written")
+    streamed = Export(pair.disk.view().pin())
+    while not streamed.prepare():
+        pass
+    first = streamed.read(100)
+    churn(pair, 10)
+    pair.disk.flush()
+    pair.backend.compact()
+    data = b"".join([first, *iter(lambda: streamed.read(100_000), b"")])
+    assert data == (tmp_path / "written").read_bytes()
+    assert len(data) == streamed.size_bytes
+    assert pair.backend.open_snapshots.count == 0
     pair.backend.close()
 
 

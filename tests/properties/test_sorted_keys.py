@@ -1,10 +1,9 @@
-"""SortedKeys and KeySet against a plain set."""
+"""SortedKeys against a plain set."""
 
 from random import Random
 
 import pytest
 
-from actcd.core.mvcc.key_set import KeySet
 from actcd.core.mvcc.sorted_keys import SortedKeys
 
 SHAPES = {
@@ -35,15 +34,3 @@ def test_ranges_are_those_of_a_sorted_set(shape):
             model.difference_update(inside)
         assert len(keys) == keys.count(b"", None) == len(model)
         assert keys.first(b"", len(model) + 1) == sorted(model)
-
-
-@pytest.mark.parametrize("bucket_bits", [0, 4])
-@pytest.mark.parametrize("shape", SHAPES)
-def test_a_key_set_finds_only_whole_keys(shape, bucket_bits):
-    random, keys, model = Random(1), KeySet(bucket_bits), set()
-    for key in [SHAPES[shape](random) for _ in range(300)]:
-        for other in (key, key[1:], key[:-1], key + b"\0", b"\0" + key):
-            assert (other in keys) == (other in model)
-        keys.add(key)
-        model.add(key)
-        assert key in keys

@@ -25,6 +25,7 @@ from actcd.daemon.bootstrap.storage import BootstrapEnv, BootstrapError, Bootstr
 from actcd.daemon.listeners.engines import ClientListener
 from actcd.daemon.wiring.environment import CORE, DiskEnv, Environment, Listeners
 from actcd.daemon.wiring.member import MemberActors, assemble
+from actcd.storage.bbolt.export import Export
 from actcd.storage.schema import StorageError
 from actcd.testing.history.revisions import Failure
 from actcd.wal.errors import DiskFull, WalError
@@ -32,7 +33,6 @@ from tests.sim.crash import CrashCountdown, SimulatedCrash
 from tests.sim.disk import SimBackgroundSync
 from tests.sim.host import SimClock, SimHost, SimTicker
 from tests.sim.network import SimPeers
-from tests.sim.snapshot_transfers import MemoryExport
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -238,7 +238,7 @@ class SimMember:
             ticker,
             self._clock,
             Listeners([ClientListener(parse_urls(f"http://{self.name}:2379"), None)], ()),
-            DiskEnv(MemoryExport, self._background_sync(self.host)),
+            DiskEnv(Export, self._background_sync(self.host)),
             logger,
             Random(f"start {self.name} {self.life} {self._cluster.seed}"),
             lease_checkpoint_s=self._cluster.settings.lease_checkpoint_s,

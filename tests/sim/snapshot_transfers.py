@@ -5,16 +5,13 @@ Only the connection is simulated.  It can break before any part, and either proc
 
 from __future__ import annotations
 
-from collections import deque
 from functools import partial
-from io import BytesIO
 from typing import TYPE_CHECKING, Any
 
 from actcd.actors.incoming_snapshots import IncomingSnapshots
 from actcd.actors.messages.raft import SnapshotStatus
 from actcd.actors.outgoing_snapshots import SNAPSHOT_RETRY_S
 from actcd.actors.pending_replies import PendingReplies
-from actcd.storage.bbolt.export import export_steps
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -168,32 +165,10 @@ class Upload:
             self._sender.sent(self._message, ok=ok)
 
 
-class MemoryExport:
-    """A store as a file in memory, which takes no disk space.  See Export."""
-
-    def __init__(self, view: View) -> None:
-        self.size_bytes = 0
-        self.storage_version = ""
-        self._view = view
-        self._file = BytesIO()
-
-    def build(self) -> bool:
-        deque(export_steps(self._view, self._file), maxlen=0)
-        self.size_bytes = self._file.tell()
-        self._file.seek(0)
-        return True
-
-    def read(self, size_bytes: int) -> bytes:
-        return self._file.read(size_bytes)
-
-    def close(self) -> None:
-        self._file.close()
-
-
 def exported(export: Export) -> bytes | OSError:
     """Return the whole file."""
     try:
-        while not export.build():
+        while not export.prepare():
             pass
         content = []
         while piece := export.read(READ_BYTES):

@@ -25,7 +25,7 @@ CAUGHT_BY = {
     "cache-is-durable": 29,
     "checkpoint-before-commit": 7,
     "entries-behind-snapshot": 8,
-    "hang-at-second-snapshot": 2,
+    "hang-at-second-snapshot": 11,
     "header-of-the-newest": 1,
     "keep-received-snapshots": 24,
     "live-keys-last": 11,

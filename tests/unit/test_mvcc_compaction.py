@@ -19,7 +19,7 @@ from actcd.core.mvcc.hashing import (
     hash_kv,
     hash_kv_steps,
 )
-from actcd.core.mvcc.key_encoding import RECORDS, Bucket, history_key, record_key
+from actcd.core.mvcc.key_encoding import Bucket, history_key, record_key
 from actcd.core.mvcc.predecessors import Predecessors
 from actcd.core.mvcc.record import decode_kv
 from actcd.core.mvcc.store import Store
@@ -393,28 +393,31 @@ def test_a_compaction_hash_is_that_of_its_revision_before_it() -> None:
     assert finish_hash(steps) == expected == HashKv(expected.hash, 9, 5)
 
 
+@pytest.mark.parametrize("back", [0, 1, 1999])
 @pytest.mark.parametrize("removed", [False, True])
-def test_hashing_stops_at_short_intervals(removed, monkeypatch) -> None:
-    """Superseded records add nothing to the hash, but reading them takes the processor from requests, too."""
+def test_hashing_stops_at_short_intervals(removed, back, monkeypatch) -> None:
+    """Superseded rows add nothing to the hash, but reading them takes the processor from requests, too."""
     bench, keys = Bench(), [b"%d" % number for number in range(2000)]
     for key in keys:
         bench.put(key)
     bench.compact(bench.store.revision)
     if removed:
         bench.finish()
-    for key in keys:
+    for key in [b"1000"] * len(keys) + keys:
         bench.put(key)
     scan, counts = bench.backend.scan, [0]
 
     def counted(*arguments, **options):
         for item in scan(*arguments, **options):
-            counts[-1] += item[0].startswith(RECORDS)
+            counts[-1] += 1
             yield item
 
     monkeypatch.setattr(bench.backend, "scan", counted)
-    finish_hash(hash_kv_steps(bench.store.view(), 0, google_crc32c.extend), lambda: counts.append(0))
+    finish_hash(
+        hash_kv_steps(bench.store.view(), bench.store.revision - back, google_crc32c.extend), lambda: counts.append(0)
+    )
     assert sum(counts) >= 2 * len(keys)
-    assert max(counts) <= 500
+    assert max(counts) <= 1100
 
 
 def test_hash_kv_refuses_revisions_as_reads_do() -> None:

@@ -102,7 +102,7 @@ def test_scans_of_a_view_are_lazy() -> None:
     )
     assert next(view.walk(b"key", b"kez")) == tagged(_kv(0))
     assert next(view.walk(b"key", b"kez", revision=5)) == tagged(_kv(0))
-    assert next(view.versions_at(b"key", b"kez", 11)) == (KEYS[0], tagged(_kv(0)))
+    assert next(each for each in view.versions_at(b"key", b"kez", 11) if each[1]) == (KEYS[0], tagged(_kv(0)))
     assert next(view.revisions()) == (record_key(2, 0)[1:], _kv(0))
     assert next(view.bucket_items(Bucket.LEASE)) == (KEYS[0], b"lease")
     assert next(view.attached()) == (7, KEYS[0])

@@ -10,7 +10,7 @@ import pytest
 from actcd.core.errors import EtcdError, TooManyRequests
 from actcd.net.rpc import OK, Code, Status
 from actcd.proto.rpc_pb2 import SnapshotResponse
-from actcd.services.rpc.snapshot import CHUNK_SIZE_BYTES, CHUNKS_PER_READ, SnapshotStream
+from actcd.services.rpc.snapshot import CHUNK_SIZE_BYTES, READ_SIZE_BYTES, SnapshotStream
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -18,11 +18,9 @@ if TYPE_CHECKING:
     from actcd.net.rpc import Stream
     from actcd.services.server import EtcdServer
 
-BATCH_SIZE_BYTES = CHUNK_SIZE_BYTES * CHUNKS_PER_READ
-
 
 class FakeExport:
-    """A file that is complete after three steps."""
+    """A file whose size is known after three steps."""
 
     def __init__(self, content: bytes, fault: OSError | None = None) -> None:
         self.size_bytes = 0
@@ -32,7 +30,7 @@ class FakeExport:
         self._steps_left = 3
         self._fault = fault
 
-    def build(self) -> bool:
+    def prepare(self) -> bool:
         self._steps_left -= 1
         if self._steps_left:
             return False
@@ -107,7 +105,7 @@ def opened(
     return node, stream, handler
 
 
-@pytest.mark.parametrize("size_bytes", [512, CHUNK_SIZE_BYTES, BATCH_SIZE_BYTES, BATCH_SIZE_BYTES * 2 + 512])
+@pytest.mark.parametrize("size_bytes", [512, CHUNK_SIZE_BYTES, READ_SIZE_BYTES, READ_SIZE_BYTES * 2 + 512])
 def test_chunks_then_the_hash(size_bytes: int) -> None:
     """Tools write all messages but the last to the file. The last one is its SHA-256."""
     content = bytes(at % 251 for at in range(size_bytes))
@@ -129,12 +127,12 @@ def test_chunks_then_the_hash(size_bytes: int) -> None:
 
 
 def test_a_slow_client_is_waited_for() -> None:
-    """Unread data stays in the file, so that a thousand slow clients cannot fill the memory."""
-    export = FakeExport(bytes(BATCH_SIZE_BYTES * 3))
+    """Only one batch is read ahead, so that slow clients cannot fill the memory."""
+    export = FakeExport(bytes(READ_SIZE_BYTES * 6))
     node, stream, handler = opened(export, blocked=True)
-    for batches in range(1, 4):
+    for batches in (2, 4, 6):
         node.run()
-        assert export.read_bytes == batches * BATCH_SIZE_BYTES
+        assert export.read_bytes == batches * READ_SIZE_BYTES
         stream.unsent_bytes = 0
         handler.on_drained()
     assert stream.status == OK
@@ -143,7 +141,7 @@ def test_a_slow_client_is_waited_for() -> None:
 
 def test_draining_during_a_step_starts_only_one_read() -> None:
     """Two concurrent reads would send chunks in the wrong order."""
-    node, _, handler = opened(FakeExport(bytes(BATCH_SIZE_BYTES * 2)), blocked=True)
+    node, _, handler = opened(FakeExport(bytes(READ_SIZE_BYTES * 4)), blocked=True)
     node.run()
     handler.on_drained()
     handler.on_drained()
@@ -159,17 +157,17 @@ def test_a_client_that_leaves_ends_the_work() -> None:
     assert not stream.sent
 
 
-def test_a_full_disk_fails_the_call_only() -> None:
-    """The file is written to disk. If that fails, the client gets the error, and the member keeps running."""
-    node, stream, handler = opened(FakeExport(b"", OSError(28, "No space left on device")))
+def test_an_error_of_the_disk_fails_the_call_only() -> None:
+    """The client gets the error, and the member keeps running."""
+    node, stream, handler = opened(FakeExport(b"", OSError(5, "Input/output error")))
     node.run()
-    assert stream.status == Status(Code.UNKNOWN, "cannot create the snapshot: No space left on device")
+    assert stream.status == Status(Code.UNKNOWN, "cannot create the snapshot: Input/output error")
     handler.on_closed(stream.status)
-    assert node.closed == ["cannot create the snapshot: No space left on device"]
+    assert node.closed == ["cannot create the snapshot: Input/output error"]
 
 
 def test_too_many_are_refused() -> None:
-    """Each snapshot needs as much disk space as the store. Above the limit, no export is opened."""
+    """Each snapshot keeps deleted data on the disk. Above the limit, no export is opened."""
     node, stream, handler = opened(TooManyRequests())
     assert stream.status == Status(Code.UNKNOWN, TooManyRequests.text)
     handler.on_closed(stream.status)

@@ -1,0 +1,33 @@
+"""Rows as the items of etcd's buckets: lists in which keys without their prefix alternate with values.
+
+Hashes and snapshots read millions of items, and join them. They would spend much of their time on a tuple for each.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    from collections.abc import Container, Iterable, Iterator
+
+_PARTS_MAX: Final = 1000
+_SIZE_BYTES_MAX: Final = 1 << 20
+
+
+def parts_of(rows: Iterable[tuple[bytes, bytes]], ignored: Container[bytes]) -> Iterator[list[bytes]]:
+    """Yield the parts of those *rows* whose keys are not *ignored*, as many at a time as are read without a pause."""
+    parts: list[bytes] = []
+    size_bytes = 0
+    for key, value in rows:
+        if key not in ignored:
+            parts += (key[1:], value)
+            size_bytes += len(value)
+        if len(parts) >= _PARTS_MAX or size_bytes >= _SIZE_BYTES_MAX:
+            yield parts
+            parts, size_bytes = [], 0
+    if parts:
+        yield parts
+
+
+def sizes_of(parts: list[bytes]) -> list[int]:
+    return [len(part) for part in parts]
