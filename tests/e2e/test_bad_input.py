@@ -239,7 +239,7 @@ OVER: Final = "context deadline exceeded"
 def lines_of(page: Page, status: int, body: str) -> list[Any]:
     """The status and each line of a stream as JSON; for a snapshot only whether it is one."""
     if status == 200 and page.path.endswith("snapshot"):
-        return [status, "remaining_bytes" in body]
+        return [status, '"blob"' in body]
     lines = OWN_IN_HEADERS.sub(r'"\1":"0"', body).splitlines()
     if status != 200 and OVER in body:
         return [OVER]
