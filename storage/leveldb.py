@@ -15,6 +15,7 @@ merge drops it. So another row ends the live rows, and the history is merged whe
 from __future__ import annotations
 
 import os
+from collections import deque
 from contextlib import suppress
 from itertools import islice
 from threading import Lock
@@ -40,6 +41,7 @@ from actcd.storage.schema import StorageError, check_layout
 from actcd.storage.split_keys import delete_split_keys
 from actcd.wal.datasync import sync_path
 from actcd.wal.errors import DISK_FULL_ERRNOS
+from actcd.wal.filesystem import DISK
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator
@@ -72,7 +74,14 @@ _UNMERGED_MIN: Final = 50_000
 _MERGED_BYTES_PER_ROW: Final = 200
 """Maximum work of such a merge for each deleted row."""
 _REPLAYED_BYTES_MAX: Final = 2 << 20
-"""A longer log of LevelDB is written to a table at the stop, because a start needs 30 ms for each MiB of it."""
+"""A longer log of LevelDB is written to a table at the stop, and while it grows slowly, because a start needs 30 to
+50 ms for each MiB of it."""
+_SLOW_GROWTH_BYTES: Final = 512 << 10
+_SLOW_GROWTH_CALLS: Final = 5
+"""The log grows slowly if it gains less than this size in this many calls of collect_garbage(), which take a second.
+Smaller tables would slow down a bulk load."""
+_SPARE_BYTES_MIN: Final = 1 << 30
+"""Free space for work that can wait. LevelDB accepts no writes after it has failed to write a table."""
 _ROLL_TIMEOUT_S: Final = 2.0
 """Maximum time for which a defragmentation waits for pending writes to the last record file, normally 0.1 s."""
 
@@ -132,6 +141,8 @@ class LevelDbBackend(LevelDbReader):
         """Number of history rows that were deleted since the history was last merged."""
         self._dying: set[int] = set()
         """Numbers of the record files that have lost records since the last collection of garbage."""
+        self._log_sizes: deque[int] = deque(maxlen=_SLOW_GROWTH_CALLS + 1)
+        """Sizes of LevelDB's log at the last collections of garbage."""
         self._writing = Lock()
         """Held during each write, so that the files of the record log and their manifest change together."""
         self._cleaning = Lock()
@@ -319,7 +330,7 @@ class LevelDbBackend(LevelDbReader):
         self._second_names.update()
 
     def collect_garbage(self) -> None:
-        """Clean a part of the record log, and drop deleted history rows."""
+        """Clean a part of the record log, drop deleted history rows, and keep LevelDB's log short."""
         with self._writing:
             dying, self._dying = self._dying, set()
         self._clean(GARBAGE_SHARE_MIN, dying)
@@ -327,6 +338,14 @@ class LevelDbBackend(LevelDbReader):
         if self._unmerged_count >= max(_UNMERGED_MIN, history_bytes // _MERGED_BYTES_PER_ROW):
             self._unmerged_count = 0
             self.compact(HISTORY, after(HISTORY))
+        self._shorten_log()
+
+    def _shorten_log(self) -> None:
+        sizes = self._log_sizes
+        sizes.append(self._files.size_bytes(".log"))
+        is_slow = len(sizes) == sizes.maxlen and max(sizes) - min(sizes) < _SLOW_GROWTH_BYTES
+        if is_slow and sizes[-1] > _REPLAYED_BYTES_MAX and DISK.free_bytes(self._directory) > _SPARE_BYTES_MIN:
+            self._write_tables()
 
     def close(self) -> None:
         """Close the database, which releases its lock, and delete the second names of its files."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -119,4 +120,21 @@ def test_a_stop_leaves_no_long_log_for_the_next_start(tmp_path: Path) -> None:
     assert sum(path.stat().st_size for path in tmp_path.glob("*.log")) == 0
     backend = open_leveldb(tmp_path)
     assert list(backend.scan(b"c", b"d")) == rows
+    backend.close()
+
+
+@pytest.mark.parametrize(
+    ("step_bytes", "free_bytes", "is_shortened"),
+    [(50_000, 1 << 40, True), (300_000, 1 << 40, False), (50_000, 1 << 20, False)],
+)
+def test_a_log_that_grows_slowly_is_kept_short(tmp_path, monkeypatch, step_bytes, free_bytes, is_shortened):
+    """A start after a kill reads all of it. A bulk load needs large tables, and a full disk has no room for one."""
+    monkeypatch.setattr("actcd.storage.leveldb.DISK", SimpleNamespace(free_bytes=lambda _: free_bytes))
+    backend, sizes = open_leveldb(tmp_path, durable=False), []
+    for number in range(5_000_000 // step_bytes):
+        backend.write([(b"k%d" % number, bytes(step_bytes))])
+        backend.collect_garbage()
+        sizes.append(sum(log.stat().st_size for log in tmp_path.glob("*.log")))
+    assert (max(sizes) <= 2 << 20) == is_shortened
+    assert backend.get(b"k0") == bytes(step_bytes)
     backend.close()
