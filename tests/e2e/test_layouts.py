@@ -3,9 +3,14 @@
 import json
 from pathlib import Path
 
+import google_crc32c
 import pytest
 
-from actcd.proto.rpc_pb2 import PutRequest
+from actcd.core.mvcc.backend import MemoryBackend
+from actcd.core.mvcc.hashing import hash_kv
+from actcd.core.mvcc.store import Store
+from actcd.proto.rpc_pb2 import CompactionRequest, HashKVRequest, PutRequest, SnapshotRequest
+from actcd.storage.bbolt.load import import_into
 from tests.e2e import layouts
 from tests.e2e.client import connect
 from tests.e2e.harness import Server, actcd, running
@@ -28,3 +33,16 @@ def test_data_of_earlier_versions_can_be_opened(tmp_path: Path, kept: Path) -> N
         server.start()
         with connect(server.endpoint) as client:
             assert layouts.answers(client) == now
+
+
+@pytest.mark.parametrize("kept", sorted(layouts.FOLDER.glob("*.json")), ids=lambda path: path.stem)
+def test_a_snapshot_has_the_old_and_the_new_records(tmp_path: Path, kept: Path) -> None:
+    server = Server(actcd(), tmp_path)
+    layouts.unpack(json.loads(kept.read_text())["files"], server.data_dir)
+    with running(server), connect(server.endpoint) as client:
+        revision = client.kv.Put(PutRequest(key=b"key2", value=b"now")).header.revision
+        client.kv.Compact(CompactionRequest(revision=revision - 3))
+        (tmp_path / "db").write_bytes(b"".join(each.blob for each in client.maintenance.Snapshot(SnapshotRequest())))
+        expected = client.maintenance.HashKV(HashKVRequest()).hash
+    import_into(tmp_path / "db", copy := MemoryBackend())
+    assert hash_kv(Store.open(copy).view(), 0, google_crc32c.extend).hash == expected
