@@ -177,9 +177,9 @@ def _joined(view: View, parts: list[bytes], kept: RevisionSet, revision: int) ->
     included: list[bytes] = []
     for at in range(0, len(parts), 2):
         main, sub = revision_at(parts[at], 0)
-        if kept.has(main, sub) and not (
-            main == revision and _follows_tombstone(view, key_of(parts[at + 1]), main, sub)
-        ):
+        if not kept.has(main, sub):
+            continue
+        if main != revision or not _follows_tombstone(view, key_of(parts[at + 1]), main, sub):
             included.append(parts[at])
             included.append(parts[at + 1])
     return b"".join(included)

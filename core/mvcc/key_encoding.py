@@ -96,7 +96,7 @@ def record_revision(key: bytes) -> tuple[int, int, bool]:
 def revision_at(data: bytes, at: int) -> tuple[int, int]:
     """Return main and sub revision of a record key without its prefix, which begins at *at*.
 
-    Compiled, this takes a fifth of the time of struct, which creates objects.
+    Compiled, this is faster than struct, which creates objects.
     """
     return _number_at(data, at) << 32 | _number_at(data, at + 4), _number_at(data, at + 13)
 

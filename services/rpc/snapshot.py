@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 CHUNK_SIZE_BYTES = 32 << 10
 """Largest size of the data in one message (etcd's size)."""
 READ_SIZE_BYTES = 1 << 20
-"""Most bytes that are read at once.  A slow client takes twice as much memory."""
+"""Most bytes that are read at once.  At most two such reads wait for a slow client."""
 _BLOB_TAG = b"\x1a"
 
 
@@ -121,7 +121,7 @@ class SnapshotStream:
             chunk = data[start : start + CHUNK_SIZE_BYTES]
             self._left_bytes -= len(chunk)
             others = SnapshotResponse(remaining_bytes=self._left_bytes, version=export.storage_version)
-            # protobuf would copy the chunk three times
+            # protobuf would copy the chunk several times
             messages.append(b"".join((others.SerializeToString(), _BLOB_TAG, varint(len(chunk)), chunk)))
         return messages
 

@@ -41,7 +41,7 @@ _ITEMS_PER_PAGE_MIN: Final = 2
 _BRANCHES_PER_PAGE_MIN: Final = 2
 _SMALL_COUNT: Final = 4096
 _SMALL: Final = [number.to_bytes(4, "little") for number in range(_SMALL_COUNT)]
-"""Encoded numbers. With them, an element takes a third of the time of struct.pack()."""
+"""Encoded numbers. A lookup is faster than struct.pack()."""
 
 
 class Unwritable(BoltError):
