@@ -167,14 +167,10 @@ class LevelDbSnapshot:
             yield from self._scan_back(start, stop)
             return
         while start < stop:
-            some = self._rows_from(start)
-            if not some or some[-1][0] >= stop:
-                for item in some:
-                    if item[0] >= stop:
-                        return
-                    yield item
-                return
+            some = self._rows_between(start, stop)
             yield from some
+            if len(some) < _ROWS_AT_A_TIME:
+                return
             start = some[-1][0] + b"\x00"
 
     def _scan_back(self, start: bytes, stop: bytes) -> Iterator[tuple[bytes, bytes]]:
@@ -185,10 +181,17 @@ class LevelDbSnapshot:
             yield found
             stop = found[0]
 
-    def _rows_from(self, start: bytes) -> list[tuple[bytes, bytes]]:
+    def _rows_between(self, start: bytes, stop: bytes) -> list[tuple[bytes, bytes]]:
+        """Return the first rows of a range. It reads only one beyond *stop*, because many deleted ones may follow."""
+        some: list[Any] = []
         with self._moving:
             self._rows.seek(start)
-            return list(islice(self._rows, _ROWS_AT_A_TIME))
+            for item in islice(self._rows, _ROWS_AT_A_TIME):
+                key: bytes = item[0]
+                if key >= stop:
+                    break
+                some.append(item)
+        return some
 
     def _row_before(self, stop: bytes) -> tuple[bytes, bytes] | None:
         with self._moving:

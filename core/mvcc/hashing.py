@@ -146,9 +146,7 @@ def _hash(view: View, made: HashKv, crc32c: Crc32c, *, keeps_more: bool) -> Gene
 def _latest_puts(view: View, revision: int, last: int) -> Generator[None, None, RevisionSet]:
     """Return the revisions up to *last* of the keys that are live at *revision*."""
     puts = RevisionSet()
-    current = revision == view.reader.revision
-    rows = view.reader.scan_values(CURRENT, after(CURRENT)) if current else _rows_at(view, revision)
-    for count, row in enumerate(rows, 1):
+    for count, row in enumerate(_live_rows(view, revision), 1):
         if row:
             main, sub = revision_of_row(row)
             if main <= last:
@@ -157,6 +155,13 @@ def _latest_puts(view: View, revision: int, last: int) -> Generator[None, None, 
         if count % _ROWS_PER_STEP == 0:
             yield
     return puts
+
+
+def _live_rows(view: View, revision: int) -> Iterator[bytes]:
+    """Return the rows of the keys that are live at *revision*, and empty ones for rows that are skipped."""
+    if revision == view.reader.revision:
+        return view.reader.scan_values(CURRENT, after(CURRENT))
+    return _rows_at(view, revision)
 
 
 def _rows_at(view: View, revision: int) -> Iterator[bytes]:
@@ -186,10 +191,13 @@ def _joined(view: View, parts: list[bytes], kept: RevisionSet, revision: int) ->
 
 
 def _keeps_any(view: View, revision: int) -> Generator[None, None, bool]:
-    for count, (key, row) in enumerate(view.versions_at(b"", FROM_KEY, revision), 1):
+    for count, row in enumerate(_live_rows(view, revision), 1):
         if row:
             main, sub = revision_of_row(row)
-            if main != revision or not _follows_tombstone(view, key, *_completed(view, row, main, sub, revision)):
+            if main != revision:
+                return True
+            key = key_of(view.reader.live_kv(row))
+            if not _follows_tombstone(view, key, *_completed(view, row, main, sub, revision)):
                 return True
         if count % _ROWS_PER_STEP == 0:
             yield
