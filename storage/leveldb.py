@@ -81,9 +81,9 @@ _SLOW_GROWTH_CALLS: Final = 5
 """The log grows slowly if it gains less than this size in this many calls of collect_garbage(), which take a second.
 Smaller tables would slow down a bulk load."""
 _SPARE_BYTES_MIN: Final = 1 << 30
-"""Free space for work that can wait. LevelDB accepts no writes after it has failed to write a table."""
+"""Free space needed to shorten the log, because LevelDB accepts no writes after it has failed to write a table."""
 _ROLL_TIMEOUT_S: Final = 2.0
-"""Maximum time for which a defragmentation waits for pending writes to the last record file, normally 0.1 s."""
+"""Timeout of a defragmentation's wait for pending writes to the last record file. These normally take 0.1 s."""
 
 
 class LevelDbBatch:

@@ -110,7 +110,7 @@ class RecordReader:
     def parts(
         self, start: tuple[int, int], stop: tuple[int, int], absent: Iterator[tuple[int, int]]
     ) -> Iterator[list[bytes]]:
-        """Like scan(), but yield parts (core/mvcc/record_parts.py), without the records at the ascending *absent*."""
+        """Like scan(), but yield parts (core/mvcc/record_parts.py). *absent* yields the places to omit, in order."""
         left_out = _LeftOut(absent)
         for segment, first, last in self._spans(start, stop):
             begin = first
@@ -122,7 +122,7 @@ class RecordReader:
     def part_sizes(
         self, start: tuple[int, int], stop: tuple[int, int], absent: Iterator[tuple[int, int]]
     ) -> Iterator[list[int]]:
-        """Like parts(), but yield the sizes, for which no record is read."""
+        """Yield the sizes of parts(). They are taken from the indexes, without reading a record."""
         left_out = _LeftOut(absent)
         for segment, first, last in self._spans(start, stop):
             for begin in range(first, last, _SIZES_AT_A_TIME):
@@ -159,7 +159,7 @@ class _LeftOut:
         self._main, self._place = next(places, (BEHIND_ALL, 0))
 
     def drop(self, parts: list[T], segment: RecordSegment, begin: int, end: int) -> list[T]:
-        """Return those of the *parts* of the frames between two positions that stay."""
+        """Return the *parts* of the frames between two positions, without those of the omitted records."""
         last: int = segment.keys[end - 1]
         dropped: set[int] = set()
         while (key := self._main - segment.first << 32 | self._place) <= last:
