@@ -47,7 +47,8 @@ def test_a_member_survives_more_connections_than_files(tmp_path: Path) -> None:
             assert server.process is not None
             assert server.process.poll() is None, server.log_tail()
         with connect(server.endpoint) as stubs:
-            stubs.kv.Put(rpc_pb2.PutRequest(key=b"k", value=b"v"), timeout=CALL_TIMEOUT_S)
+            # The member may accept this connection before it has read the end of the others, and then closes it.
+            stubs.kv.Put(rpc_pb2.PutRequest(key=b"k", value=b"v"), timeout=CALL_TIMEOUT_S, wait_for_ready=True)
         assert "Too many open files" not in server.log_path.read_text()
 
 
