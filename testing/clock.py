@@ -1,14 +1,17 @@
 """The clock of nodes in the test process: the machine's time, plus the time that tests have skipped.
 
 Skipped time passes in steps.  The consequences of a step take place before the next one begins.  Therefore leases
-expire one after the other, and no member of a cluster waits longer for another one than in real time.
+expire one after the other, and no member of a cluster waits longer for another one than in real time.  The machine's
+time does not count meanwhile, so the result is the same on a slow machine.
 """
 
 from __future__ import annotations
 
 import asyncio
 import time
+from contextlib import contextmanager
 from math import inf
+from threading import Lock
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from actcd.actors.lease import EXPIRY_CHECK_S
@@ -23,7 +26,7 @@ from actcd.daemon.server import FutureRef, unresolved
 from actcd.override import override
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterator, Sequence
 
     from actcd.actors.messages.lease import LeaseMessage
     from actcd.actors.runtime.address import Address
@@ -66,18 +69,38 @@ class SharedClock(Clock):
         """*between* are the event loops that connect the *nodes*."""
         self._nodes = nodes
         self._between = between
+        self._lock = Lock()
         self._ahead_s = 0.0
+        self._stopped_at_s = inf
+        """The machine's time at which `advance` began."""
 
     @override
     def monotonic_s(self) -> float:
-        return time.monotonic() + self._ahead_s
+        with self._lock:
+            return min(time.monotonic(), self._stopped_at_s) + self._ahead_s
 
     @override
     def wall_s(self) -> float:
-        return time.time() + self._ahead_s
+        with self._lock:
+            return time.time() - max(time.monotonic() - self._stopped_at_s, 0.0) + self._ahead_s
 
     def advance(self, duration_s: float, *, keep_leases: bool) -> None:
         """Let *duration_s* pass, and enough time for the nodes to process expirations."""
+        with self._stopped():
+            self._take_steps(duration_s, keep_leases=keep_leases)
+
+    @contextmanager
+    def _stopped(self) -> Iterator[None]:
+        with self._lock:
+            self._stopped_at_s = time.monotonic()
+        try:
+            yield
+        finally:
+            with self._lock:
+                self._ahead_s -= time.monotonic() - self._stopped_at_s
+                self._stopped_at_s = inf
+
+    def _take_steps(self, duration_s: float, *, keep_leases: bool) -> None:
         running = [each for node in self._nodes if (each := node.running) is not None]
         tick_s = min((each.ticker.period_s for each in running), default=duration_s)
         step_s_max = STEP_S_MAX if keep_leases or len(running) > 1 else inf

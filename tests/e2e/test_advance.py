@@ -61,9 +61,9 @@ def test_advancing_time_waits_for_the_disk(node: Node) -> None:
 
 def test_leases_of_clients_can_be_kept(node: Node) -> None:
     """Clients' own keep-alive timers do not fire while time advances, so the test can have their leases kept."""
-    lend(node, 1, 10)
+    lend(node, 40, 10)
     node.advance("1m", keep_leases=True)
-    assert node.dump().keys() == {"1", "10"}
+    assert node.dump().keys() == {"40", "10"}
     node.advance("1m")
     assert node.dump() == {}
 
