@@ -154,8 +154,8 @@ class BadBytes:
 class BadJson:
     """Generates bodies for the JSON gateway from one seed.
 
-    Two kinds are left out because the releases differ. Whole numbers with a decimal point are accepted by 3.7 and
-    actcd, and rejected by 3.5.1. Two members of one oneof are accepted by 3.5.1 only.
+    Three kinds are left out because the releases differ. Whole numbers with a decimal point, and unknown names of
+    enums, are accepted by 3.7 and actcd, and rejected by 3.5.1. Two members of one oneof are accepted by 3.5.1 only.
     """
 
     def __init__(self, random: Random) -> None:
@@ -172,12 +172,8 @@ class BadJson:
             return text[: random.randint(0, len(text))]
         if way < 0.85:
             at = random.randint(0, len(text))
-            return (
-                text[:at] + random.choice((b",", b"}", b"]", b'"', b"\\", b"\x00", b"x", b":", b"{", b"1")) + text[at:]
-            )
-        return random.choice(
-            (b"", b"[]", b"null", b"1", b'"x"', b"{", b"{{}}", b'{"key":}', b"[" * 2000, b"\xff\xfe", b"tru")
-        )
+            return text[:at] + random.choice(INSERTED) + text[at:]
+        return random.choice(NO_OBJECTS)
 
     def _object(self, descriptor: Descriptor, depth: int) -> Any:
         made: dict[str, Any] = {}
@@ -198,10 +194,12 @@ class BadJson:
         random = self._random
         if random.random() < 0.12:
             odd = random.choice((None, True, 1, -1, 1.5, 1e30, "x", "", [], {}, [1], {"a": 1}, "1", "-5", "é"))
+            if field.enum_type is not None and isinstance(odd, str):
+                return [odd]
             return "5" if odd == "-5" and field.type == FieldDescriptor.TYPE_BYTES else odd
         if field.name in HARMLESS:
             number = random.choice(HARMLESS[field.name])
-            return str(number) if random.random() < 0.5 else number
+            return str(number) if random.random() < 0.5 and field.enum_type is None else number
         if field.enum_type is not None:
             return random.choice((0, 1, 2, 9, -1, *(field.enum_type.values_by_name)))
         if field.type == FieldDescriptor.TYPE_BOOL:
