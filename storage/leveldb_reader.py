@@ -124,16 +124,16 @@ class LevelDbReader:
 class LevelDbSnapshot:
     """Rows and records at one point in time. All reads, on any thread, use the same iterator."""
 
-    def __init__(self, rows: Any, first: int, records: RecordReader, hold: SnapshotHandle) -> None:
+    def __init__(self, rows: Any, log_start: int, records: RecordReader, hold: SnapshotHandle) -> None:
         self._rows = rows
-        self._first = first
+        self.log_start = log_start
         self.records = records
         self._hold = hold
         self._moving = Lock()
 
     def get(self, key: bytes) -> bytes | None:
         """Return the value of *key*, or None."""
-        if key[0] != RECORDS_PREFIX or as_place(key)[0] < self._first:
+        if key[0] != RECORDS_PREFIX or as_place(key)[0] < self.log_start:
             return self._get_row(key)
         return self.records.get(key) if self._get_row(DEAD + key[1:]) is None else None
 
@@ -145,7 +145,7 @@ class LevelDbSnapshot:
 
     def resolve(self, rows: list[bytes]) -> list[bytes]:
         """Return the records that live *rows* refer to."""
-        return resolve(rows, self._first, self.records, self.get)
+        return resolve(rows, self.log_start, self.records, self.get)
 
     def record_parts(self, start: bytes, stop: bytes, ignored: list[bytes]) -> Iterator[list[bytes]]:
         """Yield keys without their prefix and values alternately, several records at a time."""
@@ -158,7 +158,7 @@ class LevelDbSnapshot:
     def scan(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[tuple[bytes, bytes]]:
         """Return keys and values in order."""
         if start[:1] == RECORDS:
-            return scan_records(self, self._first, start, stop, reverse=reverse)
+            return scan_records(self, self.log_start, start, stop, reverse=reverse)
         return self.scan_rows(start, stop, reverse=reverse)
 
     def scan_rows(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[tuple[bytes, bytes]]:
@@ -201,7 +201,7 @@ class LevelDbSnapshot:
     def scan_keys(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[bytes]:
         """Return the keys in order."""
         if start[:1] == RECORDS:
-            return scan_record_keys(self, self._first, start, stop, reverse=reverse)
+            return scan_record_keys(self, self.log_start, start, stop, reverse=reverse)
         return _keys(self.scan_rows(start, stop, reverse=reverse))
 
     def scan_values(self, start: bytes, stop: bytes) -> Iterator[bytes]:

@@ -28,6 +28,10 @@ if TYPE_CHECKING:
 class Reader(Protocol):
     """Read access to a map. Ranges include *start* and exclude *stop*. A reverse scan starts just below *stop*."""
 
+    @property
+    def log_start(self) -> int:
+        """The first main revision after the records of the first layout; 0 if there are none."""
+
     def get(self, key: bytes) -> bytes | None:
         """Return the value of *key*, or None."""
 
@@ -148,6 +152,11 @@ class MemoryReader(Reader):
     def __init__(self, items: SortedDict[bytes, bytes], hold: SnapshotHandle | None = None) -> None:
         self._items = items
         self._hold = hold
+
+    @property
+    @override
+    def log_start(self) -> int:
+        return 0
 
     @override
     def get(self, key: bytes) -> bytes | None:

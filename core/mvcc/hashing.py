@@ -8,33 +8,30 @@ The CRC function is passed in: crc32c(crc so far, data) -> crc.
 from __future__ import annotations
 
 from collections import deque
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.core.mvcc.compaction import NEVER
+from actcd.core.mvcc.kept_revisions import ROWS_PER_STEP, completed, kept_revisions, live_rows
 from actcd.core.mvcc.key_encoding import (
-    CURRENT,
-    FROM_KEY,
     TOMBSTONE,
     Bucket,
-    after,
     history_key,
     history_prefix,
     history_revision,
     record_start,
     revision_at,
 )
-from actcd.core.mvcc.record import key_of, revision_of_row, untagged
-from actcd.core.mvcc.revision_set import RevisionSet
+from actcd.core.mvcc.record import key_of, revision_of_row
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterator
 
+    from actcd.core.mvcc.kept_revisions import KeptRevisions
     from actcd.core.mvcc.view import View
 
     Crc32c = Callable[[int, bytes], int]
 
 COMPACTION_HASHES_MAX = 10
-_ROWS_PER_STEP: Final = 500
 _KEY_BUCKET = "key"
 _NOT_HASHED = frozenset({b"consistent_index", b"term", b"storageVersion"})
 """Keys of bucket meta that may differ between equal members."""
@@ -133,8 +130,8 @@ def _hash(view: View, made: HashKv, crc32c: Crc32c, *, keeps_more: bool) -> Gene
     if made.compact_revision >= 0:
         last = min(made.compact_revision, made.revision)
         keeps_any = keeps_more or (yield from _keeps_any(view, made.revision))
-        kept = yield from _latest_puts(view, made.revision if keeps_any else made.compact_revision, last)
-        for parts in view.revision_parts(kept.first_main(last + 1), last):
+        kept = yield from kept_revisions(view, made.revision if keeps_any else made.compact_revision, last)
+        for parts in view.revision_parts(kept.first_main, last):
             crc = crc32c(crc, _joined(view, parts, kept, made.revision if keeps_any else NEVER))
             yield
     for parts in view.revision_parts(made.compact_revision + 1, made.revision):
@@ -143,41 +140,7 @@ def _hash(view: View, made: HashKv, crc32c: Crc32c, *, keeps_more: bool) -> Gene
     return made._replace(hash=crc)
 
 
-def _latest_puts(view: View, revision: int, last: int) -> Generator[None, None, RevisionSet]:
-    """Return the revisions up to *last* of the keys that are live at *revision*."""
-    puts = RevisionSet()
-    for count, row in enumerate(_live_rows(view, revision), 1):
-        if row:
-            main, sub = revision_of_row(row)
-            if main <= last:
-                main, sub = _completed(view, row, main, sub, revision)
-                puts.add(main, sub)
-        if count % _ROWS_PER_STEP == 0:
-            yield
-    return puts
-
-
-def _live_rows(view: View, revision: int) -> Iterator[bytes]:
-    """Return the rows of the keys that are live at *revision*, and empty ones for rows that are skipped."""
-    if revision == view.reader.revision:
-        return view.reader.scan_values(CURRENT, after(CURRENT))
-    return _rows_at(view, revision)
-
-
-def _rows_at(view: View, revision: int) -> Iterator[bytes]:
-    for _, row in view.versions_at(b"", FROM_KEY, revision):
-        yield row
-
-
-def _completed(view: View, row: bytes, main: int, sub: int, revision: int) -> tuple[int, int]:
-    """Return the revision of a live *row*. The first layout has its sub revision only in the history."""
-    if sub >= 0:
-        return main, sub
-    change = view.last_change(key_of(untagged(row)), revision)
-    return (main, 0) if change is None else (change[0], change[1])
-
-
-def _joined(view: View, parts: list[bytes], kept: RevisionSet, revision: int) -> bytes:
+def _joined(view: View, parts: list[bytes], kept: KeptRevisions, revision: int) -> bytes:
     """Return the *parts* of the *kept* records, except for puts that follow a tombstone at *revision*."""
     included: list[bytes] = []
     for at in range(0, len(parts), 2):
@@ -191,15 +154,15 @@ def _joined(view: View, parts: list[bytes], kept: RevisionSet, revision: int) ->
 
 
 def _keeps_any(view: View, revision: int) -> Generator[None, None, bool]:
-    for count, row in enumerate(_live_rows(view, revision), 1):
+    for count, row in enumerate(live_rows(view, revision), 1):
         if row:
             main, sub = revision_of_row(row)
             if main != revision:
                 return True
             key = key_of(view.reader.live_kv(row))
-            if not _follows_tombstone(view, key, *_completed(view, row, main, sub, revision)):
+            if not _follows_tombstone(view, key, *completed(view, row, main, sub, revision)):
                 return True
-        if count % _ROWS_PER_STEP == 0:
+        if count % ROWS_PER_STEP == 0:
             yield
     return False
 

@@ -31,6 +31,11 @@ class RevisionSet:
             block = self._blocks[number] = bytearray(256)
         block[main & 255] |= 1 << (sub & 7)
 
+    def discard(self, main: int, sub: int) -> None:
+        block = self._blocks.get(_block_number(main, sub))
+        if block is not None:
+            block[main & 255] &= ~(1 << (sub & 7))
+
     def has(self, main: int, sub: int) -> bool:
         block = self._blocks.get(_block_number(main, sub))
         return block is not None and block[main & 255] >> (sub & 7) & 1 == 1

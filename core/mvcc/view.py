@@ -166,9 +166,9 @@ class View:
         """Like revisions(), but return parts (core/mvcc/record_parts.py), from *first* to *last*."""
         return self.reader.record_parts(record_start(first), record_start(last + 1), [])
 
-    def revision_part_sizes(self) -> Iterator[list[int]]:
-        """Return the sizes of all revision_parts(), which is much faster."""
-        return self.reader.record_part_sizes(record_start(0), record_start(_LAST_REVISION + 1), [])
+    def revision_part_sizes(self, first: int = 0, last: int = _LAST_REVISION) -> Iterator[list[int]]:
+        """Return the sizes of revision_parts(), which is much faster."""
+        return self.reader.record_part_sizes(record_start(first), record_start(last + 1), [])
 
     def bucket_get(self, bucket: Bucket, key: bytes) -> bytes | None:
         """Return the value of *key* in *bucket*, or None."""

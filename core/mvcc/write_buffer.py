@@ -42,6 +42,11 @@ class LayeredReader:
         self.revision = revision
         """Revision of the latest change."""
 
+    @property
+    def log_start(self) -> int:
+        """The first main revision after the records of the first layout; 0 if there are none."""
+        return self._committed.log_start
+
     def get(self, key: bytes) -> bytes | None:
         """Return the staged or committed value, or None."""
         for layer in self._layers:

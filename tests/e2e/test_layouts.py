@@ -35,13 +35,15 @@ def test_data_of_earlier_versions_can_be_opened(tmp_path: Path, kept: Path) -> N
             assert layouts.answers(client) == now
 
 
+@pytest.mark.parametrize("back", [0, 3])
 @pytest.mark.parametrize("kept", sorted(layouts.FOLDER.glob("*.json")), ids=lambda path: path.stem)
-def test_a_snapshot_has_the_old_and_the_new_records(tmp_path: Path, kept: Path) -> None:
+def test_a_snapshot_has_the_old_and_the_new_records(tmp_path: Path, kept: Path, back: int) -> None:
     server = Server(actcd(), tmp_path)
     layouts.unpack(json.loads(kept.read_text())["files"], server.data_dir)
     with running(server), connect(server.endpoint) as client:
         revision = client.kv.Put(PutRequest(key=b"key2", value=b"now")).header.revision
-        client.kv.Compact(CompactionRequest(revision=revision - 3))
+        client.kv.Compact(CompactionRequest(revision=revision - back))
+        client.kv.Put(PutRequest(key=b"key3", value=b"now"))
         (tmp_path / "db").write_bytes(b"".join(each.blob for each in client.maintenance.Snapshot(SnapshotRequest())))
         expected = client.maintenance.HashKV(HashKVRequest()).hash
     import_into(tmp_path / "db", copy := MemoryBackend())

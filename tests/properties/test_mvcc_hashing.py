@@ -5,10 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 import google_crc32c
+import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from actcd.cli.data.restore import raise_revision
+from actcd.core.mvcc import hashing, kept_revisions
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.hashing import finish_hash, hash_compaction_steps, hash_kv
 from actcd.core.mvcc.store import Store
@@ -35,6 +37,14 @@ CAME_BACK_AT_ONCE = [
     Step(b"a", deletes_all=False, deletes=False, puts=True),
     Step(b"a", deletes_all=False, deletes=True, puts=True),
 ]
+
+
+@pytest.fixture(autouse=True, scope="module", params=["from_history", "from_live_rows"])
+def way(request):
+    """Members with the same keys may choose different ways to find the kept revisions."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(hashing, "kept_revisions", getattr(kept_revisions, request.param))
+        yield
 
 
 def _run(steps: list[Step]) -> tuple[Store, NaiveHistory]:

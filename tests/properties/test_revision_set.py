@@ -18,3 +18,7 @@ def test_a_set_has_only_the_revisions_that_were_added(first):
         revisions.add(*revision)
     assert {each for each in candidates if revisions.has(*each)} == added
     assert 0 <= min(added)[0] - revisions.first_main(-1) < 256
+    discarded = set(random.sample(candidates, 1000))
+    for revision in discarded:
+        revisions.discard(*revision)
+    assert {each for each in candidates if revisions.has(*each)} == added - discarded
