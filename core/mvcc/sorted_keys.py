@@ -23,7 +23,7 @@ class SortedKeys:
     __slots__ = ("_blocks", "_count", "_counts", "_starts", "_unpacked")
 
     def __init__(self) -> None:
-        self._blocks = [KeyBlock([], b"", 0)]
+        self._blocks = [KeyBlock(bytearray(), b"", 0)]
         """Only the first block may be empty."""
         self._starts = [b""]
         """The lowest key that belongs to each block, whether it is present or not."""
@@ -47,7 +47,9 @@ class SortedKeys:
         if not block.insert(place, key):
             keys = block.unpack()
             keys.insert(place, key)
-            self._replace(at, keys)
+            self._replace(at, pack(keys))
+        elif block.is_full:
+            self._replace(at, block.halves())
         return True
 
     def extend(self, keys: Sequence[bytes]) -> None:
@@ -55,7 +57,7 @@ class SortedKeys:
         if keys:
             self._count += len(keys)
             self._starts.append(keys[0])
-            self._replace(len(self._blocks), list(keys))
+            self._replace(len(self._blocks), pack(list(keys)))
 
     def remove(self, key: bytes) -> None:
         """Remove *key*, which must be present."""
@@ -104,9 +106,8 @@ class SortedKeys:
         if self._unpacked:
             self._unpacked.pop(self._blocks[at], None)
 
-    def _replace(self, at: int, keys: list[bytes]) -> None:
-        """Replace a block by one or more with *keys*. The first one keeps its start."""
-        packed = pack(keys)
-        self._blocks[at : at + 1] = [block for block, _ in packed]
-        self._counts[at : at + 1] = [len(part) for _, part in packed]
-        self._starts[at + 1 : at + 1] = [part[0] for _, part in packed[1:]]
+    def _replace(self, at: int, blocks: list[KeyBlock]) -> None:
+        """Replace a block by one or more. The first one keeps its start."""
+        self._blocks[at : at + 1] = blocks
+        self._counts[at : at + 1] = [block.count for block in blocks]
+        self._starts[at + 1 : at + 1] = [block.key_at(0) for block in blocks[1:]]

@@ -4,6 +4,7 @@ from random import Random
 
 import pytest
 
+from actcd.core.mvcc.key_block import pack
 from actcd.core.mvcc.sorted_keys import SortedKeys
 
 SHAPES = {
@@ -34,3 +35,15 @@ def test_ranges_are_those_of_a_sorted_set(shape):
             model.difference_update(inside)
         assert len(keys) == keys.count(b"", None) == len(model)
         assert keys.first(b"", len(model) + 1) == sorted(model)
+
+
+@pytest.mark.parametrize("shape", ["short", "zeros and prefixes", "paths"])
+def test_halves_are_as_small_as_packed_blocks(shape):
+    random = Random(1)
+    keys = sorted({SHAPES[shape](random) for _ in range(3000)})
+    for start in range(0, len(keys) - 200, 17):
+        some = keys[start : start + random.randrange(2, 200)]
+        halves = pack(some)[0].halves()
+        packed = pack(some[: len(some) // 2]) + pack(some[len(some) // 2 :])
+        assert [key for half in halves for key in half.unpack()] == some
+        assert [half._slots for half in halves] == [block._slots for block in packed]
