@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import Callable, Mapping
+from statistics import median
 from typing import Final
 
 from actcd.proto import rpc_pb2
@@ -15,6 +16,10 @@ KEYS_COUNT: Final = 500_000
 PREFIX: Final = b"history/"
 PREFIX_END: Final = b"history0"
 TIMEOUT_S: Final = 300.0
+OBJECTS_COUNT: Final = 100_000
+OBJECT: Final = bytes(range(256)) * 12
+"""As large as a small pod of Kubernetes."""
+SNAPSHOTS_COUNT: Final = 3
 
 CHANGES: Final = f"{2 * KEYS_COUNT:,} changes"
 UNITS: Final[Mapping[str, str]] = {
@@ -24,7 +29,9 @@ UNITS: Final[Mapping[str, str]] = {
     f"compaction of {CHANGES}": "s",
     f"range of {RANGE_KEYS_COUNT} of {KEYS_COUNT:,} keys after that, 1 client": "/s",
     f"hash of {KEYS_COUNT:,} compacted keys": "s",
+    f"snapshot of {KEYS_COUNT:,} compacted keys": "s",
     f"hash of {KEYS_COUNT:,} compacted keys that have all changed since": "s",
+    f"snapshot of {OBJECTS_COUNT:,} values of 3 KiB": "s",
 }
 
 
@@ -42,19 +49,30 @@ def _measure(bench: Bench) -> Mapping[str, float]:
         figures = [
             _timed(lambda: _catch_up(client)),
             _hash_s(client),
-            _timed(lambda: sum(1 for _ in client.maintenance.Snapshot(rpc_pb2.SnapshotRequest(), timeout=TIMEOUT_S))),
+            _snapshot_s(client),
             _timed(lambda: client.kv.Compact(compaction, timeout=TIMEOUT_S)),
             Bench(server, bench.seconds, bench.directory).drive("KV/Range", last_keys, 1).requests_per_s,
         ]
         client.kv.Put(PUT, timeout=TIMEOUT_S)  # the hash at the compact revision is cached
-        figures.append(_hash_s(client))
+        figures += [_hash_s(client), _snapshot_s(client)]
         load.fill_at_random(server.endpoint, PREFIX, KEYS_COUNT)
         figures.append(_hash_s(client))
+    server = Server(bench.server.program, bench.directory / "objects")
+    with running(server), connect(server.endpoint) as client:
+        load.fill_at_random(server.endpoint, PREFIX, OBJECTS_COUNT, OBJECT)
+        figures.append(_snapshot_s(client))
     return dict(zip(UNITS, figures, strict=True))
 
 
 def _hash_s(client: Stubs) -> float:
     return _timed(lambda: client.maintenance.HashKV(rpc_pb2.HashKVRequest(), timeout=TIMEOUT_S))
+
+
+def _snapshot_s(client: Stubs) -> float:
+    def receive() -> int:
+        return sum(1 for _ in client.maintenance.Snapshot(rpc_pb2.SnapshotRequest(), timeout=TIMEOUT_S))
+
+    return median(_timed(receive) for _ in range(SNAPSHOTS_COUNT))
 
 
 def _catch_up(client: Stubs) -> None:

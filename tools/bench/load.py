@@ -21,11 +21,11 @@ def key(prefix: bytes, number: int) -> bytes:
     return prefix + b"%08d" % number
 
 
-def _txns(prefix: bytes, count: int, *, shuffled: bool = False) -> Iterator[rpc_pb2.TxnRequest]:
+def _txns(prefix: bytes, count: int, *, shuffled: bool = False, value: bytes = VALUE) -> Iterator[rpc_pb2.TxnRequest]:
     step = _STEP if shuffled else 1  # both have no common factor with the count, so that every key comes once
     for first in range(0, count, PUTS_PER_TXN):
         numbers = range(first, min(first + PUTS_PER_TXN, count))
-        puts = [rpc_pb2.PutRequest(key=key(prefix, number * step % count), value=VALUE) for number in numbers]
+        puts = [rpc_pb2.PutRequest(key=key(prefix, number * step % count), value=value) for number in numbers]
         yield rpc_pb2.TxnRequest(success=[rpc_pb2.RequestOp(request_put=put) for put in puts])
 
 
@@ -55,10 +55,10 @@ def fill(endpoint: str, prefix: bytes, count: int) -> float:
     return took_s
 
 
-def fill_at_random(endpoint: str, prefix: bytes, count: int) -> float:
+def fill_at_random(endpoint: str, prefix: bytes, count: int, value: bytes = VALUE) -> float:
     """Put *count* keys in an order that looks random; return how long that took, in seconds."""
     started_s = time.monotonic()
-    asyncio.run(_send(endpoint, _txns(prefix, count, shuffled=True)))
+    asyncio.run(_send(endpoint, _txns(prefix, count, shuffled=True, value=value)))
     return time.monotonic() - started_s
 
 
