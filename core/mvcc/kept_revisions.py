@@ -50,8 +50,13 @@ def _history_is_cheaper(view: View, revision: int, last: int) -> Generator[None,
         return False
     changes_count = yield from _count(view, last + 1, revision)
     lookups_count = yield from _count(view, revision + 1, view.reader.revision)
-    older_count = yield from _count(view, 0, last)
-    return changes_count + _ROWS_PER_LOOKUP * lookups_count < older_count * 3 // 4
+    cost = (changes_count + _ROWS_PER_LOOKUP * lookups_count) * 4 // 3  # the history also leaves more records to read
+    for sizes in view.revision_part_sizes(0, last):
+        cost -= len(sizes) // 2
+        if cost < 0:
+            return True
+        yield
+    return False
 
 
 def _count(view: View, first: int, last: int) -> Generator[None, None, int]:
