@@ -31,7 +31,7 @@ CAUGHT_BY = {
     "live-keys-last": 11,
     "read-without-quorum": 19,
     "refuse-nothing": 2,
-    "revive-deleted-keys": 2,
+    "revive-deleted-keys": 3,
 }
 """The seed that is tried first, for bugs that not every seed detects.  Changes of the code change the effect of a seed;
 the test then warns with the new one."""
