@@ -257,14 +257,8 @@ def _with_values(rows: LevelDbReader | LevelDbSnapshot, keys: Iterator[bytes]) -
 
 def _scan_log(rows: LevelDbReader | LevelDbSnapshot, start: bytes, stop: bytes) -> Iterator[list[tuple[bytes, bytes]]]:
     """Yield lists of the log's records that are not marked as deleted."""
-    marks = rows.scan_rows(DEAD + start[1:], _dead_stop(stop))
-    mark = next(marks, None)
-    for items in rows.records.scan(as_place(start), as_place(stop)):
-        last, dead = DEAD + items[-1][0][1:], set[bytes]()
-        while mark is not None and mark[0] <= last:
-            dead.add(RECORDS + mark[0][1:])
-            mark = next(marks, None)
-        yield [item for item in items if item[0] not in dead] if dead else items
+    absent = _absent(rows, start, stop, [])
+    yield from rows.records.scan(as_place(start), as_place(stop), absent)
 
 
 def scan_record_keys(
@@ -314,8 +308,8 @@ def _absent(
     rows: LevelDbReader | LevelDbSnapshot, start: bytes, stop: bytes, ignored: list[bytes]
 ) -> Iterator[tuple[int, int]]:
     """Return the places of the records that are marked as deleted, or *ignored*, in order."""
-    marks = _keys(rows.scan_rows(DEAD + start[1:], _dead_stop(stop)))
-    return iter(merge(map(place_of_key, marks), map(place_of_key, ignored)))
+    marked = map(place_of_key, _keys(rows.scan_rows(DEAD + start[1:], _dead_stop(stop))))
+    return iter(merge(marked, map(place_of_key, ignored))) if ignored else marked
 
 
 def _dead_stop(stop: bytes) -> bytes:

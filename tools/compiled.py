@@ -53,7 +53,7 @@ MODULES: Final = {
     "services/rpc": "kv watch",
     "storage": "leveldb leveldb_reader",
     "storage/bbolt": "builder",
-    "storage/records": "cache cleaning frame log places reader segment",
+    "storage/records": "cache cleaning frame log omitted places reader segment",
     "wal": "codec log record segment write_scheduler",
 }
 """Modules that every write, read and event passes through.  actors/runtime/actor is missing, because interpreted actors

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from actcd.storage.pace import Pace
-from actcd.storage.records.places import BEHIND_ALL
+from actcd.storage.records.omitted import Omitted
 from actcd.storage.records.segment import READ_SIZE_BYTES_MAX, SEGMENT_SIZE_BYTES, SPAN_MAX, RecordSegment, segment_path
 from actcd.wal.datasync import sync_path
 
@@ -65,7 +65,7 @@ def rewrite(log: RecordLog, run: Sequence[RecordSegment], dead: Iterator[tuple[i
 
     *dead* yields main revision and place of the deleted records, in ascending order.
     """
-    number, first, deleted = log.next_number(), run[0].first, _Deleted(dead)
+    number, first, deleted = log.next_number(), run[0].first, Omitted(dead)
     try:
         made = RecordSegment.create(log.folder, number, first)
         for segment in run:
@@ -80,28 +80,13 @@ def rewrite(log: RecordLog, run: Sequence[RecordSegment], dead: Iterator[tuple[i
     return made
 
 
-class _Deleted:
-    """A sorted stream of deleted records, which is queried in the same order."""
-
-    def __init__(self, dead: Iterator[tuple[int, int]]) -> None:
-        self._dead = dead
-        self._main = self._place = -1
-
-    def has(self, main: int, place: int) -> bool:
-        while self._main < main or (self._main == main and self._place < place):
-            self._main, self._place = next(self._dead, (BEHIND_ALL, 0))
-        return self._main == main and self._place == place
-
-
-def _copy_live(source: RecordSegment, target: RecordSegment, deleted: _Deleted, *, durable: bool) -> None:
+def _copy_live(source: RecordSegment, target: RecordSegment, deleted: Omitted, *, durable: bool) -> None:
     """Append the live frames of *source* to *target*."""
-    pace, keys, count = Pace(), source.keys, len(source)
+    pace, count = Pace(), len(source)
     begin = 0
     while begin < count:
         end = source.position_after(begin, READ_SIZE_BYTES_MAX, min(count, begin + _POSITIONS_BETWEEN_RESTS))
-        live = [
-            at for at in range(begin, end) if not deleted.has(source.first + (keys[at] >> 32), keys[at] & 0xFFFFFFFF)
-        ]
+        live = deleted.drop(list(range(begin, end)), source, begin, end)
         if live:
             before = target.end
             target.copy_from(source, live)

@@ -4,19 +4,18 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from struct import Struct
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.record import POINTER_SIZE_BYTES, RECORD_TAG
 from actcd.storage.records.frame import CHECKSUM_SIZE_BYTES, decode_frames
-from actcd.storage.records.places import BEHIND_ALL, KEY_SIZE_BYTES, key_of_place, place_of_key
+from actcd.storage.records.omitted import Omitted
+from actcd.storage.records.places import KEY_SIZE_BYTES, key_of_place, place_of_key
 from actcd.storage.records.segment import READ_SIZE_BYTES_MAX, DamagedRecord, RecordSegment
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from actcd.storage.records.cache import RecordCache
-
-T = TypeVar("T")
 
 _pack_row: Final = Struct("<x18sIII").pack
 _HINTED_FILE: Final = 19
@@ -93,10 +92,19 @@ class RecordReader:
             return None, 0, 0
         return segment, segment.start_of(position), segment.start_of(position + 1)
 
-    def scan(self, start: tuple[int, int], stop: tuple[int, int]) -> Iterator[list[tuple[bytes, bytes]]]:
-        """Yield lists of keys and KeyValues between (main, place) *start* and *stop*. Raises DamagedRecord."""
-        for segment, begin, end in self._spans(start, stop):
-            yield from segment.scan(begin, end)
+    def scan(
+        self, start: tuple[int, int], stop: tuple[int, int], absent: Iterator[tuple[int, int]]
+    ) -> Iterator[list[tuple[bytes, bytes]]]:
+        """Yield lists of keys and KeyValues between (main, place) *start* and *stop*. Raises DamagedRecord.
+
+        *absent* yields the places to omit, in order.
+        """
+        omitted = Omitted(absent)
+        for segment, first, last in self._spans(start, stop):
+            begin = first
+            for items in segment.scan(first, last):
+                yield omitted.drop(items, segment, begin, begin + len(items))
+                begin += len(items)
 
     def scan_keys(self, start: tuple[int, int], stop: tuple[int, int], *, reverse: bool = False) -> Iterator[bytes]:
         """Yield only the keys, which are in memory or in an index."""
@@ -110,24 +118,24 @@ class RecordReader:
     def parts(
         self, start: tuple[int, int], stop: tuple[int, int], absent: Iterator[tuple[int, int]]
     ) -> Iterator[list[bytes]]:
-        """Like scan(), but yield parts (core/mvcc/record_parts.py). *absent* yields the places to omit, in order."""
-        left_out = _LeftOut(absent)
+        """Like scan(), but yield parts (core/mvcc/record_parts.py)."""
+        omitted = Omitted(absent)
         for segment, first, last in self._spans(start, stop):
             begin = first
             while begin < last:
                 end = segment.position_after(begin, READ_SIZE_BYTES_MAX, last)
-                yield left_out.drop(segment.parts(begin, end), segment, begin, end)
+                yield omitted.drop(segment.parts(begin, end), segment, begin, end)
                 begin = end
 
     def part_sizes(
         self, start: tuple[int, int], stop: tuple[int, int], absent: Iterator[tuple[int, int]]
     ) -> Iterator[list[int]]:
         """Yield the sizes of parts(). They are taken from the indexes, without reading a record."""
-        left_out = _LeftOut(absent)
+        omitted = Omitted(absent)
         for segment, first, last in self._spans(start, stop):
             for begin in range(first, last, _SIZES_AT_A_TIME):
                 end = min(begin + _SIZES_AT_A_TIME, last)
-                yield left_out.drop(segment.part_sizes(begin, end), segment, begin, end)
+                yield omitted.drop(segment.part_sizes(begin, end), segment, begin, end)
 
     def _spans(self, start: tuple[int, int], stop: tuple[int, int]) -> list[tuple[RecordSegment, int, int]]:
         """Return the files with records between *start* and *stop*, and the positions of these records."""
@@ -149,30 +157,6 @@ class RecordReader:
         """Return the file that contains the records of revision *main*, or None."""
         at = bisect_right(self._firsts, main)
         return self.segments[at - 1] if at else None
-
-
-class _LeftOut:
-    """Records that a scan leaves out, given as ascending (main, place)."""
-
-    def __init__(self, places: Iterator[tuple[int, int]]) -> None:
-        self._places = places
-        self._main, self._place = next(places, (BEHIND_ALL, 0))
-
-    def drop(self, parts: list[T], segment: RecordSegment, begin: int, end: int) -> list[T]:
-        """Return the *parts* of the frames between two positions, without those of the omitted records."""
-        last: int = segment.keys[end - 1]
-        dropped: set[int] = set()
-        while (key := self._main - segment.first << 32 | self._place) <= last:
-            dropped.add(key)
-            self._main, self._place = next(self._places, (BEHIND_ALL, 0))
-        if not dropped:
-            return parts
-        kept: list[T] = []
-        for number, key in enumerate(segment.keys[begin:end].tolist()):
-            if key not in dropped:
-                kept.append(parts[2 * number])
-                kept.append(parts[2 * number + 1])
-        return kept
 
 
 def _number_at(row: bytes, at: int) -> int:
