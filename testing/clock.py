@@ -1,8 +1,8 @@
 """The clock of nodes in the test process: the machine's time, plus the time that tests have skipped.
 
-Skipped time passes in steps.  The consequences of a step take place before the next one begins.  Therefore leases
-expire one after the other, and no member of a cluster waits longer for another one than in real time.  The machine's
-time does not count meanwhile, so the result is the same on a slow machine.
+advance() moves the clock in steps, and waits after each until the nodes are idle.  So leases expire in order, and
+members get their heartbeats in time.  Real time is not counted during advance(), so a slow machine gives the same
+result.
 """
 
 from __future__ import annotations

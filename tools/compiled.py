@@ -73,7 +73,7 @@ UNITS: Final = 4
 megabytes of memory."""
 
 ENTRY: Final = "PyMODINIT_FUNC PyInit_{0}(void) {{ extern PyObject *CPyInit_{0}(void); return CPyInit_{0}(); }}\n"
-"""Entry point by which Python's import system finds a module in the library."""
+"""C template of a module's PyInit function, which Python calls to import the module from the library."""
 
 
 def sources() -> list[str]:

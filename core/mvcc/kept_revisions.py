@@ -23,7 +23,7 @@ _ROWS_PER_LOOKUP: Final = 10
 
 
 class KeptRevisions:
-    """Tells for the revision of a stored record whether it is kept."""
+    """The revisions of the stored records that a hash includes."""
 
     __slots__ = ("_are_kept", "_named", "first_main")
 

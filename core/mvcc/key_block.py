@@ -80,7 +80,7 @@ class KeyBlock:
         return [self._key(slots, at) for at in range(0, len(slots), self._slot_size)]
 
     def halves(self) -> list[KeyBlock]:
-        """Return smaller blocks with the same keys, of which there are at least two."""
+        """Split the keys in the middle, and return new blocks for both halves. Needs at least two keys."""
         middle = self.count // 2
         return self._part(0, middle) + self._part(middle, self.count)
 
@@ -102,7 +102,7 @@ class KeyBlock:
 
 
 def pack(keys: list[bytes]) -> list[KeyBlock]:
-    """Return blocks for the sorted *keys*, of which there is at least one."""
+    """Pack sorted *keys* into one or more blocks. The list must not be empty."""
     prefix = _common_prefix(keys[0], keys[-1])
     width = max([len(key) for key in keys]) - len(prefix)
     if len(keys) * (width + _NUMBER_SIZE_BYTES) <= BLOCK_BYTES_MAX:

@@ -88,7 +88,7 @@ class SortedKeys:
         return found
 
     def _find(self, key: bytes) -> tuple[int, int, bool]:
-        """Return the number of the block to which *key* belongs, its place there, and whether it is present."""
+        """Return the index of the block for *key*, the key's position in that block, and whether it is present."""
         at = bisect_right(self._starts, key) - 1
         place, found = self._blocks[at].find(key)
         return at, place, found

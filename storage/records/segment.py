@@ -48,7 +48,7 @@ _LOW_BYTE: Final = array("Q", [1]).tobytes().index(1)
 
 
 class DamagedRecord(Exception):
-    """A record on disk is not the one that was written. The text names the file and tells the operator what to do."""
+    """A record on disk is corrupt or missing. The message says how the operator can recover."""
 
     def __init__(self, damage: str) -> None:
         super().__init__(f"{damage}. Remove this member from the cluster and add it again, or restore a snapshot")
