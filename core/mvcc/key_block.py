@@ -1,17 +1,21 @@
-"""Neighbouring keys, sorted and packed into one buffer.
+"""A block: neighbouring keys, sorted and packed into one bytes object.
 
-The common prefix is stored once. The rest of each key has a slot of fixed size: its bytes, zeros, and a number that
-falls with the count of these zeros. Slots sort like their keys. A key needs no object of its own, so it takes a
-fraction of the memory, a search reads few cache lines, and the garbage collector does not visit it.
+    size of the prefix (4 bytes), size of a slot (2), the keys' common prefix, a slot for each key
+
+A slot has the rest of its key, zeros, and a number that falls with the count of these zeros. Slots sort like their
+keys. A key needs no object of its own, so it takes a fraction of the memory, and a search reads few cache lines.
 """
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, NewType
 
-BLOCK_BYTES_MAX: Final = 8 << 10
-"""Size limit of a block with several keys. Each change moves half of a block, but finding it takes longer if there are
-more."""
+Block = NewType("Block", bytes)
+
+KEYS_MAX: Final = 128
+SLOTS_BYTES_MAX: Final = 4 << 10
+"""Limits of a block. Each change copies the block, but small blocks take more memory for each key."""
+_HEADER_SIZE_BYTES: Final = 6
 _NUMBER_SIZE_BYTES: Final = 2
 _UNPADDED: Final = 0xFFFE
 """The number of a slot without zeros."""
@@ -22,93 +26,116 @@ def _padding(size: int) -> bytes:
     return bytes(size) + (_UNPADDED - size).to_bytes(_NUMBER_SIZE_BYTES, "big")
 
 
+def _block(prefix: bytes, slot_size: int, slots: bytes) -> Block:
+    return Block(b"%b%b%b%b" % (len(prefix).to_bytes(4, "big"), slot_size.to_bytes(2, "big"), prefix, slots))
+
+
 _PADDINGS: Final = [_padding(size) for size in range(128)]
+EMPTY: Final = _block(b"", _NUMBER_SIZE_BYTES, b"")
 
 
-class KeyBlock:
-    """Create it with pack()."""
-
-    __slots__ = ("_prefix", "_slot_size", "_slots", "_width")
-
-    def __init__(self, slots: bytearray, prefix: bytes, width: int) -> None:
-        self._slots = slots
-        self._prefix = prefix
-        self._width = width
-        self._slot_size = width + _NUMBER_SIZE_BYTES
-
-    @property
-    def count(self) -> int:
-        return len(self._slots) // self._slot_size
-
-    @property
-    def is_full(self) -> bool:
-        return len(self._slots) >= BLOCK_BYTES_MAX
-
-    def key_at(self, place: int) -> bytes:
-        offset = place * self._slot_size
-        return self._key(bytes(self._slots[offset : offset + self._slot_size]), 0)
-
-    def find(self, key: bytes) -> tuple[int, bool]:
-        """Return the number of lower keys, and whether *key* is present."""
-        slots, size = bytes(self._slots), self._slot_size  # one copy is faster than slices of a bytearray
-        low, high = 0, len(slots) // size
-        if not key.startswith(self._prefix):
-            return (low if key < self._prefix else high), False
-        slot = _slot(key, len(self._prefix), self._width)
-        while low < high:
-            middle = (low + high) >> 1
-            if slots[middle * size : (middle + 1) * size] < slot:
-                low = middle + 1
-            else:
-                high = middle
-        return low, slots[low * size : (low + 1) * size] == slot
-
-    def insert(self, place: int, key: bytes) -> bool:
-        """Insert *key* at *place*. Return False if the slots have no form for it."""
-        prefix, offset = self._prefix, place * self._slot_size
-        if len(key) > len(prefix) + self._width or not key.startswith(prefix):
-            return False
-        self._slots[offset:offset] = _slot(key, len(prefix), self._width)
-        return True
-
-    def delete(self, place: int) -> None:
-        offset = place * self._slot_size
-        del self._slots[offset : offset + self._slot_size]
-
-    def unpack(self) -> list[bytes]:
-        slots = bytes(self._slots)
-        return [self._key(slots, at) for at in range(0, len(slots), self._slot_size)]
-
-    def halves(self) -> list[KeyBlock]:
-        """Split the keys in the middle, and return new blocks for both halves. Needs at least two keys."""
-        middle = self.count // 2
-        return self._part(0, middle) + self._part(middle, self.count)
-
-    def _part(self, first: int, end: int) -> list[KeyBlock]:
-        """Return the keys between two places in the narrowest slots. Unpacking them would take ten times as long."""
-        size = self._slot_size
-        slots = self._slots[first * size : end * size]
-        if _UNPADDED & 0xFF not in slots[size - 1 :: size]:  # the longest keys are elsewhere
-            return pack(self.unpack()[first:end])
-        prefix = _common_prefix(self.key_at(first), self.key_at(end - 1))
-        for _ in range(len(prefix) - len(self._prefix)):
-            del slots[::size]
-            size -= 1
-        return [KeyBlock(slots, prefix, size - _NUMBER_SIZE_BYTES)]
-
-    def _key(self, slots: bytes, at: int) -> bytes:
-        end = at + self._width
-        return self._prefix + slots[at : end - _UNPADDED + (slots[end] << 8 | slots[end + 1])]
-
-
-def pack(keys: list[bytes]) -> list[KeyBlock]:
+def pack(keys: list[bytes]) -> list[Block]:
     """Pack sorted *keys* into one or more blocks. The list must not be empty."""
     prefix = _common_prefix(keys[0], keys[-1])
-    width = max([len(key) for key in keys]) - len(prefix)
-    if len(keys) * (width + _NUMBER_SIZE_BYTES) <= BLOCK_BYTES_MAX:
-        return [KeyBlock(bytearray(b"".join([_slot(key, len(prefix), width) for key in keys])), prefix, width)]
+    size = max([len(key) for key in keys]) - len(prefix) + _NUMBER_SIZE_BYTES
+    if len(keys) <= KEYS_MAX and len(keys) * size <= SLOTS_BYTES_MAX:
+        return [_block(prefix, size, b"".join([_slot(key, len(prefix), size) for key in keys]))]
     half = len(keys) // 2
     return pack(keys[:half]) + pack(keys[half:])
+
+
+def unpack(block: Block) -> list[bytes]:
+    start, size = _slots_start(block), _slot_size(block)
+    prefix = block[_HEADER_SIZE_BYTES:start]
+    return [prefix + _rest(block, at, size) for at in range(start, len(block), size)]
+
+
+def count_of(block: Block) -> int:
+    return (len(block) - _slots_start(block)) // _slot_size(block)
+
+
+def key_at(block: Block, place: int) -> bytes:
+    start, size = _slots_start(block), _slot_size(block)
+    return block[_HEADER_SIZE_BYTES:start] + _rest(block, start + place * size, size)
+
+
+def find(block: Block, key: bytes) -> tuple[int, bool]:
+    """Return the number of lower keys, and whether *key* is present."""
+    start, size = _slots_start(block), _slot_size(block)
+    low, high = 0, (len(block) - start) // size
+    prefix = block[_HEADER_SIZE_BYTES:start]
+    if not key.startswith(prefix):
+        return (low if key < prefix else high), False
+    slot = _slot(key, len(prefix), size)
+    while low < high:
+        middle = (low + high) >> 1
+        at, same = start + middle * size, 0
+        while block[at + same] == slot[same]:  # compiled, this is faster than a slice
+            same += 1
+            if same == size:
+                return middle, True
+        if block[at + same] < slot[same]:
+            low = middle + 1
+        else:
+            high = middle
+    return low, False
+
+
+def with_key(block: Block, place: int, key: bytes) -> list[Block]:
+    """Return one or more blocks with the keys of *block*, and with *key* at *place*."""
+    start, size = _slots_start(block), _slot_size(block)
+    prefix = block[_HEADER_SIZE_BYTES:start]
+    if len(key) > len(prefix) + size - _NUMBER_SIZE_BYTES or not key.startswith(prefix):
+        keys = unpack(block)
+        keys.insert(place, key)
+        return pack(keys)
+    at = start + place * size
+    grown = Block(b"%b%b%b" % (block[:at], _slot(key, len(prefix), size), block[at:]))
+    return [grown] if len(grown) - start <= min(KEYS_MAX * size, SLOTS_BYTES_MAX) else halves(grown)
+
+
+def without_key(block: Block, place: int) -> Block:
+    at = _slots_start(block) + place * _slot_size(block)
+    return Block(block[:at] + block[at + _slot_size(block) :])
+
+
+def separator(lower: Block, upper: Block) -> bytes:
+    """Return the shortest key that is above all keys of *lower*, and above none of *upper*. Neither may be empty."""
+    first = key_at(upper, 0)
+    return first[: len(_common_prefix(key_at(lower, count_of(lower) - 1), first)) + 1]
+
+
+def halves(block: Block) -> list[Block]:
+    """Split the keys in the middle, and return blocks for both halves. Needs at least two keys."""
+    count = count_of(block)
+    return _part(block, 0, count // 2) + _part(block, count // 2, count)
+
+
+def _part(block: Block, first: int, end: int) -> list[Block]:
+    """Return the keys between two places in the narrowest slots. Unpacking them would take ten times as long."""
+    start, size = _slots_start(block), _slot_size(block)
+    slots = bytearray(block[start + first * size : start + end * size])
+    if _UNPADDED & 0xFF not in slots[size - 1 :: size]:  # the longest keys are elsewhere
+        return pack(unpack(block)[first:end])
+    prefix = _common_prefix(key_at(block, first), key_at(block, end - 1))
+    for _ in range(_HEADER_SIZE_BYTES + len(prefix) - start):
+        del slots[::size]
+        size -= 1
+    return [_block(prefix, size, bytes(slots))]
+
+
+def _slots_start(block: Block) -> int:
+    return _HEADER_SIZE_BYTES + (block[0] << 24 | block[1] << 16 | block[2] << 8 | block[3])
+
+
+def _slot_size(block: Block) -> int:
+    return block[4] << 8 | block[5]
+
+
+def _rest(block: Block, at: int, size: int) -> bytes:
+    """Return the key in the slot at the offset *at*, without the prefix."""
+    end = at + size - _NUMBER_SIZE_BYTES
+    return block[at : end - _UNPADDED + (block[end] << 8 | block[end + 1])]
 
 
 def _common_prefix(first: bytes, last: bytes) -> bytes:
@@ -118,9 +145,10 @@ def _common_prefix(first: bytes, last: bytes) -> bytes:
     return first[:size]
 
 
-def _slot(key: bytes, start: int, width: int) -> bytes:
+def _slot(key: bytes, start: int, size: int) -> bytes:
     """Return the slot of key[start:]. If that is too long, the result sorts correctly, and equals no slot."""
-    missing = start + width - len(key)
+    end = start + size - _NUMBER_SIZE_BYTES
+    missing = end - len(key)
     if missing < 0:
-        return key[start : start + width] + _TOO_LONG
+        return key[start:end] + _TOO_LONG
     return key[start:] + (_PADDINGS[missing] if missing < len(_PADDINGS) else _padding(missing))

@@ -1,10 +1,11 @@
 """SortedKeys against a plain set."""
 
+from bisect import bisect_left
 from random import Random
 
 import pytest
 
-from actcd.core.mvcc.key_block import pack
+from actcd.core.mvcc.key_block import KEYS_MAX, halves, pack, unpack
 from actcd.core.mvcc.sorted_keys import SortedKeys
 
 SHAPES = {
@@ -41,9 +42,44 @@ def test_ranges_are_those_of_a_sorted_set(shape):
 def test_halves_are_as_small_as_packed_blocks(shape):
     random = Random(1)
     keys = sorted({SHAPES[shape](random) for _ in range(3000)})
-    for start in range(0, len(keys) - 200, 17):
-        some = keys[start : start + random.randrange(2, 200)]
-        halves = pack(some)[0].halves()
-        packed = pack(some[: len(some) // 2]) + pack(some[len(some) // 2 :])
-        assert [key for half in halves for key in half.unpack()] == some
-        assert [half._slots for half in halves] == [block._slots for block in packed]
+    for start in range(0, len(keys) - KEYS_MAX, 17):
+        some = keys[start : start + random.randrange(2, KEYS_MAX + 1)]
+        (block,) = pack(some)
+        assert halves(block) == pack(some[: len(some) // 2]) + pack(some[len(some) // 2 :])
+        assert [key for half in halves(block) for key in unpack(half)] == some
+
+
+@pytest.mark.parametrize("order", ["ascending", "descending", "random", "in steps"])
+def test_keys_on_many_shelves_are_counted_listed_and_removed(order):
+    random, keys = Random(1), SortedKeys()
+    model = sorted({b"/jobs/%d" % random.getrandbits(random.randrange(12, 40)) for _ in range(60_000)})
+    if order == "in steps":
+        for start in range(0, len(model), 997):
+            keys.extend(model[start : start + 997])
+    else:
+        for key in {"ascending": model, "descending": model[::-1], "random": random.sample(model, len(model))}[order]:
+            assert keys.add(key)
+    assert len(keys._shelves) > 3
+    while model:
+        assert keys.first(b"", len(model) + 1) == model
+        for start, stop in [sorted(b"/jobs/%d" % random.randrange(1000) for _ in range(2)) for _ in range(50)]:
+            first = bisect_left(model, start)
+            assert keys.count(start, stop) == bisect_left(model, stop) - first
+            assert keys.count(start, None) == len(model) - first
+            assert keys.first(start, 300) == model[first : first + 300]
+        first = random.randrange(len(model))
+        removed = model[first : first + 25_000]
+        for key in removed:
+            keys.remove(key)
+        del model[first : first + 25_000]
+        for key in removed[::50]:  # where shelves and blocks were removed
+            assert keys.add(key)
+        for key in removed[::50]:
+            keys.remove(key)
+    assert (len(keys), len(keys._shelves)) == (0, 1)
+
+
+def test_the_empty_key_can_be_the_first_of_a_step():
+    keys = SortedKeys()
+    keys.extend([b"", b"a"])
+    assert keys.first(b"", 3) == [b"", b"a"]
