@@ -50,6 +50,9 @@ LONE_SYNC_WAIT_S = 0.001
 """Maximum time for which the event loop waits for the sync of a single log entry. For a lone client this is faster than
 a notification when the sync ends. If the disk hangs, other requests are delayed only by this time."""
 
+LONE_BYTES_MAX: Final = 16 << 10
+"""The loop does not wait for a larger entry. A bulk load adds these one by one while others wait to be applied."""
+
 SLOW_SYNC_S = 1.0
 """Longer syncs are logged as warnings (etcd's threshold)."""
 
@@ -203,16 +206,17 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
         while (batch := self._order.next_write()) is not None:
             started_s = self._writing_since_s = self._clock.monotonic_s()
             try:
-                self._written_bytes += self._log.append(batch.entries, batch.hard_state, batch.snapshot)
+                size_bytes = self._log.append(batch.entries, batch.hard_state, batch.snapshot)
             except DiskFull as error:
                 self._refuse_write(error)
                 return
+            self._written_bytes += size_bytes
             self._write_times.observe(self._clock.monotonic_s() - started_s)
             if not batch.must_sync:
                 self._finish_write(None)
             elif not self._log.waits_for_disk:
                 self._finish_write(self._sync())
-            elif not self._begin_in_background(lone=len(batch.entries) == 1):
+            elif not self._begin_in_background(lone=len(batch.entries) == 1 and size_bytes <= LONE_BYTES_MAX):
                 self._syncer_syncs = True
                 self._syncer.tell(Work(_SYNCED, self._sync, self.actor_ref))
 

@@ -15,7 +15,7 @@ from actcd.actors.messages.raft import DiskStallUpdate
 from actcd.actors.messages.serve import Reply
 from actcd.actors.messages.wal import Append, ObserveDiskFull, ObserveStalls, SaveSnapshot
 from actcd.actors.runtime.address import Delivery
-from actcd.actors.wal import LONE_SYNC_WAIT_S, WalActor
+from actcd.actors.wal import LONE_BYTES_MAX, LONE_SYNC_WAIT_S, WalActor
 from actcd.core.raft.log import RaftLog
 from actcd.core.raft.messages import ConfState, Entry, EntryType, HardState, Snapshot, SnapshotMetadata
 from actcd.core.types import Index, MemberId, Term
@@ -91,7 +91,9 @@ class Kernel:
 class Disk:
     """A WalActor on a disk in memory, optionally with kernel syncs."""
 
-    def __init__(self, monkeypatch: pytest.MonkeyPatch, *, kernel: bool = False) -> None:
+    def __init__(
+        self, monkeypatch: pytest.MonkeyPatch, *, kernel: bool = False, segment_size_bytes: int = SEGMENT_SIZE_BYTES
+    ) -> None:
         self.descriptors = [DESCRIPTOR if kernel else -1]
         """The last one is that of all files; the syncs of those without one take no time."""
         monkeypatch.setattr(MemoryFile, "descriptor", property(lambda _file: self.descriptors[-1]))
@@ -103,7 +105,7 @@ class Disk:
             WAL,
             self.fs,
             Metadata(MemberId(1), 2),
-            segment_size_bytes=SEGMENT_SIZE_BYTES,
+            segment_size_bytes=segment_size_bytes,
             max_wals=MAX_WALS,
         )
         self.kernel = Kernel(self.fs)
@@ -281,6 +283,18 @@ def test_a_single_entrys_sync_is_waited_for_briefly(with_kernel: Disk) -> None:
     with_kernel.append(1)
     with_kernel.dispatcher.run()
     assert with_kernel.journal == [1]
+
+
+def test_a_large_entrys_sync_is_not_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
+    """During a bulk load, the loop has earlier entries to apply."""
+    disk = Disk(monkeypatch, kernel=True, segment_size_bytes=4 * LONE_BYTES_MAX)
+    disk.kernel.quick = True
+    disk.append(1, data=bytes(LONE_BYTES_MAX))
+    disk.dispatcher.run()
+    assert (disk.journal, disk.kernel.busy) == ([], True)
+    disk.kernel.work()
+    disk.dispatcher.run()
+    assert disk.journal == [1]
 
 
 def test_a_stalled_kernel_sync_is_reported(with_kernel: Disk) -> None:
