@@ -10,7 +10,7 @@ from __future__ import annotations
 from struct import Struct
 from typing import TYPE_CHECKING, Final, ParamSpec
 
-from actcd.net.http2.grpc_framing import MessageFaultError, prefixed
+from actcd.net.http2.grpc_framing import MESSAGE_PREFIX, MessageFaultError, prefixed
 from actcd.net.http2.grpc_unary import TORN_MESSAGE, GrpcCall
 from actcd.net.http2.lifecycle import CANCELED
 from actcd.net.rpc import OK, Status
@@ -58,6 +58,10 @@ class StreamCall(GrpcCall):
         tally.sent_bytes += len(message)
         connection = self.connection
         size = len(message) + 5
+        if size > connection.frame_bytes_max:  # without a copy
+            self.queue_data(MESSAGE_PREFIX.pack(0, len(message)))
+            self.queue_data(message)
+            return
         if (
             self.queue
             or size > connection.small_bytes_max

@@ -95,14 +95,8 @@ class Http2Stream:
             or size > connection.frame_bytes_max
             or size > connection.initial_window + self.window_delta
         ):
-            if not size:
-                return
-            if self.queue is None:
-                self.queue = deque()
-            self.queue.append(memoryview(payload))
-            self.unsent_bytes += size
-            connection.count_queued(size)
-            connection.enqueue(self)
+            if size:
+                self.queue_data(payload)
             return
         connection.send_window -= size
         self.window_delta -= size
@@ -110,6 +104,15 @@ class Http2Stream:
         connection.out.append(FRAME_HEADER.pack(size << 8 | frames.DATA, 0, self.stream_id))
         connection.out.append(payload)
         connection.schedule_flush()
+
+    def queue_data(self, payload: bytes) -> None:
+        """Queue DATA for the connection's next flush.  It must not be empty."""
+        if self.queue is None:
+            self.queue = deque()
+        self.queue.append(memoryview(payload))
+        self.unsent_bytes += len(payload)
+        self.connection.count_queued(len(payload))
+        self.connection.enqueue(self)
 
     def send_queued(self, room: int) -> int:
         """Send one DATA frame with at most *room* queued bytes; return the size of its payload."""
