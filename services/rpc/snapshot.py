@@ -27,8 +27,9 @@ if TYPE_CHECKING:
 
 CHUNK_SIZE_BYTES = 32 << 10
 """Largest size of the data in one message (etcd's size)."""
-READ_SIZE_BYTES = 1 << 20
-"""Most bytes that are read at once.  At most two such reads wait for a slow client."""
+READ_SIZE_BYTES = 512 << 10
+"""Approximate size of the chunks that one job builds.  Those of at most two jobs wait for a slow client."""
+_REMAINING_TAG = b"\x10"
 _BLOB_TAG = b"\x1a"
 
 
@@ -114,15 +115,17 @@ class SnapshotStream:
         export = self._export
         if export is None:
             return []  # the client left before this job began
-        data = memoryview(export.read(READ_SIZE_BYTES))
-        self._digest.update(data)
         messages: list[bytes] = []
-        for start in range(0, len(data), CHUNK_SIZE_BYTES):
-            chunk = data[start : start + CHUNK_SIZE_BYTES]
-            self._left_bytes -= len(chunk)
-            others = SnapshotResponse(remaining_bytes=self._left_bytes, version=export.storage_version)
-            # protobuf would copy the chunk several times
-            messages.append(b"".join((others.SerializeToString(), _BLOB_TAG, varint(len(chunk)), chunk)))
+        version = SnapshotResponse(version=export.storage_version).SerializeToString()
+        end_bytes = max(self._left_bytes - READ_SIZE_BYTES, 0)
+        while self._left_bytes > end_bytes and (data := memoryview(export.read(READ_SIZE_BYTES))):
+            self._digest.update(data)
+            for start in range(0, len(data), CHUNK_SIZE_BYTES):
+                chunk = data[start : start + CHUNK_SIZE_BYTES]
+                self._left_bytes -= len(chunk)
+                # protobuf would copy the chunk several times
+                fields = (_REMAINING_TAG, varint(self._left_bytes), _BLOB_TAG, varint(len(chunk)), chunk, version)
+                messages.append(b"".join(fields))
         return messages
 
     def _send(self, messages: object) -> None:

@@ -7,7 +7,6 @@ stored inline. No I/O. Format: docs/internals/bbolt-format.md.
 
 from __future__ import annotations
 
-import struct
 from typing import TYPE_CHECKING, Final
 
 from actcd.storage.bbolt.pages import (
@@ -35,13 +34,15 @@ HEAD_PAGES_COUNT: Final = 3
 _FREELIST_AT: Final = 2
 _TRANSACTION_ID: Final = 2
 """An even number: a transaction's meta page is its number modulo two, and the other page gets the previous number."""
-_PIECE_SIZE_BYTES: Final = 512 << 10
-"""Pages are yielded as soon as they have this size."""
+_PIECE_SIZE_BYTES: Final = 128 << 10
+"""Pages are joined as soon as they have this size, while their parts are in the processor's cache."""
 _ITEMS_PER_PAGE_MIN: Final = 2
 _BRANCHES_PER_PAGE_MIN: Final = 2
 _SMALL_COUNT: Final = 4096
 _SMALL: Final = [number.to_bytes(4, "little") for number in range(_SMALL_COUNT)]
 """Encoded numbers. A lookup is faster than struct.pack()."""
+_ZEROS: Final = bytes(PAGE_SIZE_BYTES)
+_pack_header: Final = PAGE_HEADER.pack
 
 
 class Unwritable(BoltError):
@@ -61,6 +62,7 @@ class BoltBuilder:
         self._root = 0
         self._held: list[bytes] = []
         self._held_bytes = 0
+        self._pieces: list[bytes] = []
         self._buckets: dict[bytes, bytes] = {}
 
     @property
@@ -73,8 +75,8 @@ class BoltBuilder:
         tree = _Tree(self, flags=0)
         for parts in lists:
             tree.extend(parts)
-            if self._held_bytes >= _PIECE_SIZE_BYTES:
-                yield self._take_piece()
+            yield from self._pieces
+            self._pieces.clear()
         self._end_bucket(name, tree)
 
     def skip_bucket(self, name: bytes, lists: Iterable[list[int]]) -> Iterator[None]:
@@ -82,7 +84,7 @@ class BoltBuilder:
         tree = _Tree(self, flags=0)
         for sizes in lists:
             tree.skip(sizes)
-            self._take_piece()
+            self._pieces.clear()
             yield
         tree.end_skipping()
         self._end_bucket(name, tree)
@@ -97,7 +99,8 @@ class BoltBuilder:
         tree = _Tree(self, flags=BUCKET_ELEMENT)
         tree.extend([part for item in sorted(self._buckets.items()) for part in item])
         self._root = tree.finish()
-        return self._take_piece()
+        self._end_piece()
+        return b"".join(self._pieces)
 
     def head(self) -> bytes:
         """Return the first pages of the finished file."""
@@ -114,10 +117,12 @@ class BoltBuilder:
         size_bytes = PAGE_HEADER_SIZE_BYTES + content_size_bytes
         page = self.skip_page(size_bytes)
         pages = self._next_page - page
-        self._held.append(PAGE_HEADER.pack(page, flags, count, pages - 1))
-        self._held.extend(content)
-        self._held.append(bytes(pages * self.page_size_bytes - size_bytes))
+        self._held.append(_pack_header(page, flags, count, pages - 1))
+        self._held += content
+        self._held.append(_zeros(pages * self.page_size_bytes - size_bytes))
         self._held_bytes += pages * self.page_size_bytes
+        if self._held_bytes >= _PIECE_SIZE_BYTES:
+            self._end_piece()
         return page
 
     def skip_page(self, size_bytes: int) -> int:
@@ -126,12 +131,10 @@ class BoltBuilder:
         self._next_page += -(-size_bytes // self.page_size_bytes)
         return page
 
-    def _take_piece(self) -> bytes:
-        """Return the pages that were added since the last call."""
-        piece = b"".join(self._held)
+    def _end_piece(self) -> None:
+        self._pieces.append(b"".join(self._held))
         self._held.clear()
         self._held_bytes = 0
-        return piece
 
 
 class _LeafSpace:
@@ -187,7 +190,7 @@ class _Tree:
         for at in range(0, len(sizes), 2):
             if space.begins_leaf(sizes[at], sizes[at + 1]):
                 first_key_size = self._skipped[0] if self._skipped else sizes[first]
-                self._add_child(0, bytes(first_key_size), self._builder.skip_page(space.ended_bytes))
+                self._add_child(0, _zeros(first_key_size), self._builder.skip_page(space.ended_bytes))
                 self._skipped.clear()
                 first = at
         self._skipped += sizes[first:]
@@ -198,7 +201,7 @@ class _Tree:
 
     def inline(self, size_bytes_max: int) -> bytes:
         """Return the whole bucket as one page; empty if that would exceed *size_bytes_max*."""
-        if self._levels[0].children:
+        if self._levels[0].pages:
             return b""
         content, size_bytes = _leaf(self._parts, self._flags)
         if PAGE_HEADER_SIZE_BYTES + size_bytes > size_bytes_max:
@@ -209,10 +212,10 @@ class _Tree:
         """Add the last page of each level, and return the id of the root."""
         self._end_leaf(self._parts)
         level = 0
-        while level < len(self._levels) - 1 or len(self._levels[level].children) > 1:
-            self._end_branch(level, len(self._levels[level].children))
+        while level < len(self._levels) - 1 or len(self._levels[level].pages) > 1:
+            self._end_branch(level, len(self._levels[level].pages))
             level += 1
-        return self._levels[level].children[0][1]
+        return self._levels[level].pages[0]
 
     def _end_leaf(self, parts: list[bytes]) -> None:
         if self._parts:
@@ -223,32 +226,34 @@ class _Tree:
 
     def _add_child(self, number: int, key: bytes, page: int) -> None:
         level = self._levels[number]
-        level.children.append((key, page))
+        level.keys.append(key)
+        level.pages.append(page)
         level.size_bytes += ELEMENT_SIZE_BYTES + len(key)
         # A branch needs at least two children, so the last two are always kept for the next page.
         full = level.size_bytes > self._builder.page_size_bytes - PAGE_HEADER_SIZE_BYTES
-        if full and len(level.children) >= 2 * _BRANCHES_PER_PAGE_MIN:
-            self._end_branch(number, len(level.children) - _BRANCHES_PER_PAGE_MIN)
+        if full and len(level.pages) >= 2 * _BRANCHES_PER_PAGE_MIN:
+            self._end_branch(number, len(level.pages) - _BRANCHES_PER_PAGE_MIN)
 
     def _end_branch(self, number: int, count: int) -> None:
         level = self._levels[number]
-        children = level.children[:count]
-        del level.children[:count]
-        content, size_bytes = _branch(children)
+        keys, pages = level.keys[:count], level.pages[:count]
+        level.keys, level.pages = level.keys[count:], level.pages[count:]
+        content, size_bytes = _branch(keys, pages)
         level.size_bytes -= size_bytes
         page = self._builder.add_page(BRANCH_PAGE, count, content, size_bytes)
         if number + 1 == len(self._levels):
             self._levels.append(_Level())
-        self._add_child(number + 1, children[0][0], page)
+        self._add_child(number + 1, keys[0], page)
 
 
 class _Level:
     """The pages of one level that have no parent yet, each with its first key and its id."""
 
-    __slots__ = ("children", "size_bytes")
+    __slots__ = ("keys", "pages", "size_bytes")
 
     def __init__(self) -> None:
-        self.children: list[tuple[bytes, int]] = []
+        self.keys: list[bytes] = []
+        self.pages: list[int] = []
         self.size_bytes = 0
 
 
@@ -256,25 +261,28 @@ def _leaf(parts: list[bytes], flags: int) -> tuple[list[bytes], int]:
     """Return the contents of a leaf in pieces, and their size: its element table, then each key with its value."""
     table_size_bytes = position = ELEMENT_SIZE_BYTES * len(parts) // 2  # a position is relative to its own element
     table: list[bytes] = []
+    encoded_flags = _u32(flags)
     for at in range(0, len(parts), 2):
         key_size, value_size = len(parts[at]), len(parts[at + 1])
-        table.append(b"%b%b%b%b" % (_u32(flags), _u32(position), _u32(key_size), _u32(value_size)))
+        table.append(b"%b%b%b%b" % (encoded_flags, _u32(position), _u32(key_size), _u32(value_size)))
         position += key_size + value_size - ELEMENT_SIZE_BYTES
     table += parts
     return table, table_size_bytes + position
+
+
+def _zeros(count: int) -> bytes:
+    return _ZEROS[:count] if count <= PAGE_SIZE_BYTES else bytes(count)
 
 
 def _u32(number: int) -> bytes:
     return _SMALL[number] if number < _SMALL_COUNT else number.to_bytes(4, "little")
 
 
-def _branch(children: list[tuple[bytes, int]]) -> tuple[list[bytes], int]:
-    """Return the contents of a branch in pieces, and their size."""
-    table: list[int] = []
-    position = ELEMENT_SIZE_BYTES * len(children)
-    for key, page in children:
-        table += (position, len(key), page)
+def _branch(keys: list[bytes], pages: list[int]) -> tuple[list[bytes], int]:
+    """Return the contents of a branch in pieces, and their size: its element table, then the keys."""
+    table_size_bytes = position = ELEMENT_SIZE_BYTES * len(keys)
+    table: list[bytes] = []
+    for at, key in enumerate(keys):
+        table.append(b"%b%b%b" % (_u32(position), _u32(len(key)), pages[at].to_bytes(8, "little")))
         position += len(key) - ELEMENT_SIZE_BYTES
-    packed = struct.pack("<" + "IIQ" * len(children), *table)
-    keys = [key for key, _ in children]
-    return [packed, *keys], len(packed) + sum(map(len, keys))
+    return table + keys, table_size_bytes + position

@@ -26,6 +26,7 @@ class FakeExport:
         self.size_bytes = 0
         self.storage_version = "3.6.0"
         self.read_bytes = 0
+        self.piece_bytes = READ_SIZE_BYTES
         self._content = content
         self._steps_left = 3
         self._fault = fault
@@ -40,7 +41,7 @@ class FakeExport:
         return True
 
     def read(self, size_bytes: int) -> bytes:
-        data = self._content[self.read_bytes : self.read_bytes + size_bytes]
+        data = self._content[self.read_bytes : self.read_bytes + min(size_bytes, self.piece_bytes)]
         self.read_bytes += len(data)
         return data
 
@@ -106,10 +107,13 @@ def opened(
 
 
 @pytest.mark.parametrize("size_bytes", [512, CHUNK_SIZE_BYTES, READ_SIZE_BYTES, READ_SIZE_BYTES * 2 + 512])
-def test_chunks_then_the_hash(size_bytes: int) -> None:
+@pytest.mark.parametrize("piece_bytes", [READ_SIZE_BYTES, CHUNK_SIZE_BYTES * 4 + 4096])
+def test_chunks_then_the_hash(size_bytes: int, piece_bytes: int) -> None:
     """Tools write all messages but the last to the file. The last one is its SHA-256."""
     content = bytes(at % 251 for at in range(size_bytes))
-    node, stream, handler = opened(FakeExport(content))
+    export = FakeExport(content)
+    export.piece_bytes = piece_bytes
+    node, stream, handler = opened(export)
     node.run()
     *chunks, trailer = stream.sent
     assert b"".join(chunk.blob for chunk in chunks) == content
