@@ -8,6 +8,7 @@ keys. A key needs no object of its own, so it takes a fraction of the memory, an
 
 from __future__ import annotations
 
+from math import ceil
 from typing import Final, NewType
 
 Block = NewType("Block", bytes)
@@ -36,9 +37,12 @@ EMPTY: Final = _block(b"", _NUMBER_SIZE_BYTES, b"")
 
 def pack(keys: list[bytes]) -> list[Block]:
     """Pack sorted *keys* into one or more blocks. The list must not be empty."""
+    if len(keys) > KEYS_MAX:
+        step = ceil(len(keys) / ceil(len(keys) / KEYS_MAX))  # equal parts, as few as possible
+        return [block for at in range(0, len(keys), step) for block in pack(keys[at : at + step])]
     prefix = _common_prefix(keys[0], keys[-1])
     size = max([len(key) for key in keys]) - len(prefix) + _NUMBER_SIZE_BYTES
-    if len(keys) <= KEYS_MAX and len(keys) * size <= SLOTS_BYTES_MAX:
+    if len(keys) * size <= SLOTS_BYTES_MAX:
         return [_block(prefix, size, b"".join([_slot(key, len(prefix), size) for key in keys]))]
     half = len(keys) // 2
     return pack(keys[:half]) + pack(keys[half:])
