@@ -51,7 +51,7 @@ LONE_SYNC_WAIT_S = 0.001
 a notification when the sync ends. If the disk hangs, other requests are delayed only by this time."""
 
 LONE_BYTES_MAX: Final = 16 << 10
-"""The loop does not wait for a larger entry. A bulk load adds these one by one while others wait to be applied."""
+"""Size limit of an entry whose sync the loop waits for. During a bulk load, it has earlier entries to apply."""
 
 SLOW_SYNC_S = 1.0
 """Longer syncs are logged as warnings (etcd's threshold)."""

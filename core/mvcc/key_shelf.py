@@ -1,4 +1,4 @@
-"""A shelf: neighbouring blocks of keys (core/mvcc/key_block.py), and one more block that tells where each starts."""
+"""The inner node of SortedKeys: a list of key blocks (core/mvcc/key_block.py) with their separator keys."""
 
 from __future__ import annotations
 

@@ -496,7 +496,7 @@ def test_a_snapshots_file_is_there_before_its_record(disk: Disk) -> None:
 
 
 def test_old_segments_are_removed_in_the_background(disk: Disk) -> None:
-    """Removing a segment takes the disk as long as dozens of syncs, for which clients would wait."""
+    """Deleting a segment takes as long as dozens of syncs, and would delay clients."""
     for index in range(1, 6):
         disk.append(index, data=b"x" * SEGMENT_SIZE_BYTES)
         disk.dispatcher.run()
