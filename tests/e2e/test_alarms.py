@@ -193,7 +193,8 @@ def test_each_alarm_forbids_what_the_table_says(client: AuthClient) -> None:
             other = other_member(client) if row.service == "cluster" else 0
             request = row.make(Setup(leases[number], f"n{phase}", other))
             end = client.end("", row.service, row.method, request)
-            if end.startswith("DEADLINE"):  # etcd silently drops a change that follows too soon after the last one
+            # etcd silently drops a change that follows too soon after the last one. Client or server times out first.
+            if end.startswith(("DEADLINE", "UNAVAILABLE: etcdserver: request timed out")):
                 end = client.end("", row.service, row.method, request)
             ends[number].append(end)
         switch(client, alarm, on=False)
