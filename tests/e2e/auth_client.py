@@ -100,11 +100,16 @@ class AuthClient:
     def end_of(self, row: Row, who: str) -> str:
         """Return the result of the call of *row* as *who*. Leases that it may use are created again first."""
         self.lay_out_leases_for(row)
-        end = self.end(who, row.service, row.method, row.request)
-        if row.service == "cluster" and end.startswith("DEADLINE_EXCEEDED"):
-            # Raft silently drops a membership change that is proposed before the previous one is applied. Try once
-            # more.
-            end = self.end(who, row.service, row.method, row.request)
+        return self.end_with_retry(who, row.service, row.method, row.request)
+
+    def end_with_retry(self, who: str, service: str, method: str, request: Any) -> str:
+        """Like end(), but repeat a membership change once after a timeout of the client or of the server.
+
+        Raft silently drops a change that is proposed before the previous one is applied.
+        """
+        end = self.end(who, service, method, request)
+        if service == "cluster" and end.startswith(("DEADLINE_EXCEEDED", "UNAVAILABLE: etcdserver: request timed out")):
+            end = self.end(who, service, method, request)
         return end
 
     def lay_out_leases_for(self, row: Row) -> None:

@@ -192,11 +192,7 @@ def test_each_alarm_forbids_what_the_table_says(client: AuthClient) -> None:
         for number, row in enumerate(TABLE):
             other = other_member(client) if row.service == "cluster" else 0
             request = row.make(Setup(leases[number], f"n{phase}", other))
-            end = client.end("", row.service, row.method, request)
-            # etcd silently drops a change that follows too soon after the last one. Client or server times out first.
-            if end.startswith(("DEADLINE", "UNAVAILABLE: etcdserver: request timed out")):
-                end = client.end("", row.service, row.method, request)
-            ends[number].append(end)
+            ends[number].append(client.end_with_retry("", row.service, row.method, request))
         switch(client, alarm, on=False)
     is_ours = client.server.program.name == "actcd"
     wrong = []
