@@ -269,6 +269,8 @@ class LoopDispatcher:
         asyncio.set_event_loop(self.loop)
         try:
             self.loop.run_forever()
+        except BaseException as error:  # noqa: BLE001 - without its loop, the process would live on and never respond
+            self.fatal(self._runner.name, error)
         finally:
             self._cancel_tasks()
             self.loop.run_until_complete(self.loop.shutdown_asyncgens())

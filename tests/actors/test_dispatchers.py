@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import contextlib
+import sys
 import threading
+from queue import SimpleQueue
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pykka
@@ -178,6 +180,15 @@ def test_an_exception_is_fatal_whenever_it_happens(house: House, moment: str) ->
     with contextlib.suppress(pykka.ActorDeadError):
         house.stop(ref)
     assert [(actor, str(error)) for actor, error in house.crashes] == [("Recorder", f"asked to fail on {moment}")]
+
+
+def test_the_end_of_a_loop_by_an_exception_is_fatal():
+    """The loop raises SystemExit from any callback, and its own errors, such as MemoryError."""
+    crashes = SimpleQueue()
+    dispatcher = LoopDispatcher(lambda name, error: crashes.put((name, type(error))), "Under test")
+    dispatcher.loop.call_soon_threadsafe(sys.exit)
+    assert crashes.get(timeout=WAIT_S) == ("Under test", SystemExit)
+    dispatcher.close()
 
 
 def test_a_crashed_actor_handles_no_more_messages(house: House) -> None:
