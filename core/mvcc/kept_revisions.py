@@ -6,10 +6,20 @@ a step for each key of the store, the second for each change since the compactio
 
 from __future__ import annotations
 
+from itertools import islice
 from typing import TYPE_CHECKING, Final
 
-from actcd.core.mvcc.key_encoding import CURRENT, FROM_KEY, HISTORY, after, history_revision
-from actcd.core.mvcc.record import key_of, revision_of_row, untagged
+from actcd.core.mvcc.key_encoding import (
+    CURRENT,
+    FROM_KEY,
+    HISTORY,
+    RECORDS,
+    after,
+    history_revision,
+    record_key,
+    record_start,
+)
+from actcd.core.mvcc.record import POINTER_TAG, key_of, revision_of_row, untagged
 from actcd.core.mvcc.revision_set import RevisionSet
 
 if TYPE_CHECKING:
@@ -20,6 +30,8 @@ if TYPE_CHECKING:
 ROWS_PER_STEP: Final = 500
 _ROWS_PER_LOOKUP: Final = 10
 """A lookup of one key takes about as long as a scan of this many rows."""
+LOOKUPS_MAX = 10_000
+"""With more changes since a revision, its live rows are found by a scan of the whole history."""
 
 
 class KeptRevisions:
@@ -76,10 +88,8 @@ def from_history(view: View, revision: int, last: int) -> Generator[None, None, 
             others.add(main, sub)
         if count % ROWS_PER_STEP == 0:
             yield
-    for count, (_, kv) in enumerate(view.revisions(revision + 1), 1):
-        change = view.last_change(key_of(kv), revision)
-        if change is not None and not change[2]:
-            others.discard(change[0], change[1])
+    for count, (main, sub) in enumerate(_replaced_since(view, revision), 1):
+        others.discard(main, sub)
         if count % (ROWS_PER_STEP // _ROWS_PER_LOOKUP) == 0:
             yield
     return KeptRevisions(others, are_kept=False, first_main=0)
@@ -100,10 +110,26 @@ def from_live_rows(view: View, revision: int, last: int) -> Generator[None, None
 
 
 def live_rows(view: View, revision: int) -> Iterator[bytes]:
-    """Return the rows of the keys that are live at *revision*, and empty ones for rows that are skipped."""
+    """Return the rows of the keys that are live at *revision*, some of them repeatedly, and empty ones for pauses."""
     if revision == view.reader.revision:
         return view.reader.scan_values(CURRENT, after(CURRENT))
-    return _rows_at(view, revision)
+    later = view.reader.scan_keys(record_start(revision + 1), after(RECORDS))
+    is_recent = next(islice(later, LOOKUPS_MAX, None), None) is None
+    return _recent_rows(view, revision) if is_recent else _rows_at(view, revision)
+
+
+def _recent_rows(view: View, revision: int) -> Iterator[bytes]:
+    for row in view.reader.scan_values(CURRENT, after(CURRENT)):
+        yield row if revision_of_row(row)[0] <= revision else b""
+    for main, sub in _replaced_since(view, revision):
+        yield POINTER_TAG + record_key(main, sub) if main else b""
+
+
+def _replaced_since(view: View, revision: int) -> Iterator[tuple[int, int]]:
+    """Yield for each later change the revision that its key had at *revision*; (0, 0) if the key was not live."""
+    for _, kv in view.revisions(revision + 1):
+        change = view.last_change(key_of(kv), revision)
+        yield (0, 0) if change is None or change[2] else (change[0], change[1])
 
 
 def _rows_at(view: View, revision: int) -> Iterator[bytes]:

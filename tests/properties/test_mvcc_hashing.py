@@ -39,11 +39,15 @@ CAME_BACK_AT_ONCE = [
 ]
 
 
-@pytest.fixture(autouse=True, scope="module", params=["from_history", "from_live_rows"])
+@pytest.fixture(
+    autouse=True, scope="module", params=[("from_history", 0), ("from_live_rows", 0), ("from_live_rows", 99)]
+)
 def way(request):
     """Members with the same keys may choose different ways to find the kept revisions."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(hashing, "kept_revisions", getattr(kept_revisions, request.param))
+        name, lookups_max = request.param
+        patch.setattr(hashing, "kept_revisions", getattr(kept_revisions, name))
+        patch.setattr(kept_revisions, "LOOKUPS_MAX", lookups_max)
         yield
 
 

@@ -31,7 +31,8 @@ def put(store, count):
 
 
 @pytest.mark.parametrize(
-    ("changes_count", "back", "rows_max"), [(1, 0, 5), (20, 0, 25), (20, 10, 35), (5 * KEYS_COUNT, 0, KEYS_COUNT + 5)]
+    ("changes_count", "back", "rows_max"),
+    [(1, 0, 5), (20, 0, 25), (20, 10, 35), (5 * KEYS_COUNT, 0, KEYS_COUNT + 5), (5 * KEYS_COUNT, 10, KEYS_COUNT + 35)],
 )
 def test_a_hash_scans_the_fewer_rows(changes_count, back, rows_max):
     backend = CountingBackend()
