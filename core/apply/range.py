@@ -8,6 +8,7 @@ count behave as in etcd, including its peculiarities (its API guide describes Ra
 from __future__ import annotations
 
 import sys
+from itertools import islice
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
@@ -15,6 +16,7 @@ from actcd.core.mvcc.key_index import KEY_RECORDS_MAX
 from actcd.core.mvcc.record import key_of, tagged, untagged
 from actcd.core.mvcc.undo_view import undo_view
 from actcd.core.mvcc.varint import varint
+from actcd.core.pieces import in_pieces, sorted_positions
 from actcd.proto.keys_pb2 import Keys
 from actcd.proto.rpc_pb2 import RangeRequest, RangeResponse
 
@@ -183,18 +185,23 @@ def _filtered(records: list[bytes], request: RangeRequest) -> list[bytes]:
     create_min, create_max = request.min_create_revision, request.max_create_revision or sys.maxsize
     return [
         record
-        for record, (mod, create) in zip(records, _decode_fields(records, _REVISIONS), strict=True)
+        for some in in_pieces(records, RECORDS_AT_A_TIME)
+        for record, (mod, create) in zip(some, _decode_fields(some, _REVISIONS), strict=True)
         if mod_min <= mod <= mod_max and create_min <= create <= create_max
     ]
 
 
 def _sorted(records: list[bytes], request: RangeRequest) -> list[bytes]:
-    """Sort *records*, which are in key order, as requested. A target without an order is sorted in ascending order."""
+    """Sort *records*, which are in key order, as requested. A target without an order is sorted in ascending order.
+
+    Records beyond the first one after the limit may be left out.
+    """
     descending = request.sort_order == _DESCEND
     if request.sort_target == _BY_KEY:
         return records[::-1] if descending else records
     found = _decode_fields(records, _SORT_FIELDS[request.sort_target])
-    return [records[at] for at in sorted(range(len(records)), key=found.__getitem__, reverse=descending)]
+    count = request.limit + 1 if 0 < request.limit < len(records) else len(records)
+    return [records[at] for at in islice(sorted_positions(found, reverse=descending), count)]
 
 
 def _decode_fields(records: list[bytes], fields: Callable[[Any], Any]) -> list[Any]:
@@ -215,5 +222,5 @@ def _keys_of(records: list[bytes]) -> Iterator[Keys]:
 
 
 def _joined(records: list[bytes]) -> Iterator[bytes]:
-    for first in range(0, len(records), RECORDS_AT_A_TIME):
-        yield b"".join(records[first : first + RECORDS_AT_A_TIME])
+    for some in in_pieces(records, RECORDS_AT_A_TIME):
+        yield b"".join(some)

@@ -35,6 +35,7 @@ from actcd.core.mvcc.key_encoding import (
 )
 from actcd.core.mvcc.record import POINTER_TAG, decode_kv, encode_deleted, key_of, revision_of_row
 from actcd.core.mvcc.varint import varint
+from actcd.core.pieces import in_pieces
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -46,6 +47,7 @@ if TYPE_CHECKING:
 _NO_VERSION: Final = (None, b"")
 _SKIPPED: Final = (b"", b"")
 _LAST_REVISION: Final = (1 << 63) - 1
+_RESOLVED_AT_A_TIME: Final = 256
 
 HISTORY_SIZE_BYTES_MAX = 8 << 20
 """Maximum size of one read of the history, except for a single revision that is larger."""
@@ -100,12 +102,12 @@ class View:
         reader = self.reader
         if not self.is_current(revision):
             found = self._rows_at(key, range_end, revision)
-            return reader.resolve(list(islice(found, limit) if limit > 0 else found))
+            return self._resolve_all(list(islice(found, limit) if limit > 0 else found))
         if not range_end:
             row = reader.get(CURRENT + key)
             return [] if row is None else reader.resolve([row])
         rows = reader.scan_values(*bounds(CURRENT, key, range_end))
-        return reader.resolve(list(islice(rows, limit) if limit > 0 else rows))
+        return self._resolve_all(list(islice(rows, limit) if limit > 0 else rows))
 
     def walk(self, key: bytes, range_end: bytes, revision: int = 0) -> Iterator[bytes]:
         """Yield the records of [key, range_end) one by one, for callers that stop at a size limit."""
@@ -240,6 +242,14 @@ class View:
         for _, row in self.versions_at(key, range_end, revision if revision > 0 else self.revision):
             if row:
                 yield row
+
+    def _resolve_all(self, rows: list[bytes]) -> list[bytes]:
+        if len(rows) <= _RESOLVED_AT_A_TIME:
+            return self.reader.resolve(rows)
+        records: list[bytes] = []
+        for some in in_pieces(rows, _RESOLVED_AT_A_TIME):
+            records += self.reader.resolve(some)
+        return records
 
     def _resolved(self, rows: Iterator[bytes]) -> Iterator[bytes]:
         for row in rows:  # one by one, because a value may have several megabytes
