@@ -66,6 +66,7 @@ STAGED_BYTES_MAX = 64 << 20
 _SYNCED: Final = 0
 _SAVED: Final = 1
 _REMOVED: Final = 2
+_PREPARED: Final = 3
 """Tokens of the jobs of the syncer and the janitor."""
 
 
@@ -105,7 +106,8 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
 
         *syncer* is a worker used only by this actor.
 
-        *janitor* deletes files, which takes many milliseconds. A sync of more than *stall_s* counts as stalled.
+        *janitor* deletes files and preallocates segments, which takes many milliseconds. A sync of more than *stall_s*
+        counts as stalled.
         """
         super().__init__(dispatcher)
         self._log = log
@@ -283,6 +285,9 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
             waiting.send()
         if batch.snapshot is not None:
             self._delete_replaced(batch.snapshot)
+        preparation = self._log.take_preparation()
+        if preparation is not None:
+            self._janitor.tell(Work(_PREPARED, preparation, self.actor_ref))
 
     def _refuse_write(self, error: DiskFull) -> None:
         self._order.write_refused()

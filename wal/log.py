@@ -114,7 +114,8 @@ class WriteAheadLog:
         self._tail = segments[-1]
         self._saved = self._durable = saved
         self._segment_size_bytes = segment_size_bytes
-        self._prepare_at = segment_size_bytes // 2
+        self._cut_at = segment_size_bytes
+        self._spare_is_ordered = False
         self._max_wals = max_wals
         self._spare = FilePipeline(folder, fs, segment_size_bytes)
         self._failure: WalFailed | None = None
@@ -257,7 +258,7 @@ class WriteAheadLog:
         -1 if this is impossible, or if sync() must be called because it has more to do.
         """
         self._expect_usable()
-        return -1 if self._tail.end.offset >= self._prepare_at else self._tail.descriptor
+        return -1 if self._tail.end.offset >= self._cut_at else self._tail.descriptor
 
     @property
     def waits_for_disk(self) -> bool:
@@ -280,20 +281,26 @@ class WriteAheadLog:
             raise
         self._durable = self._saved
         offset = self._tail.end.offset
-        if offset < self._prepare_at:
+        if offset < self._cut_at:
             return
         try:
-            if offset < self._segment_size_bytes:
-                self._spare.prepare()
-                self._prepare_at = self._segment_size_bytes
-            else:
-                self._cut()
-                self._prepare_at = self._segment_size_bytes // 2
+            self._cut()
         except DiskFull:
-            self._prepare_at = offset + self._segment_size_bytes // _RETRIES_PER_SEGMENT
+            self._cut_at = offset + self._segment_size_bytes // _RETRIES_PER_SEGMENT
         except WalFailed as error:
             self._failure = error
             raise
+
+    def take_preparation(self) -> Callable[[], None] | None:
+        """Return a job that creates the file of the next segment: once, when the current one is half full.
+
+        The job is slow, and raises WalFailed. Any thread may run it, also while other methods run. Without it, the sync
+        that starts the next segment creates the file.
+        """
+        if self._spare_is_ordered or self._tail.end.offset < self._segment_size_bytes // 2:
+            return None
+        self._spare_is_ordered = True
+        return self._spare.prepare_ahead
 
     def release(self, *, before: Index) -> list[Path]:
         """Close the segments that contain only entries before *before*.
@@ -335,7 +342,7 @@ class WriteAheadLog:
             if self._failure is None:
                 self.sync()
         finally:
-            self._spare.discard()
+            self._spare.close()
             for segment in self._segments:
                 segment.close()
 
@@ -370,6 +377,7 @@ class WriteAheadLog:
         self._spare.used()
         self._segments.append(segment)
         self._tail = segment
+        self._cut_at, self._spare_is_ordered = self._segment_size_bytes, False
 
 
 def _read_segments(

@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from contextlib import suppress
 from itertools import pairwise
+from threading import RLock
 from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.core.tuples import make_tuple
@@ -165,7 +166,7 @@ def read_written(file: File) -> bytes:
 
 
 class FilePipeline:
-    """The file that becomes the next segment. It is created and preallocated in advance.
+    """The file that becomes the next segment. It is created and preallocated in advance, on any thread.
 
     Two names are used in turn, so that a new file does not collide with the previous one.
     """
@@ -176,6 +177,8 @@ class FilePipeline:
         self._size = size
         self._count = 0
         self._file: File | None = None
+        self._is_closed = False
+        self._changing = RLock()
 
     @property
     def path(self) -> Path:
@@ -184,29 +187,44 @@ class FilePipeline:
 
     def prepare(self) -> File:
         """Return the file, and create it if necessary. Raises DiskFull or WalFailed."""
-        if self._file is None:
-            try:
-                file = self._fs.create(self.path)
-            except OSError as error:
-                raise failure(str(self.path), error) from error
-            self._file = file
-            try:
-                file.lock()
-                reserve(file, self._size, self._fs.free_bytes(self._folder))
-            except OSError as error:
-                self.discard()
-                raise failure(str(self.path), error) from error
-        return self._file
+        with self._changing:
+            if self._file is None:
+                try:
+                    file = self._fs.create(self.path)
+                except OSError as error:
+                    raise failure(str(self.path), error) from error
+                self._file = file
+                try:
+                    file.lock()
+                    reserve(file, self._size, self._fs.free_bytes(self._folder))
+                except OSError as error:
+                    self.discard()
+                    raise failure(str(self.path), error) from error
+            return self._file
+
+    def prepare_ahead(self) -> None:
+        """Like prepare(), but a lack of space is not an error, and it has no effect after close()."""
+        with self._changing, suppress(DiskFull):
+            if not self._is_closed:
+                self.prepare()
 
     def used(self) -> None:
         """Report that the file has become a segment."""
-        self._file = None
-        self._count += 1
+        with self._changing:
+            self._file = None
+            self._count += 1
 
     def discard(self) -> None:
         """Delete the file, if there is one."""
-        if self._file is not None:
-            self._file.close()
-            self._file = None
-            with suppress(OSError):  # Otherwise the next log in this folder truncates it.
-                self._fs.remove(self.path)
+        with self._changing:
+            if self._file is not None:
+                self._file.close()
+                self._file = None
+                with suppress(OSError):  # Otherwise the next log in this folder truncates it.
+                    self._fs.remove(self.path)
+
+    def close(self) -> None:
+        """Delete the file, and create no other."""
+        with self._changing:
+            self._is_closed = True
+            self.discard()

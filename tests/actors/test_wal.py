@@ -597,6 +597,16 @@ def test_a_stop_before_a_leaders_snapshot_is_saved_writes_no_later_entries(disk:
     assert started(disk.fs) == (1, [(1, 5), (2, 5), (3, 5)])
 
 
+def test_the_janitor_prepares_the_next_segment(disk: Disk) -> None:
+    """Preallocation can take a tenth of a second, and all members reach it at the same time."""
+    disk.append(1, data=b"x" * (SEGMENT_SIZE_BYTES // 2))
+    disk.dispatcher.run()
+    assert (disk.journal, len(disk.fs.list(WAL))) == ([1], 1)
+    [preparation] = disk.janitor.take()
+    disk.dispatcher.tell(disk.wal, Reply(preparation.token, preparation.job()))
+    assert "0.tmp" in disk.fs.list(WAL)
+
+
 def test_an_old_snapshot_stays_until_the_log_knows_the_new_one(disk: Disk) -> None:
     """A member that had joined by a snapshot could not start again if it was killed in between."""
     disk.wal._snapshots = Snapshotter(SNAP, disk.fs, 1)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import errno
 import os
+import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from random import Random
 from typing import TYPE_CHECKING
@@ -223,13 +225,37 @@ def test_the_next_segment_is_ready_ahead() -> None:
     """Its space is reserved if there is enough, and released when the log is closed."""
     fs = MemoryFileSystem()
     log = new_log(fs)
+    assert log.take_preparation() is None
     fill(log, 1, 20)
+    prepare = log.take_preparation()
+    assert (fs.list(FOLDER), log.take_preparation()) == ([FIRST_NAME], None)
+    prepare()
     assert fs.list(FOLDER) == ["0.tmp", FIRST_NAME]
     assert len(content(fs, "0.tmp")) == SEGMENT_SIZE_BYTES
     fill(log, 21, 45)
+    log.take_preparation()()
     assert fs.list(FOLDER) == [*segments(fs), "1.tmp"]
     log.close()
+    prepare()  # a job that runs late
     assert fs.list(FOLDER) == segments(fs)
+
+
+def test_preparations_on_another_thread_damage_no_segment(tmp_path: Path) -> None:
+    """A job may run at any moment of the change to the next segment."""
+    fs, size = PosixFileSystem(), {"segment_size_bytes": SEGMENT_SIZE_BYTES}
+    log = WriteAheadLog.create(tmp_path / "wal", fs, METADATA_HERE, **size)
+    fill(log, 1, 20)
+    prepare = log.take_preparation()
+    with ThreadPoolExecutor(1) as pool:
+        writing = pool.submit(fill, log, 21, 400)
+        while not writing.done():
+            prepare()
+            time.sleep(0)
+        writing.result()
+    log.close()
+    log, replay = WriteAheadLog.open(tmp_path / "wal", fs, FROM_THE_START, **size)
+    log.close()
+    assert replay.entries == [entry(index) for index in range(1, 401)]
 
 
 def test_an_opened_log_goes_on() -> None:
@@ -880,9 +906,7 @@ def test_a_sync_with_further_work_is_not_left_to_the_kernel(tmp_path: Path) -> N
     log.close()
     segments = len(fs.list(tmp_path / "wal"))
     assert segments > 2
-    assert given_away.count(False) in {2 * (segments - 1), 2 * segments - 1}, (
-        "one to prepare each segment, one to begin it"
-    )
+    assert given_away.count(False) == segments - 1
     _, replay = WriteAheadLog.open(tmp_path / "wal", fs, FROM_THE_START, segment_size_bytes=SEGMENT_SIZE_BYTES)
     assert [each.index for each in replay.entries] == list(range(1, 41))
 
