@@ -10,6 +10,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Protocol, final
 
+from actcd.actors.applying import backlog as limits
 from actcd.actors.applying.background_compaction import BackgroundCompaction, CompactionRate
 from actcd.actors.applying.backlog import Backlog
 from actcd.actors.applying.snapshot_trigger import SnapshotPolicy, SnapshotTrigger
@@ -27,6 +28,7 @@ from actcd.actors.messages.common import Tick
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.raft import Applied, ConfChangeApplied, Propose, SnapshotInstalled
 from actcd.actors.messages.serve import Reply, TokensUsed
+from actcd.actors.messages.worker import Work
 from actcd.actors.pending_replies import PendingReplies
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
@@ -45,7 +47,6 @@ if TYPE_CHECKING:
     import structlog
 
     from actcd.actors.messages.wal import WalMessage
-    from actcd.actors.messages.worker import Work
     from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.apply.applier import Applier
     from actcd.core.clock import Clock
@@ -117,6 +118,8 @@ class ApplyActor(NodeActor[_Message]):
         self._logger = logger
         self._installing = False
         """Whether the store is being replaced by a snapshot. Incoming messages are queued until then."""
+        self._lent_token = 0
+        """Token of the reply that ends the work on a large deletion. Other messages are queued until then."""
         self._backlog = Backlog()
         self._held: list[_Message] = []
         self._numbers = ApplyMetrics()
@@ -155,7 +158,7 @@ class ApplyActor(NodeActor[_Message]):
 
     @override
     def handle(self, message: _Message) -> None:
-        if self._installing and not isinstance(message, Reply | Tick):
+        if (self._installing or self._applier.is_lent) and self._must_wait(message):
             self._held.append(message)
             return
         match message:
@@ -188,12 +191,50 @@ class ApplyActor(NodeActor[_Message]):
             case _:
                 self._subscribers.add(message)
 
+    def _must_wait(self, message: _Message) -> bool:
+        """Return whether *message* needs the state, which another thread is changing."""
+        if isinstance(message, Reply):
+            return self._applier.is_lent and message.token != self._lent_token
+        return not isinstance(message, Tick)
+
     def _apply(self, message: ApplyEntries) -> None:
+        started_s, entries = self._clock.monotonic_s(), message.entries
+        self._applier.apply(entries, message.term, limits.DELETIONS_MAX)
+        left_count = entries[-1].index - self._applier.store.applied_index
+        if left_count <= 0:
+            self._announce(message, started_s)
+            return
+        at = len(entries) - left_count
+        self._backlog.put_back(message._replace(entries=entries[at + 1 :]))
+        if at:
+            self._announce(message._replace(entries=entries[:at]), started_s)
+        self._apply_in_worker(message._replace(entries=entries[at : at + 1]))
+
+    def _apply_in_worker(self, message: ApplyEntries) -> None:
+        """Lend the state to the worker for a large deletion. Reads, leases and heartbeats continue during it."""
+        applier = self._applier
+        self._subscribers.freeze()
+        applier.is_lent = True
+        self._lent_token = self._replies.expect(partial(self._end_in_worker, message, self._clock.monotonic_s()))
+        self._worker.tell(Work(self._lent_token, partial(applier.apply, message.entries, message.term), self.actor_ref))
+
+    def _end_in_worker(self, message: ApplyEntries, started_s: float, _: None) -> None:
+        self._applier.is_lent = False
+        self._subscribers.thaw()
+        self._announce(message, started_s)
+        self._handle_held()
+        self._apply_backlog()
+
+    def _handle_held(self) -> None:
+        held, self._held = self._held, []
+        for each in held:
+            self.handle(each)
+
+    def _announce(self, message: ApplyEntries, started_s: float) -> None:
+        """Send the effects of the entries, which have just been applied."""
         now = self._clock.monotonic_s
-        started_s = now()
         applier, store, subscribers, raft = self._applier, self._applier.store, self._subscribers, message.raft
         subscribers.term, subscribers.commit = message.term, message.commit
-        applier.apply(message.entries, message.term)
         applied_s = now()
         effects = applier.take_effects()
         subscribers.tell_auth()
@@ -237,7 +278,7 @@ class ApplyActor(NodeActor[_Message]):
 
     def _apply_backlog(self) -> None:
         backlog = self._backlog
-        while backlog.is_due and not self._writer.full:
+        while backlog.is_due and not self._applier.is_lent and not self._writer.full:
             self._apply(backlog.take())
             if backlog.is_spent:
                 self.actor_ref.tell(_NextSlice())
@@ -267,9 +308,7 @@ class ApplyActor(NodeActor[_Message]):
         subscribers.tell_restored(leases_before)
         message.raft.tell(SnapshotInstalled(index))
         self._compaction.resume()
-        held, self._held = self._held, []
-        for each in held:
-            self.handle(each)
+        self._handle_held()
 
     def _samples(self) -> list[Sample]:
         applier, store = self._applier, self._applier.store

@@ -37,7 +37,7 @@ MODULES: Final = {
     "actors/serving": "authenticator proposal_queue queries reads watch_streams writes",
     "core": "metrics request_id tuples types",
     "core/alarms": "alarm_store quota",
-    "core/apply": "applier cost effects fast_path header kv metrics range txn validation",
+    "core/apply": "applier cost deletions effects fast_path header kv metrics range txn validation",
     "core/lease": "lease_store",
     "core/mvcc": "compaction event hashing kept_revisions key_block key_encoding key_index key_shelf predecessors"
     " record record_parts revision_set sorted_keys staged_rows store varint view watch_hub watch_messages watch_replay"

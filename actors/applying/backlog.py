@@ -15,6 +15,9 @@ if TYPE_CHECKING:
 SLICE_BYTES: Final = 24 << 10
 """Size of the entries in one slice. Applying them takes 1 ms with usual values, and 10 ms with the smallest."""
 
+DELETIONS_MAX = 1000
+"""Number of keys that ranges and leases may delete on the loop at a time, in 20 ms. More are deleted on a worker."""
+
 
 class Backlog:
     """Belongs to ApplyActor."""
@@ -46,6 +49,11 @@ class Backlog:
                 self._waiting.appendleft(message._replace(entries=entries[count:]))
                 return message._replace(entries=entries[:count])
         return message
+
+    def put_back(self, message: ApplyEntries) -> None:
+        """Add entries that were taken but not applied."""
+        if message.entries:
+            self._waiting.appendleft(message)
 
     def begin_slice(self) -> None:
         self._left_bytes = SLICE_BYTES

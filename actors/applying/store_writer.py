@@ -106,11 +106,11 @@ class StoreWriter:
         synced, self._syncing = self._syncing, []
         for then in synced:
             then()
-        self._written()
         if self._syncs:
             self.write()
         elif self._applier.store.unsealed:
             self.applied()
+        self._written()  # last, because it may lend the store to another thread
 
 
 def write_batch(batch: Batch, now_s: Callable[[], float], *, sync: bool) -> float:

@@ -64,7 +64,7 @@ class Subscribers:
         self._auth: list[Address[AuthEvent]] = []
         self._cluster: list[Address[MembershipUpdate]] = []
         self._frozen: View | None = None
-        """The last view of a store that is being replaced."""
+        """The last view of a store that another thread is changing."""
 
     def add(self, subscription: Subscription) -> None:
         """Register an observer, and send it the current state."""
@@ -173,13 +173,22 @@ class Subscribers:
             observer.tell(now)
 
     def freeze(self) -> None:
-        """Give all observers a view that stays readable while the store is replaced, until tell_restored()."""
+        """Give all observers a view that stays readable while another thread changes the store.
+
+        It lasts until thaw() or tell_restored().
+        """
         self._frozen = self._applier.store.view().pin()
-        self.tell_changes((), self.publish())
+        frozen = RevisionsApplied((), self.publish(), self.term)
+        for observer in self._changes:  # immediately, because earlier messages contain views of the store itself
+            (self._dispatcher.inline_ref(observer) or observer).tell(frozen)
+
+    def thaw(self) -> None:
+        """Publish views of the store itself from now on."""
+        self._frozen = None
 
     def tell_restored(self, leases_before: set[LeaseId]) -> None:
         """Notify all observers that the store was replaced, including its leases."""
-        self._frozen = None
+        self.thaw()
         view = self.publish()
         for watcher in self._changes:
             watcher.tell(Restored(view, self.term))

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Final
 from actcd.core.alarms.alarm_store import Alarm, AlarmStore
 from actcd.core.apply.auth import AuthApplier
 from actcd.core.apply.cost import put_cost, surely_fits_bytes, txn_cost
+from actcd.core.apply.deletions import deletions_count
 from actcd.core.apply.effects import Effects, ScheduledCompaction
 from actcd.core.apply.fast_path import FastPathTxn, parse_entry
 from actcd.core.apply.kv import KvExecutor
@@ -84,7 +85,7 @@ class UnknownEntry(Exception):
 
 
 class Applier:
-    """The state that entries change: store, leases, members, alarms. Belongs to ApplyActor's thread."""
+    """The state that entries change: store, leases, members, alarms. Belongs to ApplyActor, which may lend it."""
 
     def __init__(
         self,
@@ -112,6 +113,9 @@ class Applier:
         """Encoded size of the request that is being applied."""
         self._persist_checkpoints = persist_checkpoints
         self._learners_max = learners_max
+        self.is_lent = False
+        """Set by the owner while another thread applies an entry. The state is incomplete during this time."""
+        self._deletions_left: int | None = None
         self._load(store)
 
     def restart(self) -> None:
@@ -122,7 +126,10 @@ class Applier:
 
     def close(self) -> None:
         """Write the remaining changes, and close the store's backend."""
-        self.store.close()
+        if self.is_lent:  # the next start applies them again
+            self.store.backend.close()
+        else:
+            self.store.close()
 
     def _load(self, store: Store) -> None:
         self.store = store
@@ -158,13 +165,16 @@ class Applier:
             **self.auth.handlers,
         }
 
-    def apply(self, entries: Sequence[Entry], term: Term) -> None:
+    def apply(self, entries: Sequence[Entry], term: Term, deletions_max: int | None = None) -> None:
         """Apply committed *entries* in order, except those that are already applied.
+
+        It stops before an entry with which the number of deleted keys may exceed *deletions_max*.
 
         Responses contain *term*. Effects accumulate until take_effects. Nothing is written to disk before store.flush.
         """
         store = self.store
         self._kv.term = term
+        self._deletions_left = deletions_max
         for entry in entries:
             if entry.index <= store.applied_index:
                 continue
@@ -172,7 +182,8 @@ class Applier:
             if entry.type != EntryType.NORMAL:
                 self._membership.apply_conf_change(self._decode_change(entry))
             elif entry.data:
-                self._apply_request(entry.data)
+                if not self._apply_request(entry.data):
+                    return
             else:
                 self._effects.leases.append(Promote(entry.term))
             store.advance(entry.index, entry.term)
@@ -227,7 +238,7 @@ class Applier:
 
     def key_index_for(self, view: View) -> KeyIndex | None:
         """Return the index of the live keys in *view*, if it is available."""
-        return self.store.key_index_for(view)
+        return None if self.is_lent else self.store.key_index_for(view)
 
     @property
     def storage_version(self) -> str:
@@ -263,21 +274,26 @@ class Applier:
 
     # -- requests ----------------------------------------------------------------------------------------------------
 
-    def _apply_request(self, data: bytes) -> None:
+    def _apply_request(self, data: bytes) -> bool:
+        """Return False, and change nothing, if the request may delete too many keys."""
         if len(data) <= self._fits_bytes and not self.alarms.any and not self._auth_book.enabled:
             plain = parse_entry(data)
             if plain is not None:
                 self._apply_plain(*plain)
-                return
+                return True
         kind = _KIND_BY_FIRST_BYTE.get(data[0], "")
         if not kind and (old := v2_request(data)) is not None:
             self._membership.apply_v2(old)
-            return
+            return True
         request = InternalRaftRequest.FromString(data)
+        kind = kind or self._kind(request)
+        if self._deletions_left is not None:
+            self._deletions_left -= deletions_count(kind, request, self.store, self.leases, self._deletions_left + 1)
+            if self._deletions_left < 0:
+                return False
         self._size_bytes = len(data)
         outcome: bytes | EtcdError
         try:
-            kind = kind or self._kind(request)
             if self._auth_book.enabled:
                 self.auth.check(kind, request)
             outcome = self._handlers[kind](request)
@@ -286,6 +302,7 @@ class Applier:
         request_id = RequestId(request.header.ID or request.ID)
         if outcome:
             self._effects.outcomes.append((request_id, outcome))
+        return True
 
     def _apply_plain(self, request: PlainPut | FastPathTxn, request_id: RequestId) -> None:
         outcome: bytes | EtcdError

@@ -107,6 +107,11 @@ class LeaseStore:
         attached = self._keys.get(lease_id, ())
         return [attached] if isinstance(attached, bytes) else sorted(attached)
 
+    def keys_count(self, lease_id: LeaseId) -> int:
+        """Return the number of attached keys; 0 if the lease does not exist."""
+        attached = self._keys.get(lease_id, ())
+        return 1 if isinstance(attached, bytes) else len(attached)
+
     def attach(self, lease_id: int, key: bytes) -> None:
         """Attach *key* to the lease; it may be attached already. Raises LeaseNotFound."""
         if lease_id not in self._ttl_s:

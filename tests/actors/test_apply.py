@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, cast
 import pytest
 
 from actcd.actors.apply import ApplyActor
-from actcd.actors.applying import snapshot_trigger, store_writer
+from actcd.actors.applying import backlog, snapshot_trigger, store_writer
 from actcd.actors.applying.background_compaction import STEP_S, CompactionRate
 from actcd.actors.applying.backlog import SLICE_BYTES
 from actcd.actors.applying.snapshot_trigger import SnapshotPolicy
@@ -57,6 +57,8 @@ from actcd.proto.rpc_pb2 import (
     LeaseRevokeRequest,
     PutRequest,
     PutResponse,
+    RequestOp,
+    TxnRequest,
 )
 from tests.actors.dispatcher import TestDispatcher
 from tests.entries import MEMBER, MINIMUM_TTL_S, Log, contents, make_applier
@@ -173,6 +175,43 @@ def test_the_new_view_is_published_before_the_outcome(machine: Machine) -> None:
     assert PutResponse.FromString(completed.outcomes[0][1]).header.revision == 2
     assert changed.revisions[0].events[0].key == b"a"
     assert applied == Applied(Index(1))
+
+
+DELETE_ALL = DeleteRangeRequest(key=b"a", range_end=b"z")
+NESTED_DELETE = RequestOp(request_txn=TxnRequest(success=[RequestOp(request_delete_range=DELETE_ALL)]))
+
+
+@pytest.mark.parametrize(
+    "deletion",
+    [{"delete_range": DELETE_ALL}, {"txn": TxnRequest(success=[NESTED_DELETE])}, {"lease_revoke": {"ID": 7}}],
+)
+@pytest.mark.parametrize("stops", [False, True])
+def test_a_large_deletion_is_applied_in_the_worker(machine, monkeypatch, deletion, stops):
+    """Until its end, readers see the state before it, and nothing of it is written."""
+    monkeypatch.setattr(backlog, "DELETIONS_MAX", 2)
+    log, store = machine.log, machine.applier.store
+    machine.tell(ObserveView(machine.listener))
+    machine.apply(
+        log.request(lease_grant=LeaseGrantRequest(ID=7, TTL=60))[0],
+        *[log.put(key, lease=7) for key in (b"a", b"b", b"c")],
+        log.request(**deletion)[0],
+        log.put(b"d"),
+    )
+    [work], frozen = machine.worker.take(), machine.of(Published)[-1].view
+    assert (store.applied_index, machine.applier.key_index_for(frozen)) == (4, None)
+    work.job()
+    answers = []
+    machine.tell(LocalQuery(lambda applier: answers.append(applier.store.applied_index)))
+    machine.write()
+    assert (answers, frozen.count(b"a", b"z"), Store.open(machine.backend).applied_index) == ([], 3, 0)
+    if stops:
+        monkeypatch.setattr(machine.backend, "batch", None)
+        machine.applier.close()
+        return
+    machine.tell(Reply(work.token, None))
+    machine.work()
+    assert [applied.index for applied in machine.of(Applied)] == [4, 5, 6]
+    assert (answers, machine.of(Published)[-1].view.count(b"a", b"z")) == ([5], 1)
 
 
 def test_listeners_on_the_same_thread_get_outcomes_first(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from actcd.actors.applying import backlog
 from tests.sim.cluster import run
 from tests.sim.mutants import PLANTS
 
@@ -51,6 +52,15 @@ def test_the_guarantees_hold(seed: int) -> None:
     assert not result.failure, "\n".join([*result.trace.lines, result.failure])
     assert result.answers > 100, "a run without traffic shows nothing"
     assert result.revision > 10, "a run without writes shows nothing"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("seed", SEEDS[:2])
+def test_the_guarantees_hold_with_deletions_on_the_worker(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The simulated clients use too few keys for a large deletion."""
+    monkeypatch.setattr(backlog, "DELETIONS_MAX", 0)
+    result = run(seed)
+    assert not result.failure, "\n".join([*result.trace.lines, result.failure])
 
 
 @pytest.mark.long
