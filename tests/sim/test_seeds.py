@@ -24,15 +24,15 @@ yet that another one was elected."""
 CAUGHT_BY = {
     "acknowledge-before-sync": 1,
     "cache-is-durable": 29,
-    "checkpoint-before-commit": 7,
+    "checkpoint-before-commit": 9,
     "entries-behind-snapshot": 8,
     "hang-at-second-snapshot": 11,
     "header-of-the-newest": 1,
-    "keep-received-snapshots": 24,
-    "live-keys-last": 11,
-    "read-without-quorum": 19,
+    "keep-received-snapshots": 1,
+    "live-keys-last": 21,
+    "read-without-quorum": 11,
     "refuse-nothing": 2,
-    "revive-deleted-keys": 3,
+    "revive-deleted-keys": 5,
 }
 """The seed that is tried first, for bugs that not every seed detects.  Changes of the code change the effect of a seed;
 the test then warns with the new one."""

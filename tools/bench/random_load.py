@@ -1,13 +1,15 @@
-"""Loads in random order, as most programs write, and how long a member stops answering during one."""
+"""How long a member stops answering: during loads in random order, as most programs write, and large requests."""
 
 import threading
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 from urllib.request import urlopen
 
+from actcd.proto import rpc_pb2
+from tests.e2e.client import connect
 from tests.e2e.cluster import Cluster
-from tests.e2e.harness import Server
+from tests.e2e.harness import Server, running
 from tools.bench import load
 from tools.bench.members import MEMBERS_COUNT
 from tools.bench.members import SETTINGS as MEMBERS_SETTINGS
@@ -15,13 +17,14 @@ from tools.bench.rows import Bench, Row
 
 KEYS_COUNT: Final = 1_000_000
 QUOTA: Final[Mapping[str, object]] = {"quota-backend-bytes": 16_000_000_000}
+LARGE_KEYS_COUNT: Final = 200_000
 PROBE_EVERY_S: Final = 0.02
 PROBE_TIMEOUT_S: Final = 30.0
 
 
 def rows(keys_count: int = KEYS_COUNT) -> Sequence[Row]:
-    """One member, and three."""
-    return (_one_member(keys_count), _three_members(keys_count))
+    """Loads of one member and of three, and large requests."""
+    return (_one_member(keys_count), _three_members(keys_count), _large_requests())
 
 
 def _names(members: str, keys_count: int) -> tuple[str, str]:
@@ -64,8 +67,36 @@ def _three_members(keys_count: int) -> Row:
     return Row("random load of three members", {rate: "/s", silence: "ms"}, measure)
 
 
+def _large_requests() -> Row:
+    names = [f"{work} of {LARGE_KEYS_COUNT:,} keys: longest /livez" for work in ("sorted range", "deletion")]
+    sort = rpc_pb2.RangeRequest(key=b"large/", range_end=b"large0", sort_target="MOD", sort_order="DESCEND", limit=5)
+    delete = rpc_pb2.DeleteRangeRequest(key=sort.key, range_end=sort.range_end)
+
+    def measure(bench: Bench) -> Mapping[str, float]:
+        server = Server(bench.server.program, bench.directory / "large")
+        with running(server), connect(server.endpoint) as client:
+
+            def delete_and_write() -> None:
+                client.kv.DeleteRange(delete, timeout=PROBE_TIMEOUT_S)
+                time.sleep(1)  # the deletion reaches the store's files after the response
+
+            load.fill_at_random(server.endpoint, sort.key, LARGE_KEYS_COUNT)
+            works = (lambda: client.kv.Range(sort, timeout=PROBE_TIMEOUT_S), delete_and_write)
+            return {name: _longest_livez_ms(server.endpoint, work) for name, work in zip(names, works, strict=True)}
+
+    return Row("large requests", dict.fromkeys(names, "ms"), measure)
+
+
 def _measure(endpoint: str, keys_count: int) -> tuple[float, float]:
     """Load the keys; return the rate, and the highest latency of /livez during the load in milliseconds."""
+    took_s: list[float] = []
+    longest_ms = _longest_livez_ms(
+        endpoint, lambda: took_s.append(load.fill_at_random(endpoint, b"random/", keys_count))
+    )
+    return keys_count / took_s[0], longest_ms
+
+
+def _longest_livez_ms(endpoint: str, work: Callable[[], object]) -> float:
     longest_s = 0.0
     over = threading.Event()
 
@@ -80,8 +111,8 @@ def _measure(endpoint: str, keys_count: int) -> tuple[float, float]:
     prober = threading.Thread(target=probe)
     prober.start()
     try:
-        took_s = load.fill_at_random(endpoint, b"random/", keys_count)
+        work()
     finally:
         over.set()
         prober.join()
-    return keys_count / took_s, longest_s * 1000
+    return longest_s * 1000
