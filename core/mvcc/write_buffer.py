@@ -280,7 +280,7 @@ class WriteBuffer(LayeredReader):
         """Drop the sealed rows, which the backend contains now."""
         assert self._sealed is not None
         rows = self._sealed.current.rows
-        if len(rows) - len(self._sealed.history.rows) < BULK_KEYS_MIN:
+        if len(rows) - len(self._sealed.history.rows) < BULK_KEYS_MIN and len(rows) <= RECENT_ROWS_MAX:
             self._recent.update(rows)
         else:
             self._recent, self._older = {}, {}

@@ -6,7 +6,7 @@ also stages a history row for the replaced version.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.event import Event, EventType, RevisionEvents
 from actcd.core.mvcc.key_encoding import (
@@ -30,6 +30,7 @@ from actcd.core.mvcc.record import (
 )
 from actcd.core.mvcc.varint import varint
 from actcd.core.mvcc.view import View
+from actcd.core.pieces import in_pieces
 from actcd.core.tuples import make_tuple
 
 if TYPE_CHECKING:
@@ -38,6 +39,7 @@ if TYPE_CHECKING:
 
 
 _PUT = EventType.PUT
+_DECODED_AT_A_TIME: Final = 1024
 
 
 class WriteTxn:
@@ -131,9 +133,10 @@ class WriteTxn:
             deleted = []
             # limits the scan, which would otherwise continue through deleted keys after the last live one
             count = self.count(key, range_end)
-            for record in self.range(key, range_end, 0, count) if count else []:
-                before = untagged(record)
-                deleted.append((key_of(before), before))
+            for some in in_pieces(self.range(key, range_end, 0, count) if count else [], _DECODED_AT_A_TIME):
+                for record in some:
+                    before = untagged(record)
+                    deleted.append((key_of(before), before))
         for removed, before in deleted:
             self._delete(removed, before)
         return deleted
