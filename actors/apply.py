@@ -213,6 +213,7 @@ class ApplyActor(NodeActor[_Message]):
     def _apply_in_worker(self, message: ApplyEntries) -> None:
         """Lend the state to the worker for a large deletion. Reads, leases and heartbeats continue during it."""
         applier = self._applier
+        self._subscribers.defer(applier.stopped_before)  # it is committed, so it must not time out
         self._subscribers.freeze()
         applier.is_lent = True
         self._lent_token = self._replies.expect(partial(self._end_in_worker, message, self._clock.monotonic_s()))

@@ -115,6 +115,8 @@ class Applier:
         self._learners_max = learners_max
         self.is_lent = False
         """Set by the owner while another thread applies an entry. The state is incomplete during this time."""
+        self.stopped_before = RequestId(0)
+        """The request before which apply() has last stopped."""
         self._deletions_left: int | None = None
         self._load(store)
 
@@ -286,10 +288,11 @@ class Applier:
             self._membership.apply_v2(old)
             return True
         request = InternalRaftRequest.FromString(data)
-        kind = kind or self._kind(request)
+        kind, request_id = kind or self._kind(request), RequestId(request.header.ID or request.ID)
         if self._deletions_left is not None:
             self._deletions_left -= deletions_count(kind, request, self.store, self.leases, self._deletions_left + 1)
             if self._deletions_left < 0:
+                self.stopped_before = request_id
                 return False
         self._size_bytes = len(data)
         outcome: bytes | EtcdError
@@ -299,7 +302,6 @@ class Applier:
             outcome = self._handlers[kind](request)
         except EtcdError as error:
             outcome = without_traceback(error)
-        request_id = RequestId(request.header.ID or request.ID)
         if outcome:
             self._effects.outcomes.append((request_id, outcome))
         return True

@@ -26,7 +26,7 @@ from actcd.actors.messages.apply import (
 )
 from actcd.actors.messages.common import Tick
 from actcd.actors.messages.raft import Applied, ConfChangeApplied, Propose, SnapshotInstalled
-from actcd.actors.messages.serve import AuthUpdate, Completed, Published, Reply
+from actcd.actors.messages.serve import AuthUpdate, Completed, CompletionDeferred, Published, Reply
 from actcd.actors.messages.wal import SaveSnapshot
 from actcd.actors.messages.watch import RevisionsApplied
 from actcd.actors.messages.worker import Work
@@ -190,7 +190,7 @@ def test_a_large_deletion_is_applied_in_the_worker(machine, monkeypatch, deletio
     """Until its end, readers see the state before it, and nothing of it is written."""
     monkeypatch.setattr(backlog, "DELETIONS_MAX", 2)
     log, store = machine.log, machine.applier.store
-    machine.tell(ObserveView(machine.listener))
+    machine.tell(ObserveView(machine.listener), ObserveOutcomes(OWNER, machine.listener))
     machine.apply(
         log.request(lease_grant=LeaseGrantRequest(ID=7, TTL=60))[0],
         *[log.put(key, lease=7) for key in (b"a", b"b", b"c")],
@@ -211,6 +211,7 @@ def test_a_large_deletion_is_applied_in_the_worker(machine, monkeypatch, deletio
     machine.tell(Reply(work.token, None))
     machine.work()
     assert [applied.index for applied in machine.of(Applied)] == [4, 5, 6]
+    assert machine.of(CompletionDeferred) == [CompletionDeferred([machine.of(Completed)[1].outcomes[0][0]])]
     assert (answers, machine.of(Published)[-1].view.count(b"a", b"z")) == ([5], 1)
 
 
