@@ -10,7 +10,6 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Protocol, final
 
-from actcd.actors.applying import backlog as limits
 from actcd.actors.applying.background_compaction import BackgroundCompaction, CompactionRate
 from actcd.actors.applying.backlog import Backlog
 from actcd.actors.applying.snapshot_trigger import SnapshotPolicy, SnapshotTrigger
@@ -51,6 +50,9 @@ if TYPE_CHECKING:
     from actcd.core.apply.applier import Applier
     from actcd.core.clock import Clock
     from actcd.core.raft.messages import Snapshot
+
+DELETIONS_MAX = 1000
+"""Number of keys that ranges and leases may delete on the loop at a time, in 20 ms. More are deleted on a worker."""
 
 
 class CallLater(Protocol):
@@ -199,7 +201,7 @@ class ApplyActor(NodeActor[_Message]):
 
     def _apply(self, message: ApplyEntries) -> None:
         started_s, entries = self._clock.monotonic_s(), message.entries
-        self._applier.apply(entries, message.term, limits.DELETIONS_MAX)
+        self._applier.apply(entries, message.term, DELETIONS_MAX)
         left_count = entries[-1].index - self._applier.store.applied_index
         if left_count <= 0:
             self._announce(message, started_s)

@@ -15,9 +15,6 @@ if TYPE_CHECKING:
 SLICE_BYTES: Final = 24 << 10
 """Size of the entries in one slice. Applying them takes 1 ms with usual values, and 10 ms with the smallest."""
 
-DELETIONS_MAX = 1000
-"""Number of keys that ranges and leases may delete on the loop at a time, in 20 ms. More are deleted on a worker."""
-
 
 class Backlog:
     """Belongs to ApplyActor."""

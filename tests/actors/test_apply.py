@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, cast
 import pytest
 
 from actcd.actors.apply import ApplyActor
-from actcd.actors.applying import backlog, snapshot_trigger, store_writer
+from actcd.actors.applying import snapshot_trigger, store_writer
 from actcd.actors.applying.background_compaction import STEP_S, CompactionRate
 from actcd.actors.applying.backlog import SLICE_BYTES
 from actcd.actors.applying.snapshot_trigger import SnapshotPolicy
@@ -188,7 +188,7 @@ NESTED_DELETE = RequestOp(request_txn=TxnRequest(success=[RequestOp(request_dele
 @pytest.mark.parametrize("stops", [False, True])
 def test_a_large_deletion_is_applied_in_the_worker(machine, monkeypatch, deletion, stops):
     """Until its end, readers see the state before it, and nothing of it is written."""
-    monkeypatch.setattr(backlog, "DELETIONS_MAX", 2)
+    monkeypatch.setattr("actcd.actors.apply.DELETIONS_MAX", 2)
     log, store = machine.log, machine.applier.store
     machine.tell(ObserveView(machine.listener), ObserveOutcomes(OWNER, machine.listener))
     machine.apply(

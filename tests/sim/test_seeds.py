@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 
-from actcd.actors.applying import backlog
 from tests.sim.cluster import run
 from tests.sim.mutants import PLANTS
 
@@ -58,7 +57,7 @@ def test_the_guarantees_hold(seed: int) -> None:
 @pytest.mark.parametrize("seed", SEEDS[:2])
 def test_the_guarantees_hold_with_deletions_on_the_worker(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """The simulated clients use too few keys for a large deletion."""
-    monkeypatch.setattr(backlog, "DELETIONS_MAX", 0)
+    monkeypatch.setattr("actcd.actors.apply.DELETIONS_MAX", 0)
     result = run(seed)
     assert not result.failure, "\n".join([*result.trace.lines, result.failure])
 
