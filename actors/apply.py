@@ -79,7 +79,7 @@ _Message = ApplyMessage | _Step | _WriteDue | _NextSlice
 
 @final
 class ApplyActor(NodeActor[_Message]):
-    """Owns the applied state.
+    """Applies committed entries to the store, and sends their results.
 
     Owns: the store, the applier's state, the observers. Tells: RaftActor, ServeActors, WatchActor, LeaseActor, WalActor
     (snapshots), WorkerActor. Fails when: an entry cannot be applied, or the store cannot be written.

@@ -103,7 +103,7 @@ class Machine:
         self.applier = make_applier(self.backend, quota_bytes)
         self.log = Log(OWNER)
         self.discarded: list[int] = []
-        """The index up to which received snapshots were removed."""
+        """The raft index of each call of discard_received."""
         self.journal: list[Any] = []
         self.raft, self.wal, self.worker = Told(self.journal), Told(self.journal), Told()
         self.checker, self.defragmenter, self.janitor, self.writer = Told(), Told(), Told(), Told()

@@ -66,18 +66,18 @@ class AuthClient:
         return self.tokens[name]
 
     def metadata(self, who: str) -> list[tuple[str, str]]:
-        """Return the metadata of a call by *who*."""
+        """Return the gRPC metadata that authenticates the user *who*."""
         if self.sent is not None:
             return self.sent
         return [("token", self.tokens[who])] if who in self.tokens else []
 
     def call(self, who: str, service: str, method: str, request: Any) -> Any:
-        """Make one unary call as *who* and return the response."""
+        """Make one unary call as the user *who* and return the response."""
         unary = getattr(getattr(self.stubs, service), method)
         return unary(request, metadata=self.metadata(who), timeout=CALL_TIMEOUT_S)
 
     def end(self, who: str, service: str, method: str, request: Any) -> str:
-        """Make one call as *who* and return its result: status code and text, or the state of the watch."""
+        """Make one call as the user *who*. Return its status code and text, or the state of the watch."""
         call, metadata = getattr(getattr(self.stubs, service), method), self.metadata(who)
         try:
             if method == "Watch":
