@@ -117,9 +117,10 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         self._raft.tell(QueryRaft(partial(report_unapplied, self.actor_ref)))
 
     def _update(self, unapplied: UnappliedEntries) -> None:
-        if self._reserving:
-            return  # the reserve is being resized, so the free space is changing
-        held_bytes, free_bytes = self._reserve.held_bytes, self._reserve.free_bytes()
+        measured = None if self._reserving else self._reserve.measure()
+        if measured is None:
+            return  # the reserve is being resized or deleted, so the free space is changing
+        held_bytes, free_bytes = measured
         space = self._bounds.update(
             store_bytes=self._store.size_bytes,
             rewriting_bytes=self._store.rewriting_bytes,

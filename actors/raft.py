@@ -39,7 +39,7 @@ from actcd.actors.messages.serve import ProposalsDropped, ReadIndexResult
 from actcd.actors.messages.wal import Append, ObserveStalls, SaveSnapshot
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
-from actcd.core.errors import ProposalDropped
+from actcd.core.errors import EtcdError, NoSpace, ProposalDropped
 from actcd.core.metrics import Sample
 from actcd.core.raft.events import ConfChanged
 from actcd.core.raft.messages import ConfState, MessageType
@@ -270,7 +270,9 @@ class RaftActor(NodeActor[RaftMessage | _Drain]):
         count = self._held_count + len(message.proposals)
         size_bytes = self._held_bytes + sum([len(data) for _, data in message.proposals])
         too_much = count > HELD_PROPOSALS_MAX or size_bytes > HELD_BYTES_MAX
-        if result is not ProposeResult.NO_LEADER or too_much:
+        if result is ProposeResult.DISK_FULL:
+            refuse(message, NoSpace)  # as the listeners do once they know
+        elif result is not ProposeResult.NO_LEADER or too_much:
             refuse(message)
         else:
             # A proposal waits for a leader until its client's timeout.
@@ -447,7 +449,7 @@ def shown(name: str, value: object) -> object:
             return str(value)
 
 
-def refuse(message: Propose) -> None:
+def refuse(message: Propose, reason: type[EtcdError] = ProposalDropped) -> None:
     """Report to the sender that none of these proposals was accepted."""
     ids: Sequence[RequestId] = [request_id for request_id, _ in message.proposals]
-    message.refuse_to.tell(ProposalsDropped(ids, ProposalDropped()))
+    message.refuse_to.tell(ProposalsDropped(ids, reason()))

@@ -29,7 +29,7 @@ class BallastFile:
         self._path = path
         self._fs = fs
         self._lock = threading.Lock()
-        """Held while the file is open, because deleting an open file frees no space."""
+        """Held while the file is open or being deleted. Deleting an open file frees no space."""
         self.can_hold = True
         """Whether the file system can reserve space."""
         self._size_bytes = 0
@@ -41,6 +41,18 @@ class BallastFile:
     def held_bytes(self) -> int:
         """The size of the reserve. This opens no file, so it works in a process without free descriptors."""
         return self._size_bytes if self._fs.exists(self._path) else 0
+
+    def measure(self) -> tuple[int, int] | None:
+        """Return held_bytes and free_bytes(), or None while another thread is changing the reserve.
+
+        A file that is being deleted has no name any more, but its space is not free yet.
+        """
+        if not self._lock.acquire(blocking=False):
+            return None
+        try:
+            return self.held_bytes, self.free_bytes()
+        finally:
+            self._lock.release()
 
     def free_bytes(self) -> int:
         """Return the free space on its disk, without the reserve."""

@@ -206,6 +206,23 @@ def test_a_failed_write_of_the_log_first_gets_space_from_the_reserve(disk: Disk,
     assert disk.listener.take() == [DiskSpaceUpdate(0, takes_entries=False)]
 
 
+def test_a_reserve_that_is_being_deleted_is_not_counted_as_lost(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The store's writer deletes it on another thread. The system removes the name first, and then frees the space."""
+    disk.leave(0)
+    remove = disk.fs.remove
+
+    def remove_slowly(path: Path) -> None:
+        disk.fs.rename(path, FOLDER / "nameless")
+        disk.dispatcher.tell(disk.actor, Tick(0.0))
+        disk.answer(works=False)
+        remove(FOLDER / "nameless")
+
+    monkeypatch.setattr(disk.fs, "remove", remove_slowly)
+    disk.reserve.give_up()
+    disk.tick()
+    assert disk.listener.take() == [DiskSpaceUpdate(0, takes_entries=True)]
+
+
 def test_a_deleted_reserve_is_created_again(disk: Disk) -> None:
     """After an operator deletes the reserve file, its space counts as free space only."""
     disk.leave(0)

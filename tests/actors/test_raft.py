@@ -13,6 +13,7 @@ from actcd.actors.messages.raft import (
     Applied,
     ConfChangeApplied,
     DiskStallUpdate,
+    LogSpaceUpdate,
     ObserveRole,
     Propose,
     ProposeConfChange,
@@ -29,7 +30,7 @@ from actcd.actors.messages.serve import ProposalsDropped, ReadIndexResult
 from actcd.actors.messages.wal import Append, ObserveStalls
 from actcd.actors.raft import RaftActor, only_last_acknowledgement, shown
 from actcd.actors.runtime.address import Delivery
-from actcd.core.errors import ProposalDropped
+from actcd.core.errors import NoSpace, ProposalDropped
 from actcd.core.raft.messages import (
     ConfChange,
     ConfChangeType,
@@ -324,6 +325,15 @@ def test_a_proposal_that_raft_drops_is_refused() -> None:
     raft.propose(2)
     refused = [request_id for each in raft.asker.of(ProposalsDropped) for request_id in each.request_ids]
     assert refused == [2]
+
+
+def test_a_proposal_without_space_gets_the_error_of_a_full_disk() -> None:
+    """The listener has accepted it just before the disk filled up."""
+    raft = alone()
+    raft.tell(LogSpaceUpdate(0))
+    raft.propose(1)
+    [refused] = raft.asker.of(ProposalsDropped)
+    assert isinstance(refused.error, NoSpace)
 
 
 def test_a_read_round_is_answered_with_the_commit_index() -> None:
