@@ -144,7 +144,7 @@ class ConnectionWriter:
         # attack.
         for name, value in dict(settings).items():
             if name == frames.SETTINGS_MAX_FRAME_SIZE:
-                self.frame_bytes_max = value
+                self.frame_bytes_max = min(value, WRITE_BYTES_MAX)  # larger messages wait for their turns
             elif name == frames.SETTINGS_INITIAL_WINDOW_SIZE:
                 self._change_initial_window(value)
         self._update_small_bytes_max()

@@ -440,12 +440,13 @@ def test_connection_window_is_shared_fairly() -> None:
 
 
 def test_large_frames_if_the_client_takes_them() -> None:
-    """With the client's larger MAX_FRAME_SIZE, a large response needs few frames."""
+    """With the client's larger MAX_FRAME_SIZE, a large response needs few frames. None exceeds one write."""
     client = FrameClient()
     client.feed(frames.settings_frame({4: 1 << 30, 5: 1 << 20}), frames.window_update_frame(0, 1 << 30))
     client.received()
     client.feed(client.headers(1), *_in_pieces(1, bytes(500_000)))
-    assert [len(received.payload) for received in client.received() if received.kind == frames.DATA] == [500_005]
+    sizes = [len(received.payload) for received in client.received() if received.kind == frames.DATA]
+    assert sizes == [1 << 18, 500_005 - (1 << 18)]
 
 
 def _in_pieces(stream_id: int, message: bytes) -> list[bytes]:
