@@ -27,7 +27,6 @@ from actcd.actors.messages.common import Tick
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.raft import Applied, ConfChangeApplied, Propose, SnapshotInstalled
 from actcd.actors.messages.serve import Reply, TokensUsed
-from actcd.actors.messages.worker import Work
 from actcd.actors.pending_replies import PendingReplies
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
@@ -46,6 +45,7 @@ if TYPE_CHECKING:
     import structlog
 
     from actcd.actors.messages.wal import WalMessage
+    from actcd.actors.messages.worker import Work
     from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.apply.applier import Applier
     from actcd.core.clock import Clock
@@ -122,6 +122,8 @@ class ApplyActor(NodeActor[_Message]):
         """Whether the store is being replaced by a snapshot. Incoming messages are queued until then."""
         self._lent_token = 0
         """Token of the reply that ends the work on a large deletion. Other messages are queued until then."""
+        self._unannounced: tuple[ApplyEntries, float] | None = None
+        """The large deletion after that work, and the time of its start."""
         self._backlog = Backlog()
         self._held: list[_Message] = []
         self._numbers = ApplyMetrics()
@@ -133,7 +135,7 @@ class ApplyActor(NodeActor[_Message]):
             self._replies,
             self._numbers,
             lambda pause_s: later(pause_s, Delivery(self.actor_ref, _WriteDue())),
-            self._apply_backlog,
+            self._resume,
             clock,
         )
         self._snapshots = SnapshotTrigger(
@@ -196,7 +198,8 @@ class ApplyActor(NodeActor[_Message]):
     def _must_wait(self, message: _Message) -> bool:
         """Return whether *message* needs the state, which another thread is changing."""
         if isinstance(message, Reply):
-            return self._applier.is_lent and message.token != self._lent_token
+            awaited = self._lent_token if self._unannounced is None else self._writer.token
+            return self._applier.is_lent and message.token != awaited
         return not isinstance(message, Tick)
 
     def _apply(self, message: ApplyEntries) -> None:
@@ -218,14 +221,30 @@ class ApplyActor(NodeActor[_Message]):
         self._subscribers.defer(applier.stopped_before)  # it is committed, so it must not time out
         self._subscribers.freeze()
         applier.is_lent = True
-        self._lent_token = self._replies.expect(partial(self._end_in_worker, message, self._clock.monotonic_s()))
-        self._worker.tell(Work(self._lent_token, partial(applier.apply, message.entries, message.term), self.actor_ref))
+        job = partial(applier.apply, message.entries, message.term)
+        then = partial(self._end_in_worker, message, self._clock.monotonic_s())
+        self._replies.run_in_worker(self._worker, job, then)
+        self._lent_token = self._replies.last_token
 
     def _end_in_worker(self, message: ApplyEntries, started_s: float, _: None) -> None:
-        self._applier.is_lent = False
-        self._subscribers.thaw()
-        self._announce(message, started_s)
-        self._handle_held()
+        self._unannounced = message, started_s
+        if self._applier.store.staging.is_divided:
+            self._writer.write()
+            self._handle_held()  # the end of an earlier write may be among them
+        else:
+            self._resume()
+
+    def _resume(self) -> None:
+        """Continue after a write or a large deletion. A divided one is written first: reading its rows takes long."""
+        if self._unannounced is not None:
+            if self._applier.store.staging.is_divided:
+                self._writer.write()
+                return
+            unannounced, self._unannounced = self._unannounced, None
+            self._applier.is_lent = False
+            self._subscribers.thaw()
+            self._announce(*unannounced)
+            self._handle_held()
         self._apply_backlog()
 
     def _handle_held(self) -> None:

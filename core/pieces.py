@@ -24,6 +24,26 @@ def in_pieces(items: list[T], count: int) -> Iterator[list[T]]:
         yield items[first : first + count]
 
 
+def one_by_one(items: list[T]) -> Iterator[T]:
+    """Yield *items*, each of which means long work."""
+    for item in items:  # noqa: UP028 - `yield from` does not hand the GIL over
+        yield item
+
+
+def discard(dictionaries: list[dict[Any, Any]]) -> None:
+    """Free the contents of *dictionaries*."""
+    for each in dictionaries:
+        while each:
+            each.popitem()
+        each.clear()
+
+
+def sorted_in_pieces(values: list[bytes]) -> list[bytes]:
+    """Return *values* in order."""
+    runs = [sorted(some) for some in in_pieces(values, SORTED_AT_A_TIME)]
+    return runs[0] if len(runs) == 1 else list(merge(*runs))
+
+
 def sorted_positions(values: list[Any], *, reverse: bool) -> Iterator[int]:
     """Return the positions of *values* in the order of a stable sort."""
     positions, value_at = range(len(values)), values.__getitem__

@@ -3,14 +3,24 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from itertools import takewhile
 
 from actcd.core.mvcc.event import Event, EventType, RevisionEvents
+from actcd.core.mvcc.packed_events import PackedEvents
 from actcd.proto import kv_pb2
 
 
 def put_kv(key: bytes, value: bytes, *, create: int, mod: int, version: int) -> bytes:
     kv = kv_pb2.KeyValue(key=key, value=value, create_revision=create, mod_revision=mod, version=version)
     return bytes(kv.SerializeToString())
+
+
+def packed(revised: RevisionEvents) -> RevisionEvents:
+    """Return a revision in the form of a large one, with one event in each piece."""
+    events = PackedEvents()
+    for event in revised.events:
+        events.add([event])
+    return revised._replace(events=events)
 
 
 @dataclass(frozen=True)
@@ -22,16 +32,18 @@ class FakeHistory:
     compact_revision: int
     revisions_a_read_max: int = 1_000_000
     reads: list[tuple[int, int, bool]] = field(default_factory=list)
+    large: frozenset[int] = frozenset()
 
     def revised(self, start_revision: int, revisions_max: int, want_prev: bool) -> list[RevisionEvents]:
         assert start_revision >= self.compact_revision
         self.reads.append((start_revision, revisions_max, want_prev))
         first = max(start_revision, 2)
         revisions = [number for number in range(first, self.revision + 1) if number in self.log]
-        return [
+        found = [
             RevisionEvents(number, [self._shown(number, event, want_prev=want_prev) for event in self.log[number]])
             for number in revisions[: min(revisions_max, self.revisions_a_read_max)]
         ]
+        return list(takewhile(lambda each: each.revision not in self.large, found)) or list(map(packed, found[:1]))
 
     def _shown(self, revision: int, event: Event, *, want_prev: bool) -> Event:
         if want_prev and revision - 1 >= self.compact_revision:

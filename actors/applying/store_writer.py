@@ -11,6 +11,8 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from actcd.core.pieces import discard
+
 if TYPE_CHECKING:
     from collections.abc import Callable
 
@@ -20,7 +22,7 @@ if TYPE_CHECKING:
     from actcd.core.apply.applier import Applier
     from actcd.core.apply.metrics import ApplyMetrics
     from actcd.core.clock import Clock
-    from actcd.core.mvcc.backend import Batch
+    from actcd.core.mvcc.backend import Backend, Batch
 
 GATHER_S: Final = 0.1
 """Maximum time between a change and its write."""
@@ -54,6 +56,8 @@ class StoreWriter:
         self._written = written
         self._clock = clock
         self._scheduled = False
+        self.token = 0
+        """Token of the reply that ends the latest write."""
         self._syncs: list[Callable[[], None]] = []
         """Called when everything applied so far is durable."""
         self._syncing: list[Callable[[], None]] = []
@@ -98,11 +102,17 @@ class StoreWriter:
         if (store.unsealed or self._syncs) and not store.staging.writing:
             self._syncing, self._syncs = self._syncs, []
             job = partial(write_batch, store.seal(), self._clock.monotonic_s, sync=bool(self._syncing))
+            if store.emptied:
+                job, store.emptied = partial(_write_and_merge, job, store.backend, store.emptied), []
             self._replies.run_in_worker(self._worker, job, self._end)
+            self.token = self._replies.last_token
 
     def _end(self, took_s: float) -> None:
         self._numbers.commit_times.observe(took_s)
-        self._applier.store.settle()
+        generations = self._applier.store.settle()
+        if len(generations) > 1:
+            rows = [space.rows for each in generations for space in each.spaces]
+            self._replies.run_in_worker(self._worker, partial(discard, rows), lambda _: None)
         synced, self._syncing = self._syncing, []
         for then in synced:
             then()
@@ -111,6 +121,14 @@ class StoreWriter:
         elif self._applier.store.unsealed:
             self.applied()
         self._written()  # last, because it may lend the store to another thread
+
+
+def _write_and_merge(write: Callable[[], float], backend: Backend, emptied: list[tuple[bytes, bytes]]) -> float:
+    """Write a batch, and remove the marks of its deletions. A scan would take 0.2 s for each million of them."""
+    took_s = write()
+    for start, stop in emptied:
+        backend.compact(start, stop)
+    return took_s
 
 
 def write_batch(batch: Batch, now_s: Callable[[], float], *, sync: bool) -> float:

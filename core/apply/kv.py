@@ -6,6 +6,7 @@ the store is unchanged. Belongs to the store's thread.
 
 from __future__ import annotations
 
+from io import BytesIO
 from typing import TYPE_CHECKING, Final, Protocol
 
 from actcd.core.apply.header import ResponseHeaders, operation_header
@@ -86,8 +87,8 @@ class KvExecutor:
         """Apply a deletion and return its response."""
         self.counts.add(ranges=int(prev_kv), deletes=1)
         transaction = self._store.transaction(self._leases)
-        deleted = transaction.delete_range(key, range_end)
-        return self._end(transaction) + _deleted_fields(deleted, prev_kv)
+        fields = _deletion_fields(transaction, key, range_end, prev_kv)
+        return b"".join((self._end(transaction), fields))  # a join of large strings releases the GIL
 
     def delete_keys(self, keys: Sequence[bytes]) -> None:
         """Delete the *keys* of a lease in this order, at one revision."""
@@ -181,8 +182,8 @@ class _TransactionExecutor:
         self.deletes += 1
         if request.prev_kv:
             self.ranges += 1
-        deleted = self._transaction.delete_range(request.key, request.range_end)
-        return self._operation_header() + _deleted_fields(deleted, request.prev_kv)
+        fields = _deletion_fields(self._transaction, request.key, request.range_end, request.prev_kv)
+        return self._operation_header() + fields
 
     def _operation_header(self) -> bytes:
         revision = self._transaction.revision
@@ -202,6 +203,9 @@ def _kept_fields(
     return kept.value if ignore_value else value, kept.lease if ignore_lease else lease
 
 
-def _deleted_fields(deleted: list[tuple[bytes, bytes]], prev_kv: bool) -> bytes:
-    count = b"\x10" + varint(len(deleted)) if deleted else b""
-    return count + b"".join(field(b"\x1a", before) for _, before in deleted) if prev_kv else count
+def _deletion_fields(transaction: WriteTxn, key: bytes, range_end: bytes, prev_kv: bool) -> bytes:
+    """Delete a range, and return the fields of the response after its header."""
+    previous = BytesIO()
+    deleted = (lambda before: previous.write(field(b"\x1a", before))) if prev_kv else None
+    count = transaction.delete_range(key, range_end, deleted)
+    return b"".join((b"\x10" + varint(count), previous.getvalue())) if count else b""

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.core.metrics import APPLY_BOUNDS_S, COMPACTION_BOUNDS_MS, PAUSE_BOUNDS_MS, SYNC_BOUNDS_S, Histogram, Sample
 from actcd.core.mvcc.event import EventType
+from actcd.core.mvcc.packed_events import PackedEvents
 from actcd.core.mvcc.varint import read_varint
 
 if TYPE_CHECKING:
@@ -117,7 +118,7 @@ class ApplyMetrics:
         puts = size_bytes = 0
         put = EventType.PUT
         for _, events in changes:
-            for event in events:
+            for event in events.puts if isinstance(events, PackedEvents) else events:
                 if event.type is put:
                     puts += 1
                     size_bytes += len(event.kv)

@@ -13,6 +13,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.errors import LeaseExists, LeaseNotFound, LeaseTtlTooLarge
+from actcd.core.pieces import sorted_in_pieces
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -105,7 +106,7 @@ class LeaseStore:
         if lease_id not in self._ttl_s:
             raise LeaseNotFound
         attached = self._keys.get(lease_id, ())
-        return [attached] if isinstance(attached, bytes) else sorted(attached)
+        return [attached] if isinstance(attached, bytes) else sorted_in_pieces(list(attached))
 
     def keys_count(self, lease_id: LeaseId) -> int:
         """Return the number of attached keys; 0 if the lease does not exist."""

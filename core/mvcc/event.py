@@ -3,7 +3,13 @@
 from __future__ import annotations
 
 from enum import IntEnum
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+EVENTS_AT_A_TIME = 1024
+"""Number of events that are read, packed or encoded in one step."""
 
 
 class EventType(IntEnum):
@@ -26,8 +32,24 @@ class Event(NamedTuple):
     prev_kv: bytes | None
 
 
+class ManyEvents:
+    """The events of a revision that has more than EVENTS_AT_A_TIME. They become objects one piece at a time."""
+
+    def pieces(self) -> Iterator[list[Event]]:
+        """Yield the events in order."""
+        raise NotImplementedError
+
+    def may_concern(self, key: bytes, range_end: bytes) -> bool:  # noqa: ARG002 - for subclasses
+        """Return False only if no event is in [key, range_end)."""
+        return True
+
+    def __iter__(self) -> Iterator[Event]:
+        for piece in self.pieces():
+            yield from piece
+
+
 class RevisionEvents(NamedTuple):
     """All events of one main revision."""
 
     revision: int
-    events: list[Event]
+    events: list[Event] | ManyEvents

@@ -52,6 +52,11 @@ class Generation:
     def __len__(self) -> int:
         return len(self.records.rows) + len(self.current.rows) + len(self.history.rows) + len(self.others.rows)
 
+    @property
+    def spaces(self) -> tuple[StagedRows, ...]:
+        """All groups."""
+        return self.records, self.current, self.history, self.others
+
     def space(self, key: bytes) -> StagedRows:
         """Return the group that *key* belongs to."""
         prefix = key[0]

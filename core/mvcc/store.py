@@ -36,6 +36,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from actcd.core.mvcc.backend import Backend, Batch
+    from actcd.core.mvcc.staged_rows import Generation
 
 EMPTY_REVISION: Final = 1
 
@@ -80,6 +81,8 @@ class Store:
         self.revision = max(revision, self.compaction.revision, EMPTY_REVISION)
         self.applied_index = applied_index
         self.applied_term = applied_term
+        self.emptied: list[tuple[bytes, bytes]] = []
+        """Ranges of the backend in which staged changes delete very many rows. The writer may compact them."""
         self._sealed_index = applied_index
         self.staging.revision = self.revision
         self.staging.applied_index, self.staging.applied_term = applied_index, applied_term
@@ -125,9 +128,9 @@ class Store:
         self._sealed_index = self.applied_index
         return staging.seal()
 
-    def settle(self) -> None:
-        """Report that the sealed batch is written."""
-        self.staging.settle()
+    def settle(self) -> list[Generation]:
+        """Report that the sealed batch is written. Return its rows, which are not needed any more."""
+        return self.staging.settle()
 
     def flush(self, *, sync: bool = False) -> None:
         """Write everything applied as one batch; durably with *sync*."""

@@ -13,7 +13,7 @@ from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.errors import Compacted, FutureRevision
-from actcd.core.mvcc.event import Event, EventType, RevisionEvents
+from actcd.core.mvcc.event import EVENTS_AT_A_TIME, Event, EventType, ManyEvents, RevisionEvents
 from actcd.core.mvcc.key_encoding import (
     CURRENT,
     FROM_KEY,
@@ -36,6 +36,7 @@ from actcd.core.mvcc.key_encoding import (
 from actcd.core.mvcc.record import POINTER_TAG, decode_kv, encode_deleted, key_of, revision_of_row
 from actcd.core.mvcc.varint import varint
 from actcd.core.pieces import in_pieces
+from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -133,7 +134,8 @@ class View:
     ) -> list[RevisionEvents]:
         """Return all changes from *start_revision* on, oldest first, in whole revisions.
 
-        At most *revisions_max* revisions are returned, and none after the KeyValues exceed *size_bytes_max*. Raises
+        At most *revisions_max* revisions are returned, and none after the KeyValues exceed *size_bytes_max*. They
+        have at most EVENTS_AT_A_TIME events, except for a single revision, whose events are then read later. Raises
         Compacted. Events have prev_kv only on request: the KeyValue at mod_revision - 1, or None if the key was created
         or this revision is compacted.
         """
@@ -142,7 +144,7 @@ class View:
         history: list[RevisionEvents] = []
         events: list[Event] = []
         last = 0
-        size_bytes = 0
+        size_bytes = count = 0
         for at, kv in self.reader.scan(record_start(max(start_revision, 0)), after(RECORDS)):
             if not kv:  # etcd's tools mark a raised revision like this; it is not a change
                 continue
@@ -155,10 +157,23 @@ class View:
                 events = []
                 history.append(RevisionEvents(main, events))
                 last = main
-            event = self._event(kv, main, tombstone=tombstone, prev_kv=prev_kv)
+            count += 1
+            if count > EVENTS_AT_A_TIME:
+                return history[:-1] or [RevisionEvents(main, _StoredEvents(self.pin(), main, prev_kv=prev_kv))]
+            event = self.event(kv, main, tombstone=tombstone, prev_kv=prev_kv)
             events.append(event)
             size_bytes += len(kv) + len(event.prev_kv or b"")
         return history
+
+    def event(self, kv: bytes, main: int, *, tombstone: bool, prev_kv: bool) -> Event:
+        """Return the event of a record of the revision *main*, as in history()."""
+        key = key_of(kv)
+        before = None
+        if prev_kv and main - 1 >= self.compact_revision and (tombstone or not _is_create(kv, main)):
+            before = self._get_at(key, main - 1)
+        if tombstone:
+            return Event(EventType.DELETE, key, encode_deleted(key, varint(main)), before)
+        return Event(EventType.PUT, key, kv, before)
 
     def revisions(self, start_revision: int = 0) -> Iterator[tuple[bytes, bytes]]:
         """Return the keys and values of etcd's bucket "key" from *start_revision* on, in order."""
@@ -255,15 +270,6 @@ class View:
         for row in rows:  # one by one, because a value may have several megabytes
             yield self.reader.resolve([row])[0]
 
-    def _event(self, kv: bytes, main: int, *, tombstone: bool, prev_kv: bool) -> Event:
-        key = key_of(kv)
-        before = None
-        if prev_kv and main - 1 >= self.compact_revision and (tombstone or not _is_create(kv, main)):
-            before = self._get_at(key, main - 1)
-        if tombstone:
-            return Event(EventType.DELETE, key, encode_deleted(key, varint(main)), before)
-        return Event(EventType.PUT, key, kv, before)
-
     def _get_at(self, key: bytes, revision: int) -> bytes | None:
         """Return the KeyValue of *key* at *revision*, which may still be the live one."""
         change = self.last_change(key, revision)
@@ -274,6 +280,22 @@ class View:
     def _newest(self, prefix: bytes, below: int) -> tuple[bytes, bytes] | None:
         """Return the latest history row under *prefix* whose main revision is lower than *below*."""
         return self.reader.finder()(prefix, prefix + revision_suffix(below))
+
+
+class _StoredEvents(ManyEvents):
+    """The events of one revision in a pinned view."""
+
+    def __init__(self, view: View, main: int, *, prev_kv: bool) -> None:
+        self._view = view
+        self._main = main
+        self._prev_kv = prev_kv
+
+    @override
+    def pieces(self) -> Iterator[list[Event]]:
+        view, main = self._view, self._main
+        records = view.reader.scan(record_start(main), record_start(main + 1))
+        while some := list(islice(records, EVENTS_AT_A_TIME)):
+            yield [view.event(kv, main, tombstone=record_revision(at)[2], prev_kv=self._prev_kv) for at, kv in some]
 
 
 def covers(key: bytes, range_end: bytes, tested: bytes) -> bool:

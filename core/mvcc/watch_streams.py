@@ -54,7 +54,7 @@ class EventHistory(Protocol):
     def revised(self, start_revision: int, revisions_max: int, want_prev: bool) -> list[RevisionEvents]:
         """Return the events of up to *revisions_max* whole revisions from *start_revision* on, in ascending order.
 
-        There may be fewer if they are large, but at least one if any exists.
+        There may be fewer if they are large, but at least one if any exists. One with ManyEvents comes alone.
         """
 
 

@@ -2,7 +2,8 @@
 
 Changes are staged in a generation of rows, and at the same time in a batch of the backend. seal() returns the batch,
 which any thread may write, and starts the next generation. settle() drops the sealed generation, which the backend
-contains by then. So there are at most two generations, and reads check both before the backend.
+contains by then. So there are two generations, and reads check both before the backend. Only the batch of a very large
+deletion is divided into more.
 
 Belongs to the store's thread. pin() returns a reader for another thread.
 """
@@ -15,6 +16,7 @@ from actcd.core.mvcc.key_encoding import APPLIED_INDEX, APPLIED_TERM
 from actcd.core.mvcc.record import POINTER_SIZE_BYTES, RECORD_TAG, tagged, untagged
 from actcd.core.mvcc.record_parts import parts_of, sizes_of
 from actcd.core.mvcc.staged_rows import Generation
+from actcd.core.pieces import one_by_one
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -97,7 +99,8 @@ class LayeredReader:
     def scan(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[tuple[bytes, bytes]]:
         """Return keys and values in order. Staged rows replace committed ones."""
         items = self._committed.scan(start, stop, reverse=reverse)
-        for layer in reversed(self._layers):
+        layers = self._layers
+        for layer in reversed(layers) if len(layers) <= 2 else one_by_one(layers[::-1]):
             staged = layer.space(start).between(start, stop, reverse=reverse)
             if staged:
                 items = merge_buffer(items, staged, reverse=reverse)
@@ -174,6 +177,7 @@ class WriteBuffer(LayeredReader):
     """The staged changes of a store, over its backend."""
 
     __slots__ = (
+        "_earlier",
         "_older",
         "_recent",
         "_remembered",
@@ -192,19 +196,22 @@ class WriteBuffer(LayeredReader):
 
     def __init__(self, backend: Backend, key_index: KeyIndex) -> None:
         """*key_index* contains the known live keys."""
-        self.staged = Generation()
-        super().__init__(backend, [self.staged], 0)
+        super().__init__(backend, [], 0)
         self.backend = backend
         self.key_index = key_index
         self.applied_index = self.applied_term = 0
         self._recent: dict[bytes, bytes | None] = {}
         self._older: dict[bytes, bytes | None] = {}
-        self._sealed: Generation | None = None
+        self._earlier: list[Generation] = []
+        """The generations of the same batch before *staged*, the newest first."""
+        self._sealed: list[Generation] = []
         self._sealed_batch: Batch | None = None
+        self.batch: Batch = backend.batch()
         self._begin()
 
     def _begin(self) -> None:
-        self.batch: Batch = self.backend.batch()
+        self.staged = Generation()
+        self._layers = [self.staged, *self._earlier, *self._sealed]
         self.records = self.staged.records.rows
         self.current = self.staged.current.rows
         self.history = self.staged.history.rows
@@ -216,12 +223,13 @@ class WriteBuffer(LayeredReader):
     @property
     def staged_bytes(self) -> int:
         """Approximate memory use of the changes that are not sealed."""
-        return self.staged.size_bytes + ROW_SIZE_BYTES * len(self.staged)
+        size_bytes = _size_bytes(self.staged)
+        return size_bytes + sum(map(_size_bytes, self._earlier)) if self._earlier else size_bytes
 
     @property
     def unwritten_bytes(self) -> int:
         """Approximate memory use of all changes that are not written, including sealed ones."""
-        return sum([layer.size_bytes + ROW_SIZE_BYTES * len(layer) for layer in self._layers])
+        return sum([_size_bytes(layer) for layer in self._layers])
 
     def put_record(self, at: bytes, kv: bytes) -> bytes:
         """Stage the record of a change, and return the live row that refers to it."""
@@ -255,10 +263,20 @@ class WriteBuffer(LayeredReader):
         for key, value in changes:
             self.change(key, value)
 
+    def divide(self) -> None:
+        """Continue the batch in a new generation. The caller stages a row next."""
+        self._earlier.insert(0, self.staged)
+        self._begin()
+
+    @property
+    def is_divided(self) -> bool:
+        """Whether an unwritten batch has several generations. Scans and pin() then take long."""
+        return bool(self._earlier) or len(self._sealed) > 1
+
     @property
     def writing(self) -> bool:
         """Whether a sealed batch is waiting for settle()."""
-        return self._sealed is not None
+        return bool(self._sealed)
 
     @property
     def follows_a_write(self) -> bool:
@@ -267,27 +285,29 @@ class WriteBuffer(LayeredReader):
 
     def seal(self) -> Batch:
         """Return everything staged as a batch to be written, and start the next one."""
-        assert self._sealed is None, "one batch at a time"
-        batch = self.batch
-        self._sealed_batch = batch
-        self._sealed = self.staged
-        self.staged = Generation()
-        self._layers = [self.staged, self._sealed]
+        assert not self._sealed, "one batch at a time"
+        batch = self._sealed_batch = self.batch
+        self._sealed, self._earlier = [self.staged, *self._earlier], []
+        self.batch = self.backend.batch()
         self._begin()
         return batch
 
-    def settle(self) -> None:
-        """Drop the sealed rows, which the backend contains now."""
-        assert self._sealed is not None
-        rows = self._sealed.current.rows
-        if len(rows) - len(self._sealed.history.rows) < BULK_KEYS_MIN and len(rows) <= RECENT_ROWS_MAX:
+    def settle(self) -> list[Generation]:
+        """Drop the sealed rows, which the backend contains now, and return them."""
+        sealed, self._sealed = self._sealed, []
+        rows = sealed[0].current.rows
+        if (
+            len(sealed) == 1
+            and len(rows) - len(sealed[0].history.rows) < BULK_KEYS_MIN
+            and len(rows) <= RECENT_ROWS_MAX
+        ):
             self._recent.update(rows)
         else:
             self._recent, self._older = {}, {}
-        self._sealed = None
-        self._layers = [self.staged]
+        self._layers = [self.staged, *self._earlier]
         self._note_remembered()
         self._limit_recent()
+        return sealed
 
     def progress(self) -> dict[bytes, bytes | None]:
         """Return the rows with the applied index and term, which complete each batch."""
@@ -346,6 +366,10 @@ class WriteBuffer(LayeredReader):
     def _note_remembered(self) -> None:
         """List the sources of live rows before the backend, the newest first."""
         self._remembered = [layer.current.rows for layer in self._layers] + [self._recent]
+
+
+def _size_bytes(generation: Generation) -> int:
+    return generation.size_bytes + ROW_SIZE_BYTES * len(generation)
 
 
 def _keys(items: Iterator[tuple[bytes, bytes]]) -> Iterator[bytes]:

@@ -6,23 +6,25 @@ also stages a history row for the replaced version.
 
 from __future__ import annotations
 
+from itertools import chain, islice
 from typing import TYPE_CHECKING, Final
 
-from actcd.core.mvcc.event import Event, EventType, RevisionEvents
+from actcd.core.mvcc.event import EVENTS_AT_A_TIME, Event, EventType, RevisionEvents
 from actcd.core.mvcc.key_encoding import (
     CURRENT,
     TOMBSTONE,
     attached_key,
+    bounds,
     encode_revision,
     history_key,
     history_prefix,
     record_key,
 )
+from actcd.core.mvcc.packed_events import PackedEvents
 from actcd.core.mvcc.record import (
     encode_deleted,
     encode_key_only,
     encode_kv,
-    key_of,
     mod_revision_of,
     revision_of_row,
     succession,
@@ -30,26 +32,34 @@ from actcd.core.mvcc.record import (
 )
 from actcd.core.mvcc.varint import varint
 from actcd.core.mvcc.view import View
-from actcd.core.pieces import in_pieces
 from actcd.core.tuples import make_tuple
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from actcd.core.mvcc.key_index import KeyIndex
     from actcd.core.mvcc.store import LeaseAttachments, Store
 
 
+PIECES_PER_GENERATION = 64
+"""A large deletion stages the rows of this many pieces of events in one generation. Freeing it takes some 15 ms."""
+
+_KEPT_PER_DELETED_MAX: Final = 8
+"""With more live keys between them, deleted ones hardly delay scans, and compacting their range would take long."""
 _PUT = EventType.PUT
-_DECODED_AT_A_TIME: Final = 1024
+_DELETE = EventType.DELETE
 
 
 class WriteTxn:
     """Changes at revision + 1. Reads include the changes made so far."""
 
     __slots__ = (
+        "_count",
         "_encoded_main",
         "_events",
         "_leases",
         "_main",
+        "_packed",
         "_staging",
         "_store",
     )
@@ -60,12 +70,16 @@ class WriteTxn:
         self._staging = store.staging
         self._main = store.revision + 1
         self._encoded_main = varint(self._main)
+        self._count = 0
+        """Number of changes, which is the next sub revision."""
         self._events: list[Event] = []
+        self._packed: PackedEvents | None = None
+        """The events before those in _events."""
 
     @property
     def revision(self) -> int:
         """The revision for reads: one higher as soon as a key has changed."""
-        return self._main if self._events else self._main - 1
+        return self._main if self._count else self._main - 1
 
     @property
     def compact_revision(self) -> int:
@@ -114,46 +128,55 @@ class WriteTxn:
             self._store.key_index.changed(key)
             self._keep_version(key, row)
         kv = encode_kv(key, create_revision, self._encoded_main, version, value, lease)
-        events = self._events
-        at = record_key(self._main, len(events))
+        at = record_key(self._main, self._count)
         staging.revision = self._main
         staging.put_current(live_key, staging.put_record(at, kv))
         if lease != old_lease:
             self._move(key, old_lease, lease)
-        prev_kv = self._before_main(key, before) if events and before is not None else before
-        events.append(make_tuple(Event, (_PUT, key, kv, prev_kv)))
+        prev_kv = self._before_main(key, before) if self._count and before is not None else before
+        self._events.append(make_tuple(Event, (_PUT, key, kv, prev_kv)))
+        self._count += 1
         return before
 
-    def delete_range(self, key: bytes, range_end: bytes) -> list[tuple[bytes, bytes]]:
-        """Delete the keys of [key, range_end). Return key and previous KeyValue of each, in key order."""
+    def delete_range(self, key: bytes, range_end: bytes, deleted: Callable[[bytes], object] | None = None) -> int:
+        """Delete the keys of [key, range_end), and return their number. *deleted* gets each KeyValue, in key order."""
+        staging = self._staging
         if not range_end:
-            before = self.get(key)
-            deleted = [] if before is None else [(key, before)]
-        else:
-            deleted = []
-            # limits the scan, which would otherwise continue through deleted keys after the last live one
-            count = self.count(key, range_end)
-            for some in in_pieces(self.range(key, range_end, 0, count) if count else [], _DECODED_AT_A_TIME):
-                for record in some:
-                    before = untagged(record)
-                    deleted.append((key_of(before), before))
-        for removed, before in deleted:
-            self._delete(removed, before)
-        return deleted
+            row = staging.get_current(CURRENT + key)
+            if row is None:
+                return 0
+            self._delete(key, row, staging.live_kv(row), deleted)
+            return 1
+        count = self.count(key, range_end)
+        if count:
+            # The limit ends the scan, which would otherwise continue through deleted keys after the last live one.
+            live = islice(staging.scan(*bounds(CURRENT, key, range_end)), count)
+            while some := list(islice(live, EVENTS_AT_A_TIME)):
+                records = staging.resolve([row for _, row in some])
+                for (at, row), record in zip(some, records, strict=True):
+                    self._delete(at[1:], row, untagged(record), deleted)
+        return count
 
     def end(self) -> RevisionEvents | None:
         """Finish the transaction. If anything has changed, increase the store's revision and return the changes."""
-        if not self._events:
+        if not self._count:
             return None
         self._store.revision = self._main
-        return make_tuple(RevisionEvents, (self._main, self._events))
+        if self._packed is None:
+            return make_tuple(RevisionEvents, (self._main, self._events))
+        packed, key_index = self._packed, self.key_index
+        packed.add(self._events)
+        if packed.pieces_count > PIECES_PER_GENERATION:
+            first, end = packed.key_min, packed.key_max + b"\x00"
+            if key_index is None or key_index.count(first, end) <= _KEPT_PER_DELETED_MAX * self._count:
+                self._store.emptied.append((CURRENT + first, CURRENT + end))
+        return RevisionEvents(self._main, packed)
 
-    def _delete(self, key: bytes, before: bytes) -> None:
-        main = self._main
-        sub = len(self._events)
+    def _delete(self, key: bytes, row: bytes, before: bytes, deleted: Callable[[bytes], object] | None) -> None:
+        if len(self._events) >= EVENTS_AT_A_TIME:
+            self._pack()
+        main, sub = self._main, self._count
         staging = self._staging
-        row = staging.get_current(CURRENT + key)
-        assert row is not None, key
         self._keep_version(key, row)
         staging.revision = main
         staging.put_record(record_key(main, sub) + TOMBSTONE, encode_key_only(key))
@@ -164,8 +187,20 @@ class WriteTxn:
         if lease:
             self._move(key, lease, 0)
         kv = encode_deleted(key, self._encoded_main)
-        prev_kv = self._before_main(key, before) if self._events else before
-        self._events.append(Event(EventType.DELETE, key, kv, prev_kv))
+        prev_kv = self._before_main(key, before) if sub else before
+        self._events.append(make_tuple(Event, (_DELETE, key, kv, prev_kv)))
+        self._count += 1
+        if deleted is not None:
+            deleted(before)
+
+    def _pack(self) -> None:
+        """Keep the containers of a large deletion small, because growing or freeing one keeps the GIL."""
+        if self._packed is None:
+            self._packed = PackedEvents()
+        self._packed.add(self._events)
+        self._events = []
+        if self._packed.pieces_count % PIECES_PER_GENERATION == 0:
+            self._staging.divide()
 
     def _keep_version(self, key: bytes, row: bytes) -> None:
         """Add the version that a live *row* refers to, and which is being replaced, to the history of *key*."""
@@ -173,7 +208,7 @@ class WriteTxn:
         if sub >= 0:  # the first layout added each version to the history when it was written
             replaced = encode_revision(main, sub)
             self._staging.put_history(history_prefix(key) + replaced, b"")
-            self._store.compaction.predecessors.add(encode_revision(self._main, len(self._events)), replaced)
+            self._store.compaction.predecessors.add(encode_revision(self._main, self._count), replaced)
 
     def _move(self, key: bytes, old_lease: int, lease: int) -> None:
         if old_lease:
@@ -185,7 +220,6 @@ class WriteTxn:
 
     def _before_main(self, key: bytes, before: bytes) -> bytes | None:
         """Return the KeyValue before this transaction. *before* may already be one of its changes."""
-        events = self._events
         if mod_revision_of(before) != self._main:
             return before
-        return next(event.prev_kv for event in events if event.key == key)
+        return next(event.prev_kv for event in chain(self._packed or (), self._events) if event.key == key)

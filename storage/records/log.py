@@ -12,6 +12,7 @@ refers to it any more.
 
 from __future__ import annotations
 
+from array import array
 from threading import Condition
 from typing import TYPE_CHECKING
 
@@ -49,16 +50,16 @@ class SegmentPlan:
 
 
 class FrameBatch:
-    """Frames to be written to one file."""
+    """Frames to be written to one file. Not in lists: joining and freeing those of a large deletion keeps the GIL."""
 
     __slots__ = ("ends", "frames", "keys", "plan", "start")
 
     def __init__(self, plan: SegmentPlan) -> None:
         self.plan = plan
         self.start = plan.end
-        self.frames: list[bytes] = []
-        self.keys: list[int] = []
-        self.ends: list[int] = []
+        self.frames = bytearray()
+        self.keys = array("Q")
+        self.ends = array("I")
 
     def add(self, main: int, place: int, at: bytes, kv: bytes) -> bytes:
         """Add the record *kv* of the change with the key *at*, and return its live row."""
@@ -66,7 +67,7 @@ class FrameBatch:
         start = plan.end
         plan.end = end = start + len(frame)
         plan.last = main
-        self.frames.append(frame)
+        self.frames += frame
         self.ends.append(end)
         self.keys.append((main - plan.first) << 32 | place)
         return hinted_row(at, plan.number, start, end)
@@ -141,7 +142,7 @@ class RecordLog:
                 sync_path(self.folder)
             self.reader = RecordReader([*self.segments, created], self._cache)
         segment = self.segments[-1]
-        segment.append(batch.start, b"".join(batch.frames), batch.keys, batch.ends, durable=self.durable)
+        segment.append(batch.start, batch.frames, batch.keys, batch.ends, durable=self.durable)
         with self._planning:
             plan.unwritten_count -= 1
             self._planning.notify_all()

@@ -147,7 +147,7 @@ class RecordSegment:
         last: int = self.first + (self.keys[-1] >> 32 if len(self.keys) else 0)
         return last
 
-    def append(self, at: int, data: bytes, keys: list[int], ends: list[int], *, durable: bool) -> None:
+    def append(self, at: int, data: bytearray, keys: array[int], ends: array[int], *, durable: bool) -> None:
         """Write frames at the offset *at* durably, and make them readable. After an OSError, it can be called again."""
         descriptor = self._descriptor
         size = os.fstat(descriptor).st_size
@@ -171,7 +171,7 @@ class RecordSegment:
             self.ends.append(end)
         self.keys.extend([source.keys[each] + key_offset for each in positions])
 
-    def _write(self, at: int, data: bytes) -> None:
+    def _write(self, at: int, data: bytes | bytearray) -> None:
         written = os.pwrite(self._descriptor, data, at)
         while written < len(data):
             written += os.pwrite(self._descriptor, memoryview(data)[written:], at + written)

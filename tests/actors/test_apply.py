@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
-from actcd.actors.apply import ApplyActor
+from actcd.actors.apply import ApplyActor, _WriteDue
 from actcd.actors.applying import snapshot_trigger, store_writer
 from actcd.actors.applying.background_compaction import STEP_S, CompactionRate
 from actcd.actors.applying.backlog import SLICE_BYTES
@@ -63,6 +63,7 @@ from actcd.proto.rpc_pb2 import (
 from tests.actors.dispatcher import TestDispatcher
 from tests.entries import MEMBER, MINIMUM_TTL_S, Log, contents, make_applier
 from tests.fakes import FakeClock, Told
+from tests.large_revisions import make_revisions_large
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -177,6 +178,7 @@ def test_the_new_view_is_published_before_the_outcome(machine: Machine) -> None:
     assert applied == Applied(Index(1))
 
 
+ALL_KEYS = {"key": b"a", "range_end": b"z"}
 DELETE_ALL = DeleteRangeRequest(key=b"a", range_end=b"z")
 NESTED_DELETE = RequestOp(request_txn=TxnRequest(success=[RequestOp(request_delete_range=DELETE_ALL)]))
 
@@ -213,6 +215,55 @@ def test_a_large_deletion_is_applied_in_the_worker(machine, monkeypatch, deletio
     assert [applied.index for applied in machine.of(Applied)] == [4, 5, 6]
     assert machine.of(CompletionDeferred) == [CompletionDeferred([machine.of(Completed)[1].outcomes[0][0]])]
     assert (answers, machine.of(Published)[-1].view.count(b"a", b"z")) == ([5], 1)
+
+
+@pytest.mark.parametrize("earlier_write", ["none", "ends before", "ends after"])
+def test_a_very_large_deletion_is_written_before_it_is_published(machine, monkeypatch, earlier_write):
+    """Reads would take long in its staged rows, and in LevelDB's marks of the deleted ones."""
+    monkeypatch.setattr("actcd.actors.apply.DELETIONS_MAX", 2)
+    make_revisions_large(monkeypatch, events_count=1)
+    compacted = []
+    monkeypatch.setattr(machine.backend, "compact", lambda *bounds: compacted.append(bounds))
+    log = machine.log
+    machine.tell(ObserveView(machine.listener), ObserveChanges(machine.listener))
+    machine.apply(*[log.put(key) for key in (b"a", b"b", b"c")])
+    if earlier_write != "none":
+        machine.tell(_WriteDue())
+    earlier = machine.writer.take()
+    machine.apply(log.request(delete_range=DELETE_ALL)[0], log.put(b"d"))
+    [deletion] = machine.worker.take()
+    for work in [*earlier, deletion] if earlier_write == "ends before" else [deletion, *earlier]:
+        machine.tell(Reply(work.token, work.job()))
+    assert machine.of(Published)[-1].view.count(b"a", b"z") == 3
+    [write] = machine.writer.take()
+    machine.tell(Reply(write.token, write.job()))
+    assert (Store.open(machine.backend).applied_index, compacted) == (4, [(b"ca", b"cc\x00")])
+    machine.write()
+    assert [applied.index for applied in machine.of(Applied)] == [3, 4, 5]
+    assert machine.of(Published)[-1].view.count(b"a", b"z") == 1
+    keys = [event.key for told in machine.of(RevisionsApplied) for each in told.revisions for event in each.events]
+    assert b"".join(keys) == b"abcabcd"
+
+
+@pytest.mark.parametrize(
+    ("fields", "on_the_loop"),
+    [
+        ({"success": [{"request_range": ALL_KEYS}]}, False),
+        ({"failure": [{"request_txn": {"compare": [ALL_KEYS]}}]}, False),
+        ({"success": [{"request_range": {**ALL_KEYS, "limit": 1, "sort_target": "MOD", "sort_order": 1}}]}, False),
+        ({"success": [{"request_range": {**ALL_KEYS, "limit": 1}}]}, True),
+        ({"success": [{"request_range": {**ALL_KEYS, "count_only": True}}]}, True),
+    ],
+)
+def test_a_transaction_that_reads_many_keys_is_applied_in_the_worker(machine, monkeypatch, fields, on_the_loop):
+    """Only transactions without writes are answered like ranges."""
+    monkeypatch.setattr("actcd.actors.apply.DELETIONS_MAX", 1)
+    machine.applier.store.build_key_index_step(100)
+    machine.apply(*[machine.log.put(b"k%d" % number) for number in range(8)])
+    txn = TxnRequest(**fields)
+    txn.success.add().request_put.key = b"z"
+    machine.apply(machine.log.request(txn=txn)[0])
+    assert len(machine.worker.take()) == (not on_the_loop)
 
 
 def test_listeners_on_the_same_thread_get_outcomes_first(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:

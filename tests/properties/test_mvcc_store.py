@@ -8,7 +8,14 @@ import google_crc32c
 import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
-from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
+from hypothesis.stateful import (
+    RuleBasedStateMachine,
+    initialize,
+    invariant,
+    precondition,
+    rule,
+    run_state_machine_as_test,
+)
 
 from actcd.core.apply.header import ResponseHeaders
 from actcd.core.apply.kv import KvExecutor
@@ -34,6 +41,7 @@ from actcd.proto.rpc_pb2 import (
     TxnRequest,
     TxnResponse,
 )
+from tests.large_revisions import make_revisions_large
 from tests.naive_history import NaiveHistory
 
 if TYPE_CHECKING:
@@ -317,7 +325,10 @@ class StoreMachine(RuleBasedStateMachine):
     def history_agrees(self) -> None:
         """The comparison begins after the compact revision, because a compaction removes values up to there."""
         first = max(self.model.compact_revision + 1, 1)
-        history = self.store.view().history(first, 1000, prev_kv=True)
+        history, start = [], first
+        while some := self.store.view().history(start, 1000, prev_kv=True):
+            history += some
+            start = some[-1].revision + 1
         expected = self.model.events(first)
         assert [_decoded(revised) for revised in history] == expected
 
@@ -336,3 +347,9 @@ def _decoded(revised: RevisionEvents) -> tuple[int, list[tuple[int, bytes, KeyVa
 
 TestStore = StoreMachine.TestCase
 TestStore.settings = settings(max_examples=100, stateful_step_count=30, deadline=None)
+
+
+def test_the_store_with_large_revisions(monkeypatch):
+    """Transactions read their own deletions, which are spread over several generations."""
+    make_revisions_large(monkeypatch, events_count=1)
+    run_state_machine_as_test(StoreMachine, settings=TestStore.settings)

@@ -6,7 +6,7 @@ out of order, separated from its revision or wrongly filtered is detected immedi
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from hypothesis import settings
 from hypothesis import strategies as st
@@ -16,7 +16,7 @@ from actcd.core.mvcc.event import Event, EventType, RevisionEvents
 from actcd.core.mvcc.watch_hub import Frame, WatchHub
 from actcd.core.mvcc.watch_streams import StreamId, WatchCreate
 from actcd.proto import kv_pb2, rpc_pb2
-from tests.fake_watch_history import FakeHistory, FakeStore
+from tests.fake_watch_history import FakeHistory, FakeStore, packed
 
 STREAMS = st.integers(0, 2).map(StreamId)
 KEYS = st.sampled_from([b"a", b"b", b"c"])
@@ -64,6 +64,7 @@ class WatchMachine(RuleBasedStateMachine):
         self.models: dict[StreamId, dict[int, Model]] = {}
         self.compacted: dict[StreamId, set[int]] = {}
         self.blocked: set[StreamId] = set()
+        self.large: set[int] = set()
         self.now_s = 0.0
         for number in range(3):
             self.open(StreamId(number))
@@ -80,7 +81,7 @@ class WatchMachine(RuleBasedStateMachine):
         self.blocked.discard(stream)
 
     def history(self) -> FakeHistory:
-        return self.store.history(revisions_a_read_max=3)
+        return replace(self.store.history(revisions_a_read_max=3), large=frozenset(self.large))
 
     def receive(self, frames: list[Frame]) -> None:
         for stream, message in frames:
@@ -94,7 +95,8 @@ class WatchMachine(RuleBasedStateMachine):
                 self.receive_events(stream, response)
 
     def receive_events(self, stream: StreamId, response: rpc_pb2.WatchResponse) -> None:
-        assert stream not in self.blocked, "a stalled reader must not be sent more"
+        is_large = response.header.revision in self.large
+        assert is_large or stream not in self.blocked, "a stalled reader must not be sent more"
         model = self.models[stream][response.watch_id]
         assert model.request.fragment or not response.fragment
         model.pieces += [self.seen(event) for event in response.events]
@@ -144,6 +146,14 @@ class WatchMachine(RuleBasedStateMachine):
             wanted = [(key, value) for key, value in changes if value is not None or key in self.store.live]
             if wanted:
                 self.pending.append(self.store.change(*wanted))
+
+    @rule(changes=CHANGES)
+    def write_large(self, changes: list[tuple[bytes, bytes | None]]) -> None:
+        revision = self.store.revision + 1
+        self.write([changes])
+        if self.store.revision == revision:
+            self.large.add(revision)
+            self.pending[-1] = packed(self.pending[-1])
 
     @rule(count=st.integers(1, 12))
     def notify(self, count: int) -> None:
@@ -208,9 +218,10 @@ class WatchMachine(RuleBasedStateMachine):
         self.blocked.discard(stream)
         self.hub.drained(stream)
 
-    @rule(watchers_max=st.integers(1, 3))
-    def catch_up(self, watchers_max: int) -> None:
-        self.receive(self.hub.catch_up(self.history(), watchers_max=watchers_max))
+    @rule(watchers_max=st.integers(1, 3), rounds=st.sampled_from([1, 1, 5]))
+    def catch_up(self, watchers_max: int, rounds: int = 1) -> None:
+        for _ in range(rounds):
+            self.receive(self.hub.catch_up(self.history(), watchers_max=watchers_max))
 
     @rule(back=st.integers(0, 5))
     def compact(self, back: int) -> None:
@@ -237,7 +248,7 @@ class WatchMachine(RuleBasedStateMachine):
         while self.hub.unsynced_count:
             self.catch_up(3)
             rounds += 1
-            assert rounds < 1000, "catching up makes no progress"
+            assert rounds < 5000, "catching up makes no progress"
         for stream, models in self.models.items():
             for model in models.values():
                 assert not model.owed(self.store.log, self.store.revision)

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.large_revisions import make_revisions_large
 from tests.sim.cluster import run
 from tests.sim.mutants import PLANTS
 
@@ -58,6 +59,7 @@ def test_the_guarantees_hold(seed: int) -> None:
 def test_the_guarantees_hold_with_deletions_on_the_worker(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """The simulated clients use too few keys for a large deletion."""
     monkeypatch.setattr("actcd.actors.apply.DELETIONS_MAX", 0)
+    make_revisions_large(monkeypatch, events_count=1)
     result = run(seed)
     assert not result.failure, "\n".join([*result.trace.lines, result.failure])
 

@@ -388,17 +388,18 @@ class SteppingBackend(MemoryBackend):
     steps_count = 0
 
     def scan_values(self, start: bytes, stop: bytes) -> Iterator[bytes]:
-        values = super().scan_values(start, stop)
+        return self._stepping(super().scan_values(start, stop))
 
-        def stepping() -> Iterator[bytes]:
-            while True:
-                self.steps_count += 1
-                value = next(values, None)
-                if value is None:
-                    return
-                yield value
+    def scan(self, start, stop, *, reverse=False):
+        return self._stepping(super().scan(start, stop, reverse=reverse))
 
-        return stepping()
+    def _stepping(self, items):
+        while True:
+            self.steps_count += 1
+            item = next(items, None)
+            if item is None:
+                return
+            yield item
 
 
 def test_a_scan_stops_at_the_last_live_key() -> None:
@@ -410,6 +411,7 @@ def test_a_scan_stops_at_the_last_live_key() -> None:
     assert fixture.store.build_key_index_step(100)
     fixture.kv.delete_range(b"c", b"")
     fixture.store.flush()
+    backend.steps_count = 0
     found = fixture.range(RangeRequest(key=b"a", range_end=b"z"))
     assert [kv.key for kv in found.kvs] == [b"a", b"b"]
     assert backend.steps_count == 2

@@ -68,20 +68,29 @@ def _three_members(keys_count: int) -> Row:
 
 
 def _large_requests() -> Row:
-    names = [f"{work} of {LARGE_KEYS_COUNT:,} keys: longest /livez" for work in ("sorted range", "deletion")]
+    kinds = ("sorted range", "deletion", "watch that catches up with the deletion")
+    names = [f"{kind} of {LARGE_KEYS_COUNT:,} keys: longest /livez" for kind in kinds]
     sort = rpc_pb2.RangeRequest(key=b"large/", range_end=b"large0", sort_target="MOD", sort_order="DESCEND", limit=5)
     delete = rpc_pb2.DeleteRangeRequest(key=sort.key, range_end=sort.range_end)
 
     def measure(bench: Bench) -> Mapping[str, float]:
         server = Server(bench.server.program, bench.directory / "large")
         with running(server), connect(server.endpoint) as client:
+            watch = rpc_pb2.WatchCreateRequest(key=sort.key, range_end=sort.range_end, prev_kv=True, fragment=True)
 
             def delete_and_write() -> None:
-                client.kv.DeleteRange(delete, timeout=PROBE_TIMEOUT_S)
-                time.sleep(1)  # the deletion reaches the store's files after the response
+                watch.start_revision = client.kv.DeleteRange(delete, timeout=PROBE_TIMEOUT_S).header.revision
+                time.sleep(1)  # the server may still be writing or freeing memory
+
+            def catch_up() -> None:
+                responses = client.watch.Watch(iter([rpc_pb2.WatchRequest(create_request=watch)]), timeout=120)
+                events_count = 0
+                while events_count < LARGE_KEYS_COUNT:
+                    events_count += len(next(responses).events)
+                responses.cancel()
 
             load.fill_at_random(server.endpoint, sort.key, LARGE_KEYS_COUNT)
-            works = (lambda: client.kv.Range(sort, timeout=PROBE_TIMEOUT_S), delete_and_write)
+            works = (lambda: client.kv.Range(sort, timeout=PROBE_TIMEOUT_S), delete_and_write, catch_up)
             return {name: _longest_livez_ms(server.endpoint, work) for name, work in zip(names, works, strict=True)}
 
     return Row("large requests", dict.fromkeys(names, "ms"), measure)
