@@ -11,7 +11,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Protocol, final
 
 from actcd.actors.applying.background_compaction import BackgroundCompaction, CompactionRate
-from actcd.actors.applying.backlog import Backlog
+from actcd.actors.applying.backlog import SLICE_REPLACED_BYTES, Backlog
 from actcd.actors.applying.snapshot_trigger import SnapshotPolicy, SnapshotTrigger
 from actcd.actors.applying.store_maintenance import StoreMaintenance
 from actcd.actors.applying.store_writer import StoreWriter
@@ -31,6 +31,7 @@ from actcd.actors.pending_replies import PendingReplies
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
 from actcd.core.alarms.alarm_store import ALARM_NAMES
+from actcd.core.apply.applier import ApplyLimits
 from actcd.core.apply.metrics import ApplyMetrics
 from actcd.core.auth.tokens import TokensDropped
 from actcd.core.metrics import Sample
@@ -204,16 +205,21 @@ class ApplyActor(NodeActor[_Message]):
 
     def _apply(self, message: ApplyEntries) -> None:
         started_s, entries = self._clock.monotonic_s(), message.entries
-        self._applier.apply(entries, message.term, DELETIONS_MAX)
-        left_count = entries[-1].index - self._applier.store.applied_index
+        store = self._applier.store
+        began_bytes = store.replaced_bytes
+        limits = make_tuple(ApplyLimits, (DELETIONS_MAX, SLICE_REPLACED_BYTES))
+        is_next_large = self._applier.apply(entries, message.term, limits)
+        self._backlog.count_replaced(store.replaced_bytes - began_bytes)
+        left_count = entries[-1].index - store.applied_index
         if left_count <= 0:
             self._announce(message, started_s)
             return
         at = len(entries) - left_count
-        self._backlog.put_back(message._replace(entries=entries[at + 1 :]))
+        self._backlog.put_back(message._replace(entries=entries[at + 1 if is_next_large else at :]))
         if at:
             self._announce(message._replace(entries=entries[:at]), started_s)
-        self._apply_in_worker(message._replace(entries=entries[at : at + 1]))
+        if is_next_large:
+            self._apply_in_worker(message._replace(entries=entries[at : at + 1]))
 
     def _apply_in_worker(self, message: ApplyEntries) -> None:
         """Lend the state to the worker for a large deletion. Reads, leases and heartbeats continue during it."""
@@ -226,7 +232,7 @@ class ApplyActor(NodeActor[_Message]):
         self._replies.run_in_worker(self._worker, job, then)
         self._lent_token = self._replies.last_token
 
-    def _end_in_worker(self, message: ApplyEntries, started_s: float, _: None) -> None:
+    def _end_in_worker(self, message: ApplyEntries, started_s: float, _: bool) -> None:
         self._unannounced = message, started_s
         if self._applier.store.staging.is_divided:
             self._writer.write()

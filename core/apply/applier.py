@@ -10,7 +10,7 @@ raft_internal.proto; buckets as in etcd.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.core.alarms.alarm_store import Alarm, AlarmStore
 from actcd.core.apply.auth import AuthApplier
@@ -75,6 +75,15 @@ _KIND_BY_FIRST_BYTE: Final = {
 }
 """Kind of an entry by its first byte, which is a field's tag in entries that actcd and etcd write. In other entries,
 the field is searched."""
+
+
+class ApplyLimits(NamedTuple):
+    """How much work one call of Applier.apply() may do."""
+
+    deletions_max: int
+    """As counted by core/apply/deletions.py."""
+    replaced_bytes_max: int
+    """Size of the replaced versions after which no further entry is applied."""
 
 
 class UnknownEntry(Exception):
@@ -167,16 +176,17 @@ class Applier:
             **self.auth.handlers,
         }
 
-    def apply(self, entries: Sequence[Entry], term: Term, deletions_max: int | None = None) -> None:
+    def apply(self, entries: Sequence[Entry], term: Term, limits: ApplyLimits | None = None) -> bool:
         """Apply committed *entries* in order, except those that are already applied.
 
-        It stops before an entry with which the number of deleted keys may exceed *deletions_max*.
+        It stops at the *limits*, and returns True if the next entry may exceed them.
 
         Responses contain *term*. Effects accumulate until take_effects. Nothing is written to disk before store.flush.
         """
         store = self.store
         self._kv.term = term
-        self._deletions_left = deletions_max
+        self._deletions_left = None if limits is None else limits.deletions_max
+        began_bytes = store.replaced_bytes
         for entry in entries:
             if entry.index <= store.applied_index:
                 continue
@@ -185,10 +195,13 @@ class Applier:
                 self._membership.apply_conf_change(self._decode_change(entry))
             elif entry.data:
                 if not self._apply_request(entry.data):
-                    return
+                    return True
             else:
                 self._effects.leases.append(Promote(entry.term))
             store.advance(entry.index, entry.term)
+            if limits is not None and store.replaced_bytes - began_bytes >= limits.replaced_bytes_max:
+                break
+        return False
 
     @property
     def allocated_bytes(self) -> int:

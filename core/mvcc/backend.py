@@ -109,6 +109,9 @@ class Backend(Reader, Protocol):
     def live_row(self, at: bytes) -> bytes:
         """Return the live row that refers to the record *at*."""
 
+    def record_bytes(self, row: bytes) -> int:
+        """Return the approximate size of the record of a live *row* without reading it; 0 if that is not possible."""
+
     def clear(self) -> None:
         """Delete everything except for the description of the store. This takes long, and is not atomic."""
 
@@ -263,6 +266,10 @@ class MemoryBackend(MemoryReader, Backend):
     @override
     def live_row(self, at: bytes) -> bytes:
         return POINTER_TAG + at
+
+    @override
+    def record_bytes(self, row: bytes) -> int:
+        return len(self.get(row[1:POINTER_SIZE_BYTES]) or b"")
 
     @override
     def clear(self) -> None:

@@ -11,6 +11,9 @@ if TYPE_CHECKING:
 EVENTS_AT_A_TIME = 1024
 """Number of events that are read, packed or encoded in one step."""
 
+EVENT_BYTES_AT_A_TIME = 4 << 20
+"""A step also ends when the KeyValues of its events exceed this size."""
+
 
 class EventType(IntEnum):
     """The type of a change. Part of the wire format: never renumber."""
@@ -33,7 +36,7 @@ class Event(NamedTuple):
 
 
 class ManyEvents:
-    """The events of a revision that has more than EVENTS_AT_A_TIME. They become objects one piece at a time."""
+    """The events of a revision that is too large for one step. They become objects one piece at a time."""
 
     def pieces(self) -> Iterator[list[Event]]:
         """Yield the events in order."""

@@ -1,5 +1,6 @@
-"""Encodes the messages of one large revision in short steps, between which the member does other work.
+"""Encodes large messages for watchers in short steps, between which the member does other work.
 
+They are those of a revision with very many events, or large events for very many watchers.
 A revision reaches a watcher in one message or in consecutive fragments, however many keys it changes.
 """
 
@@ -14,13 +15,16 @@ from actcd.core.mvcc.watch_replay import watcher_batches
 from actcd.core.mvcc.watcher_group import WatcherGroup
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Iterator
+    from collections.abc import Collection, Generator, Iterable, Iterator
 
     from actcd.core.mvcc.event import ManyEvents
     from actcd.core.mvcc.watch_streams import StreamId, Watcher
 
 CHUNKS_PER_FRAGMENT: Final = 8
 """Encoded events are joined into chunks, between which fragments may end. At least this many fit into a fragment."""
+
+Piece = list[tuple["Collection[Watcher]", list[bytes]]]
+"""The next encoded events for each set of watchers with the same range and variant."""
 
 Finished = dict["Watcher", list[bytes]]
 """The messages of each watcher; none if no event concerns it."""
@@ -29,18 +33,26 @@ Finished = dict["Watcher", list[bytes]]
 class _Encoded:
     """The events of all watchers with the same range and variant."""
 
-    __slots__ = ("chunks", "count")
+    __slots__ = ("chunks", "count", "readers_count")
 
     def __init__(self) -> None:
         self.chunks: list[bytes] = []
-        self.count = 0
+        self.count = self.readers_count = 0
+
+    def read(self) -> Iterator[bytes]:
+        """Yield the chunks. Their last reader frees them one by one, because freeing a GiB takes 0.1 s."""
+        self.readers_count -= 1
+        for at, chunk in enumerate(self.chunks):
+            if not self.readers_count:
+                self.chunks[at] = b""
+            yield chunk
 
 
 class LargeDelivery:
-    """One revision on its way to *watchers*, which have received everything before it."""
+    """The events in *pieces*, which end with *revision*, on their way to *watchers*."""
 
     def __init__(
-        self, revision: int, events: ManyEvents, watchers: list[Watcher], header: bytes, fragment_size_bytes: int
+        self, revision: int, pieces: Iterable[Piece], watchers: list[Watcher], header: bytes, fragment_size_bytes: int
     ) -> None:
         self.revision = revision
         self._watchers = dict.fromkeys(watchers)
@@ -48,7 +60,7 @@ class LargeDelivery:
         self._header = header
         self._fragment_size_bytes = fragment_size_bytes
         self._encoded = {_kind_of(watcher): _Encoded() for watcher in watchers}
-        self._steps = self._run(events)
+        self._steps = self._run(pieces)
 
     def step(self) -> Finished:
         """Do the next step, and return the watchers that are finished. Call it until all are removed."""
@@ -64,14 +76,13 @@ class LargeDelivery:
         """Return the number of events in the messages of a finished watcher."""
         return self._encoded[_kind_of(watcher)].count
 
-    def _run(self, events: ManyEvents) -> Iterator[Finished]:
-        ranges = WatcherGroup()
+    def _run(self, pieces: Iterable[Piece]) -> Iterator[Finished]:
         streams: dict[StreamId, list[Watcher]] = {}
         for watcher in self._watchers:
-            ranges.add(watcher)
+            self._encoded[_kind_of(watcher)].readers_count += 1
             streams.setdefault(watcher.stream, []).append(watcher)
-        for piece in events.pieces():
-            for _, alike, fields in watcher_batches(ranges, [RevisionEvents(self.revision, piece)]):
+        for piece in pieces:
+            for alike, fields in piece:
                 encoded = self._encoded[_kind_of(next(iter(alike)))]
                 encoded.chunks += _chunks(fields, self._fragment_size_bytes // CHUNKS_PER_FRAGMENT)
                 encoded.count += len(fields)
@@ -83,20 +94,29 @@ class LargeDelivery:
             yield {watcher: messages for watcher, messages in finished.items() if watcher in self._watchers}
 
     def _messages(self, watcher: Watcher) -> Generator[Finished, None, list[bytes]]:
-        chunks = self._encoded[_kind_of(watcher)].chunks
+        encoded = self._encoded[_kind_of(watcher)]
         messages: list[bytes] = []
-        if chunks and watcher.fragment:
-            for fragment in fragments(self._header, watcher.id_field, chunks, self._fragment_size_bytes):
+        if encoded.count and watcher.fragment:
+            for fragment in fragments(self._header, watcher.id_field, encoded.read(), self._fragment_size_bytes):
                 messages.append(fragment)
                 yield {}
-        elif chunks:
+        elif encoded.count:
             whole = BytesIO()  # a join would copy all chunks in one step
             whole.write(self._header + watcher.id_field)
-            for chunk in chunks:
+            for chunk in encoded.read():
                 whole.write(chunk)
                 yield {}
             messages.append(whole.getvalue())
         return messages
+
+
+def encoded_pieces(revision: int, events: ManyEvents, watchers: list[Watcher]) -> Iterator[Piece]:
+    """Yield the *events* of a revision for *watchers*, which have received everything before it."""
+    ranges = WatcherGroup()
+    for watcher in watchers:
+        ranges.add(watcher)
+    for piece in events.pieces():
+        yield [(alike, fields) for _, alike, fields in watcher_batches(ranges, [RevisionEvents(revision, piece)])]
 
 
 def _kind_of(watcher: Watcher) -> tuple[bytes, bytes, int]:

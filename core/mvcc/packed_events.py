@@ -28,10 +28,6 @@ class PackedEvents(ManyEvents):
         self.puts: list[Event] = []
         """The events that are no deletions. The size of a request limits them."""
 
-    @property
-    def pieces_count(self) -> int:
-        return len(self._packed)
-
     def add(self, events: list[Event]) -> None:
         """Append a piece, which is not empty."""
         keys = [event.key for event in events]

@@ -81,6 +81,8 @@ class Store:
         self.revision = max(revision, self.compaction.revision, EMPTY_REVISION)
         self.applied_index = applied_index
         self.applied_term = applied_term
+        self.replaced_bytes = 0
+        """Total size of the versions that changes have replaced since the start. Each of them had to be read."""
         self.emptied: list[tuple[bytes, bytes]] = []
         """Ranges of the backend in which staged changes delete very many rows. The writer may compact them."""
         self._sealed_index = applied_index

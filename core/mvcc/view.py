@@ -13,7 +13,7 @@ from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.errors import Compacted, FutureRevision
-from actcd.core.mvcc.event import EVENTS_AT_A_TIME, Event, EventType, ManyEvents, RevisionEvents
+from actcd.core.mvcc.event import EVENT_BYTES_AT_A_TIME, EVENTS_AT_A_TIME, Event, EventType, ManyEvents, RevisionEvents
 from actcd.core.mvcc.key_encoding import (
     CURRENT,
     FROM_KEY,
@@ -135,7 +135,7 @@ class View:
         """Return all changes from *start_revision* on, oldest first, in whole revisions.
 
         At most *revisions_max* revisions are returned, and none after the KeyValues exceed *size_bytes_max*. They
-        have at most EVENTS_AT_A_TIME events, except for a single revision, whose events are then read later. Raises
+        have at most EVENTS_AT_A_TIME events. A larger revision comes alone, and its events are read later. Raises
         Compacted. Events have prev_kv only on request: the KeyValue at mod_revision - 1, or None if the key was created
         or this revision is compacted.
         """
@@ -158,7 +158,7 @@ class View:
                 history.append(RevisionEvents(main, events))
                 last = main
             count += 1
-            if count > EVENTS_AT_A_TIME:
+            if count > EVENTS_AT_A_TIME or size_bytes > size_bytes_max + EVENT_BYTES_AT_A_TIME:
                 return history[:-1] or [RevisionEvents(main, _StoredEvents(self.pin(), main, prev_kv=prev_kv))]
             event = self.event(kv, main, tombstone=tombstone, prev_kv=prev_kv)
             events.append(event)
@@ -293,9 +293,16 @@ class _StoredEvents(ManyEvents):
     @override
     def pieces(self) -> Iterator[list[Event]]:
         view, main = self._view, self._main
-        records = view.reader.scan(record_start(main), record_start(main + 1))
-        while some := list(islice(records, EVENTS_AT_A_TIME)):
-            yield [view.event(kv, main, tombstone=record_revision(at)[2], prev_kv=self._prev_kv) for at, kv in some]
+        piece: list[Event] = []
+        size_bytes = 0
+        for at, kv in view.reader.scan(record_start(main), record_start(main + 1)):
+            if len(piece) == EVENTS_AT_A_TIME or size_bytes > EVENT_BYTES_AT_A_TIME:
+                yield piece
+                piece, size_bytes = [], 0
+            event = view.event(kv, main, tombstone=record_revision(at)[2], prev_kv=self._prev_kv)
+            piece.append(event)
+            size_bytes += len(kv) + len(event.prev_kv or b"")
+        yield piece
 
 
 def covers(key: bytes, range_end: bytes, tested: bytes) -> bool:

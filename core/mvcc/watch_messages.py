@@ -14,7 +14,7 @@ from actcd.core.mvcc.event import EventType
 from actcd.core.mvcc.varint import read_varint, varint
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Iterable, Iterator, Sequence
 
     from actcd.core.mvcc.event import Event
 
@@ -77,7 +77,7 @@ def progress(header: bytes, id_field: bytes) -> bytes:
     return header + id_field
 
 
-def fragments(header: bytes, id_field: bytes, events: Sequence[bytes], size_bytes_max: int) -> Iterator[bytes]:
+def fragments(header: bytes, id_field: bytes, events: Iterable[bytes], size_bytes_max: int) -> Iterator[bytes]:
     """Split the message with these event fields into fragments below the limit, with at least one event each.
 
     All fragments except for the last announce another one.

@@ -9,7 +9,7 @@ from __future__ import annotations
 from itertools import chain, islice
 from typing import TYPE_CHECKING, Final
 
-from actcd.core.mvcc.event import EVENTS_AT_A_TIME, Event, EventType, RevisionEvents
+from actcd.core.mvcc.event import EVENT_BYTES_AT_A_TIME, EVENTS_AT_A_TIME, Event, EventType, RevisionEvents
 from actcd.core.mvcc.key_encoding import (
     CURRENT,
     TOMBSTONE,
@@ -28,7 +28,6 @@ from actcd.core.mvcc.record import (
     mod_revision_of,
     revision_of_row,
     succession,
-    untagged,
 )
 from actcd.core.mvcc.varint import varint
 from actcd.core.mvcc.view import View
@@ -41,8 +40,8 @@ if TYPE_CHECKING:
     from actcd.core.mvcc.store import LeaseAttachments, Store
 
 
-PIECES_PER_GENERATION = 64
-"""A large deletion stages the rows of this many pieces of events in one generation. Freeing it takes some 15 ms."""
+KEYS_PER_GENERATION = 1 << 16
+"""A large deletion begins a new generation of staged rows after this many keys. Its dictionaries grow within 5 ms."""
 
 _KEPT_PER_DELETED_MAX: Final = 8
 """With more live keys between them, deleted ones hardly delay scans, and compacting their range would take long."""
@@ -55,11 +54,13 @@ class WriteTxn:
 
     __slots__ = (
         "_count",
+        "_divided_at",
         "_encoded_main",
         "_events",
         "_leases",
         "_main",
         "_packed",
+        "_packed_until_bytes",
         "_staging",
         "_store",
     )
@@ -75,6 +76,8 @@ class WriteTxn:
         self._events: list[Event] = []
         self._packed: PackedEvents | None = None
         """The events before those in _events."""
+        self._packed_until_bytes = store.replaced_bytes
+        self._divided_at = 0
 
     @property
     def revision(self) -> int:
@@ -125,6 +128,7 @@ class WriteTxn:
             before = staging.live_kv(row)
             create_revision, version, old_lease = succession(before, key)
             version += 1
+            self._store.replaced_bytes += len(before)
             self._store.key_index.changed(key)
             self._keep_version(key, row)
         kv = encode_kv(key, create_revision, self._encoded_main, version, value, lease)
@@ -145,16 +149,13 @@ class WriteTxn:
             row = staging.get_current(CURRENT + key)
             if row is None:
                 return 0
-            self._delete(key, row, staging.live_kv(row), deleted)
+            self._delete(key, row, deleted)
             return 1
         count = self.count(key, range_end)
         if count:
             # The limit ends the scan, which would otherwise continue through deleted keys after the last live one.
-            live = islice(staging.scan(*bounds(CURRENT, key, range_end)), count)
-            while some := list(islice(live, EVENTS_AT_A_TIME)):
-                records = staging.resolve([row for _, row in some])
-                for (at, row), record in zip(some, records, strict=True):
-                    self._delete(at[1:], row, untagged(record), deleted)
+            for at, live_row in islice(staging.scan(*bounds(CURRENT, key, range_end)), count):
+                self._delete(at[1:], live_row, deleted)
         return count
 
     def end(self) -> RevisionEvents | None:
@@ -166,23 +167,26 @@ class WriteTxn:
             return make_tuple(RevisionEvents, (self._main, self._events))
         packed, key_index = self._packed, self.key_index
         packed.add(self._events)
-        if packed.pieces_count > PIECES_PER_GENERATION:
+        if self._divided_at:
             first, end = packed.key_min, packed.key_max + b"\x00"
             if key_index is None or key_index.count(first, end) <= _KEPT_PER_DELETED_MAX * self._count:
                 self._store.emptied.append((CURRENT + first, CURRENT + end))
         return RevisionEvents(self._main, packed)
 
-    def _delete(self, key: bytes, row: bytes, before: bytes, deleted: Callable[[bytes], object] | None) -> None:
-        if len(self._events) >= EVENTS_AT_A_TIME:
+    def _delete(self, key: bytes, row: bytes, deleted: Callable[[bytes], object] | None) -> None:
+        store, staging = self._store, self._staging
+        unpacked_bytes = store.replaced_bytes - self._packed_until_bytes
+        if len(self._events) >= EVENTS_AT_A_TIME or unpacked_bytes > EVENT_BYTES_AT_A_TIME:
             self._pack()
         main, sub = self._main, self._count
-        staging = self._staging
+        before = staging.live_kv(row)
+        store.replaced_bytes += len(before)
         self._keep_version(key, row)
         staging.revision = main
         staging.put_record(record_key(main, sub) + TOMBSTONE, encode_key_only(key))
         staging.put_history(history_key(key, main, sub), TOMBSTONE)
         staging.put_current(CURRENT + key, None)
-        self._store.key_index.deleted(key)
+        store.key_index.deleted(key)
         _, _, lease = succession(before, key)
         if lease:
             self._move(key, lease, 0)
@@ -198,8 +202,9 @@ class WriteTxn:
         if self._packed is None:
             self._packed = PackedEvents()
         self._packed.add(self._events)
-        self._events = []
-        if self._packed.pieces_count % PIECES_PER_GENERATION == 0:
+        self._events, self._packed_until_bytes = [], self._store.replaced_bytes
+        if self._count - self._divided_at >= KEYS_PER_GENERATION:
+            self._divided_at = self._count
             self._staging.divide()
 
     def _keep_version(self, key: bytes, row: bytes) -> None:

@@ -30,6 +30,13 @@ def hinted_row(at: bytes, number: int, start: int, end: int) -> bytes:
     return row
 
 
+def hinted_size_bytes(row: bytes) -> int:
+    """Return the size of the record of a live *row* according to the row itself; 0 if it has no hint."""
+    if row[0] == RECORD_TAG:
+        return len(row)
+    return _number_at(row, _HINTED_END) - _number_at(row, _HINTED_START) if len(row) > POINTER_SIZE_BYTES else 0
+
+
 class RecordReader:
     """Reads the records of several files: those of the growing log, or of the log at one point in time."""
 

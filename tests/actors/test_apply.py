@@ -266,6 +266,26 @@ def test_a_transaction_that_reads_many_keys_is_applied_in_the_worker(machine, mo
     assert len(machine.worker.take()) == (not on_the_loop)
 
 
+@pytest.mark.parametrize("deletion", [{"delete_range": DELETE_ALL}, {"lease_revoke": {"ID": 7}}])
+def test_a_deletion_of_few_large_values_is_applied_in_the_worker(machine, deletion):
+    """It has to read all of them."""
+    log = machine.log
+    machine.apply(log.request(lease_grant=LeaseGrantRequest(ID=7, TTL=60))[0])
+    for number in range(9):
+        machine.apply(log.put(b"k%d" % number, bytes(1 << 20), lease=7))
+        machine.write()
+    machine.apply(log.request(**deletion)[0])
+    assert len(machine.worker.take()) == 1
+
+
+def test_small_entries_that_replace_large_values_end_a_slice(machine):
+    keys = [b"k%d" % number for number in range(9)]
+    machine.apply(*[machine.log.put(key, bytes(1 << 20)) for key in keys])
+    machine.journal.clear()
+    machine.apply(*[machine.log.put(key) for key in keys])
+    assert [applied.index for applied in machine.of(Applied)] == [15, 18]
+
+
 def test_listeners_on_the_same_thread_get_outcomes_first(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
     """The log already has the entry. The client's next request is read only after the new view was published."""
     monkeypatch.setattr(machine.dispatcher, "inline_ref", lambda address: address)

@@ -10,8 +10,9 @@ from dataclasses import dataclass, field, replace
 
 from hypothesis import settings
 from hypothesis import strategies as st
-from hypothesis.stateful import RuleBasedStateMachine, precondition, rule
+from hypothesis.stateful import RuleBasedStateMachine, precondition, rule, run_state_machine_as_test
 
+from actcd.core.mvcc import watch_hub
 from actcd.core.mvcc.event import Event, EventType, RevisionEvents
 from actcd.core.mvcc.watch_hub import Frame, WatchHub
 from actcd.core.mvcc.watch_streams import StreamId, WatchCreate
@@ -95,7 +96,7 @@ class WatchMachine(RuleBasedStateMachine):
                 self.receive_events(stream, response)
 
     def receive_events(self, stream: StreamId, response: rpc_pb2.WatchResponse) -> None:
-        is_large = response.header.revision in self.large
+        is_large = response.header.revision in self.large or not watch_hub.COPIED_BYTES_MAX
         assert is_large or stream not in self.blocked, "a stalled reader must not be sent more"
         model = self.models[stream][response.watch_id]
         assert model.request.fragment or not response.fragment
@@ -261,3 +262,17 @@ class WatchMachine(RuleBasedStateMachine):
 
 TestWatchHub = WatchMachine.TestCase
 TestWatchHub.settings = settings(max_examples=150, stateful_step_count=40, deadline=None)
+
+
+class CrowdedMachine(WatchMachine):
+    """Starts with watchers that get equal messages."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        for number in range(6):
+            self.create(StreamId(number % 3), 0, True, key=b"a", range_end=b"c", fragment=number > 3)
+
+
+def test_watchers_whose_messages_are_deferred(monkeypatch):
+    monkeypatch.setattr(watch_hub, "COPIED_BYTES_MAX", 0)
+    run_state_machine_as_test(CrowdedMachine, settings=TestWatchHub.settings)
