@@ -30,14 +30,6 @@ def one_by_one(items: list[T]) -> Iterator[T]:
         yield item
 
 
-def discard(dictionaries: list[dict[Any, Any]]) -> None:
-    """Free the contents of *dictionaries*."""
-    for each in dictionaries:
-        while each:
-            each.popitem()
-        each.clear()
-
-
 def sorted_in_pieces(values: list[bytes]) -> list[bytes]:
     """Return *values* in order."""
     runs = [sorted(some) for some in in_pieces(values, SORTED_AT_A_TIME)]

@@ -11,7 +11,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from actcd.core.pieces import discard
+from actcd.storage.pace import Pace
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from actcd.core.apply.metrics import ApplyMetrics
     from actcd.core.clock import Clock
     from actcd.core.mvcc.backend import Backend, Batch
+    from actcd.core.mvcc.staged_rows import Generation
 
 GATHER_S: Final = 0.1
 """Maximum time between a change and its write."""
@@ -111,8 +112,7 @@ class StoreWriter:
         self._numbers.commit_times.observe(took_s)
         generations = self._applier.store.settle()
         if len(generations) > 1:
-            rows = [space.rows for each in generations for space in each.spaces]
-            self._replies.run_in_worker(self._worker, partial(discard, rows), lambda _: None)
+            self._replies.run_in_worker(self._worker, partial(_free, generations), lambda _: None)
         synced, self._syncing = self._syncing, []
         for then in synced:
             then()
@@ -129,6 +129,17 @@ def _write_and_merge(write: Callable[[], float], backend: Backend, emptied: list
     for start, stop in emptied:
         backend.compact(start, stop)
     return took_s
+
+
+def _free(generations: list[Generation]) -> None:
+    """Free the rows of a large deletion, with pauses for the loop."""
+    pace = Pace()
+    for rows in [space.rows for each in generations for space in each.spaces]:
+        while rows:
+            rows.popitem()
+            if len(rows) % 1024 == 0:
+                pace.rest()
+        rows.clear()
 
 
 def write_batch(batch: Batch, now_s: Callable[[], float], *, sync: bool) -> float:
