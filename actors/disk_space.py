@@ -75,7 +75,7 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         self._worker = worker
         self._logger = logger
         self._observers: list[Address[DiskSpaceUpdate]] = []
-        self._reported = DiskSpaceUpdate(BOUNDLESS_BYTES, takes_entries=True)
+        self._reported = DiskSpaceUpdate(BOUNDLESS_BYTES, BOUNDLESS_BYTES)
         self._log_space_reported = BOUNDLESS_BYTES
         self._store = StoreSizeUpdate(0, 0)
         self._log_failed = self._measured_after_failure = False
@@ -137,7 +137,7 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         if entries_bytes != self._log_space_reported or 0 < entries_bytes < BOUNDLESS_BYTES:
             self._log_space_reported = entries_bytes
             self._raft.tell(LogSpaceUpdate(entries_bytes))
-        now = DiskSpaceUpdate(space.growth_bytes if entries_bytes else 0, takes_entries=entries_bytes > 0)
+        now = DiskSpaceUpdate(space.growth_bytes if entries_bytes else 0, entries_bytes)
         if now != self._reported or 0 < now.growth_bytes < BOUNDLESS_BYTES:
             self._report(now, free_bytes)
 

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from actcd.core.raft.messages import ConfChange
     from actcd.core.types import LeaseId, MemberId, Term
     from actcd.net.rpc import Call, Context, Status, Stream
+    from actcd.proto.rpc_pb2 import DeleteRangeRequest, TxnRequest
     from actcd.services.http.requests import InFlight
     from actcd.services.interceptors.request_duration import RequestDurations
     from actcd.services.interceptors.slow_requests import SlowRequest
@@ -127,6 +128,9 @@ class Writes(Protocol):
 
         If not, reject *call* and raise the alarm if necessary.
         """
+
+    def check_deletions(self, call: Call, request: DeleteRangeRequest | TxnRequest) -> bool:
+        """Return whether the disk has space for the tombstones of *request*.  If not, reject *call*."""
 
     def propose(self, call: Call, tag: bytes, body: bytes, *, as_caller: bool = True) -> None:
         """Propose a request; *call* gets the result of applying it.

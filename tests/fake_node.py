@@ -208,6 +208,9 @@ class FakeNode(EtcdServer, Writes, Reads, Queries):
     def fits_bytes(self) -> int:
         return sys.maxsize if self.is_roomy else -1
 
+    def check_deletions(self, call, request):
+        return True
+
     def check_quota(self, call: Call, cost: int) -> bool:
         self.costs.append(cost)
         if not self.is_roomy and cost:

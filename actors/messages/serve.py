@@ -93,8 +93,13 @@ class DiskSpaceUpdate(NamedTuple):
 
     growth_bytes: int
     """For requests that make the store grow."""
-    takes_entries: bool
-    """Whether any other requests may be written."""
+    entries_bytes: int
+    """For any other requests."""
+
+    @property
+    def takes_entries(self) -> bool:
+        """Whether any requests may be written."""
+        return self.entries_bytes > 0
 
     @property
     def refuses_growth(self) -> bool:

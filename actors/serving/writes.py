@@ -10,6 +10,7 @@ from actcd.actors.messages.raft import Propose
 from actcd.actors.messages.serve import DiskSpaceUpdate
 from actcd.core.alarms.disk_space import BOUNDLESS_BYTES
 from actcd.core.alarms.quota import GrowthBudget
+from actcd.core.apply.cost import deletion_cost
 from actcd.core.auth.rules import ANONYMOUS, AuthInfo
 from actcd.core.errors import NoSpace, RequestTooLarge, TooManyRequests, UserEmpty
 from actcd.core.mvcc.varint import field
@@ -32,12 +33,16 @@ if TYPE_CHECKING:
     from actcd.actors.serving.reads import ServerReads
     from actcd.core.request_id import RequestIds
     from actcd.net.rpc import Call
+    from actcd.proto.rpc_pb2 import DeleteRangeRequest, TxnRequest
 
 COMMIT_APPLY_GAP_MAX: Final = 5000
 """Proposals are rejected while more committed entries than this wait to be applied (etcd's limit)."""
 
 COMMIT_APPLY_GAP_MAX_OF_REVOKES: Final = 10_000
 """The limit for lease revocations if the feature gate PriorityRequest is enabled."""
+
+ACCEPTED_DELETION_BYTES: Final = 256 << 10
+"""The last part of the reserve has room for this, so that clients can always free space in steps."""
 
 
 class ServerWrites:
@@ -68,7 +73,7 @@ class ServerWrites:
         self._authenticator = authenticator
         self._schedule_flush = schedule_flush
         self._budget = GrowthBudget(options.quota)
-        self._disk = DiskSpaceUpdate(BOUNDLESS_BYTES, takes_entries=True)
+        self._disk = DiskSpaceUpdate(BOUNDLESS_BYTES, BOUNDLESS_BYTES)
         self._unapplied_count = 0
         self._alarm_proposed = False
         """Whether the alarm was proposed since the last tick. etcd proposes it for every rejected write."""
@@ -92,8 +97,16 @@ class ServerWrites:
         self._refuse_growth(call, raise_alarm=not within_quota)
         return False
 
+    def check_deletions(self, call: Call, request: DeleteRangeRequest | TxnRequest) -> bool:
+        space_bytes = self._disk.entries_bytes
+        key_index = None if space_bytes >= BOUNDLESS_BYTES else self._reads.key_index_for(self._reads.view)
+        if key_index is None or deletion_cost(request, key_index) <= max(space_bytes, ACCEPTED_DELETION_BYTES):
+            return True
+        self._refuse_growth(call, raise_alarm=False)
+        return False
+
     def propose(self, call: Call, tag: bytes, body: bytes, *, as_caller: bool = True) -> None:
-        if not self._disk.takes_entries:
+        if self._disk.entries_bytes <= 0:
             refuse(call, NoSpace())
             return
         if self._unapplied_count > COMMIT_APPLY_GAP_MAX and self._unapplied_count > self._unapplied_max(tag):

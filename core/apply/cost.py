@@ -1,4 +1,4 @@
-"""Estimates of how much a request adds to the store, in bytes. They are etcd's, and are checked against its quota.
+"""Estimates of how much a request adds to the store, in bytes. Those for the quota are etcd's.
 
 A nested transaction counts with the more expensive of its branches.
 """
@@ -7,15 +7,22 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from actcd.proto.rpc_pb2 import DeleteRangeRequest
+
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from actcd.core.mvcc.key_index import KeyIndex
     from actcd.proto.rpc_pb2 import PutRequest, RequestOp, TxnRequest
 
 PUT_OVERHEAD_BYTES: Final = 256
 """Cost of a key in addition to the sizes of key and value."""
 
 LEASE_COST_BYTES: Final = 64
+
+DELETION_OVERHEAD_BYTES: Final = 50
+COPIES_OF_A_DELETED_KEY: Final = 3
+"""A deletion writes a tombstone and three rows, which take this many times the key's size and the overhead."""
 
 
 _PUT_SIZE_BYTES_MIN: Final = 7
@@ -38,6 +45,27 @@ def put_cost(request: PutRequest) -> int:
 def txn_cost(request: TxnRequest) -> int:
     """Return the cost of a transaction: 0 if neither branch has a put."""
     return max(_branch_cost(request.success), _branch_cost(request.failure))
+
+
+def deletion_cost(request: DeleteRangeRequest | TxnRequest, key_index: KeyIndex) -> int:
+    """Return what the deletions of *request* add to the disk until a compaction. The quota does not count it."""
+    if isinstance(request, DeleteRangeRequest):
+        count = key_index.count(request.key, request.range_end)
+        if not count:
+            return 0
+        [first] = key_index.first(request.key, 1)
+        return count * (COPIES_OF_A_DELETED_KEY * len(first) + DELETION_OVERHEAD_BYTES)
+    return max(_branch_deletion_cost(request.success, key_index), _branch_deletion_cost(request.failure, key_index))
+
+
+def _branch_deletion_cost(ops: Iterable[RequestOp], key_index: KeyIndex) -> int:
+    cost = 0
+    for op in ops:
+        if op.HasField("request_delete_range"):
+            cost += deletion_cost(op.request_delete_range, key_index)
+        elif op.HasField("request_txn"):
+            cost += deletion_cost(op.request_txn, key_index)
+    return cost
 
 
 def _branch_cost(ops: Iterable[RequestOp]) -> int:

@@ -56,7 +56,8 @@ class KvService:
             self._writes.propose(call, PUT_TAG, payload)
 
     def delete_range(self, call: Call, payload: bytes) -> None:
-        if decode_entry(call, DeleteRangeRequest, DELETE_RANGE_TAG, payload, check_delete) is not None:
+        request = decode_entry(call, DeleteRangeRequest, DELETE_RANGE_TAG, payload, check_delete)
+        if request is not None and self._writes.check_deletions(call, request):
             self._writes.propose(call, DELETE_RANGE_TAG, payload)
 
     def compact(self, call: Call, payload: bytes) -> None:
@@ -85,7 +86,7 @@ class KvService:
         if request is None:
             return
         if not is_read_only(request):
-            if self._writes.check_quota(call, txn_cost(request)):
+            if self._writes.check_quota(call, txn_cost(request)) and self._writes.check_deletions(call, request):
                 self._writes.propose(call, TXN_TAG, payload)
         elif is_serializable(request):
             self._read_only_txn(call, request)

@@ -25,9 +25,20 @@ from tests.actors.dispatcher import TestDispatcher
 from tests.fakes import Told
 from tests.memory_filesystem import MemoryFileSystem
 
+
+class Positive:
+    """Equals any number above 0."""
+
+    __hash__ = None
+
+    def __eq__(self, other):
+        return other > 0
+
+
+SOME = Positive()
 FOLDER = Path("/data/member")
 RESERVE_BYTES = 1000
-PLENTY = DiskSpaceUpdate(BOUNDLESS_BYTES, takes_entries=True)
+PLENTY = DiskSpaceUpdate(BOUNDLESS_BYTES, BOUNDLESS_BYTES)
 
 
 class Disk:
@@ -100,7 +111,7 @@ def disk() -> Disk:
 
 def test_the_first_listener_is_notified_of_a_full_disk_before_it_serves() -> None:
     """After a start there may be little more than the reserve, and the first put must not be accepted."""
-    assert Disk(free_bytes=50).listener.take() == [DiskSpaceUpdate(0, takes_entries=False)]
+    assert Disk(free_bytes=50).listener.take() == [DiskSpaceUpdate(0, entries_bytes=0)]
 
 
 def test_with_enough_space_it_only_creates_the_reserve(disk: Disk) -> None:
@@ -114,13 +125,13 @@ def test_growth_is_refused_before_entries_are(disk: Disk) -> None:
     """The reserve is released step by step, for requests that free space."""
     disk.leave(50)
     disk.tick()
-    assert disk.listener.take() == [DiskSpaceUpdate(0, takes_entries=True)]
+    assert disk.listener.take() == [DiskSpaceUpdate(0, SOME)]
     assert (disk.reserve.held_bytes, disk.raft.take()) == (800, [LogSpaceUpdate(246)])
     assert disk.dispatcher.logged("the disk is nearly full; only requests that free space are accepted")
     for _ in range(4):
         disk.leave(10)
         disk.tick()
-    assert disk.listener.take() == [DiskSpaceUpdate(0, takes_entries=False)]
+    assert disk.listener.take()[-1] == DiskSpaceUpdate(0, entries_bytes=0)
     assert (disk.reserve.held_bytes, disk.raft.take()[-1]) == (250, LogSpaceUpdate(0))
     disk.leave(80_000)
     disk.tick()
@@ -157,7 +168,7 @@ def test_scarce_space_is_reported_with_each_tick(disk: Disk) -> None:
     disk.leave(3000)
     for _ in range(2):
         disk.tick()
-        assert disk.listener.take() == [DiskSpaceUpdate(1000, takes_entries=True)]
+        assert disk.listener.take() == [DiskSpaceUpdate(1000, SOME)]
 
 
 def test_several_listeners_share_the_space(disk: Disk) -> None:
@@ -167,7 +178,7 @@ def test_several_listeners_share_the_space(disk: Disk) -> None:
     other.take()
     disk.leave(3000)
     disk.tick()
-    assert disk.listener.take() == other.take() == [DiskSpaceUpdate(500, takes_entries=True)]
+    assert disk.listener.take() == other.take() == [DiskSpaceUpdate(500, SOME)]
 
 
 def test_unapplied_entries_count(disk: Disk) -> None:
@@ -175,7 +186,7 @@ def test_unapplied_entries_count(disk: Disk) -> None:
     disk.leave(3000)
     disk.unapplied_bytes = 400
     disk.tick()
-    assert disk.listener.take() == [DiskSpaceUpdate(600, takes_entries=True)]
+    assert disk.listener.take() == [DiskSpaceUpdate(600, SOME)]
 
 
 def test_a_log_without_space_stops_all_writes(disk: Disk) -> None:
@@ -184,7 +195,7 @@ def test_a_log_without_space_stops_all_writes(disk: Disk) -> None:
         disk.dispatcher.tell(disk.actor, DiskFullUpdate(full=True))
         disk.tick()
     assert disk.raft.take() == [LogSpaceUpdate(0)]
-    assert disk.listener.take() == [DiskSpaceUpdate(0, takes_entries=False)]
+    assert disk.listener.take() == [DiskSpaceUpdate(0, entries_bytes=0)]
     disk.dispatcher.tell(disk.actor, DiskFullUpdate(full=False))
     disk.tick()
     assert disk.raft.take() == [LogSpaceUpdate(BOUNDLESS_BYTES)]
@@ -200,10 +211,10 @@ def test_a_failed_write_of_the_log_first_gets_space_from_the_reserve(disk: Disk,
     disk.dispatcher.tell(disk.actor, DiskFullUpdate(full=True))
     disk.tick()
     disk.tick()
-    assert disk.listener.take() == [DiskSpaceUpdate(0, takes_entries=True)]
+    assert disk.listener.take() == [DiskSpaceUpdate(0, SOME)]
     disk.dispatcher.tell(disk.actor, DiskFullUpdate(full=True))
     disk.tick()
-    assert disk.listener.take() == [DiskSpaceUpdate(0, takes_entries=False)]
+    assert disk.listener.take() == [DiskSpaceUpdate(0, entries_bytes=0)]
 
 
 def test_a_reserve_that_is_being_deleted_is_not_counted_as_lost(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -220,7 +231,7 @@ def test_a_reserve_that_is_being_deleted_is_not_counted_as_lost(disk: Disk, monk
     monkeypatch.setattr(disk.fs, "remove", remove_slowly)
     disk.reserve.give_up()
     disk.tick()
-    assert disk.listener.take() == [DiskSpaceUpdate(0, takes_entries=True)]
+    assert disk.listener.take() == [DiskSpaceUpdate(0, SOME)]
 
 
 def test_a_deleted_reserve_is_created_again(disk: Disk) -> None:
@@ -228,7 +239,7 @@ def test_a_deleted_reserve_is_created_again(disk: Disk) -> None:
     disk.leave(0)
     disk.fs.remove(FOLDER / "reserve")
     disk.tick()
-    assert disk.listener.take() == [DiskSpaceUpdate(0, takes_entries=True)]
+    assert disk.listener.take() == [DiskSpaceUpdate(0, SOME)]
     assert (disk.reserve.held_bytes, disk.raft.take()) == (250, [LogSpaceUpdate(229)])
 
 

@@ -423,9 +423,9 @@ def test_writes_are_rejected_while_the_state_machine_is_far_behind(listener: Lis
 def test_on_a_full_disk_writes_are_rejected_until_there_is_space(listener: Listener) -> None:
     """They could not be executed, and must not wait for their timeout."""
     refused, accepted = FakeCall(), FakeCall()
-    listener.tell(DiskSpaceUpdate(0, takes_entries=False))
+    listener.tell(DiskSpaceUpdate(0, entries_bytes=0))
     listener.propose(refused)
-    listener.tell(DiskSpaceUpdate(0, takes_entries=True))
+    listener.tell(DiskSpaceUpdate(0, entries_bytes=1))
     listener.propose(accepted)
     assert failure(refused) == (Code.RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded")
     assert not accepted.done
@@ -435,7 +435,7 @@ def test_on_a_nearly_full_disk_only_growth_is_refused(listener: Listener) -> Non
     """Deletes free space. There is no alarm, because other members may have space, and it would never end."""
     refused = FakeCall()
     assert listener.actor.writes.fits_bytes > 0
-    listener.tell(DiskSpaceUpdate(0, takes_entries=True))
+    listener.tell(DiskSpaceUpdate(0, entries_bytes=1))
     assert listener.actor.writes.fits_bytes < 0
     assert not listener.actor.writes.check_quota(refused, 1)
     assert listener.actor.writes.check_quota(FakeCall(), 0)
@@ -445,10 +445,10 @@ def test_on_a_nearly_full_disk_only_growth_is_refused(listener: Listener) -> Non
 
 def test_accepted_requests_count_until_the_next_check_of_the_disk(listener: Listener) -> None:
     """A hundred puts of a megabyte may arrive between two checks, and would all find the same free space."""
-    listener.tell(DiskSpaceUpdate(3 * len(BODY), takes_entries=True))
+    listener.tell(DiskSpaceUpdate(3 * len(BODY), entries_bytes=1))
     listener.propose(FakeCall(), FakeCall())
     assert not listener.actor.writes.check_quota(FakeCall(), len(BODY))
-    listener.tell(DiskSpaceUpdate(3 * len(BODY), takes_entries=True))
+    listener.tell(DiskSpaceUpdate(3 * len(BODY), entries_bytes=1))
     assert listener.actor.writes.check_quota(FakeCall(), len(BODY))
 
 
@@ -462,13 +462,13 @@ def test_a_nearly_full_disk_is_reported_as_an_alarm_of_this_member(listener: Lis
         listener.turn()
 
     own, other = (MEMBER, AlarmType.NOSPACE), (MemberId(1), AlarmType.CORRUPT)
-    listener.tell(DiskSpaceUpdate(0, takes_entries=True))
+    listener.tell(DiskSpaceUpdate(0, entries_bytes=1))
     ask()
     for member, alarm in (own, other):
         listener.applier.alarms.activate(member, Alarm(alarm))
     ask()
     listener.applier.alarms.deactivate(MEMBER, Alarm.NOSPACE)
-    listener.tell(DiskSpaceUpdate(1, takes_entries=True))
+    listener.tell(DiskSpaceUpdate(1, entries_bytes=1))
     ask()
     assert told == [[own], [own, other], [other]]
 

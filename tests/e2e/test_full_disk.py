@@ -286,6 +286,24 @@ def test_a_server_survives_when_other_files_fill_its_disk(tmp_path: Path, last_s
             wait_for(lambda: accepts_a_put(server), CALL_TIMEOUT_S, "writes work again")
 
 
+def test_a_deletion_without_space_for_its_tombstones_is_rejected(tmp_path: Path) -> None:
+    """The store could not write it, also after a restart. The same keys can be deleted in parts."""
+    with small_disk(tmp_path / "disk") as disk:
+        settings = {"data-dir": str(disk / "data")}
+        with running(Server(actcd(), tmp_path / "server", settings)) as server, connect(server.endpoint) as client:
+            for _ in range(100):
+                puts = [{"request_put": {"key": os.urandom(500)}} for _ in range(100)]
+                client.kv.Txn(rpc_pb2.TxnRequest(success=puts), timeout=CALL_TIMEOUT_S)
+            fill(disk)
+            wait_for(lambda: page(server, "/health")[0] == 503, 10.0, "it says that it has no room")
+            everything = rpc_pb2.DeleteRangeRequest(key=b"\0", range_end=b"\0")
+            txn = rpc_pb2.TxnRequest(failure=[{"request_txn": {"success": [{"request_delete_range": everything}]}}])
+            assert outcome(lambda: client.kv.DeleteRange(everything, timeout=CALL_TIMEOUT_S)) == NO_SPACE
+            assert outcome(lambda: client.kv.Txn(txn, timeout=CALL_TIMEOUT_S)) == NO_SPACE
+            part = rpc_pb2.DeleteRangeRequest(key=b"\0", range_end=b"\2")
+            assert client.kv.DeleteRange(part, timeout=CALL_TIMEOUT_S).deleted
+
+
 def test_a_member_with_a_full_disk_does_not_delay_the_cluster(tmp_path: Path) -> None:
     """A member with a full disk stays in the cluster, rejects growth of its own clients, and catches up later.
 
