@@ -234,11 +234,8 @@ class ApplyActor(NodeActor[_Message]):
 
     def _end_in_worker(self, message: ApplyEntries, started_s: float, _: bool) -> None:
         self._unannounced = message, started_s
-        if self._applier.store.staging.is_divided:
-            self._writer.write()
-            self._handle_held()  # the end of an earlier write may be among them
-        else:
-            self._resume()
+        self._resume()
+        self._handle_held()  # a divided deletion may wait for an earlier write, whose reply is among them
 
     def _resume(self) -> None:
         """Continue after a write or a large deletion. A divided one is written first: reading its rows takes long."""

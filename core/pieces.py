@@ -24,12 +24,6 @@ def in_pieces(items: list[T], count: int) -> Iterator[list[T]]:
         yield items[first : first + count]
 
 
-def one_by_one(items: list[T]) -> Iterator[T]:
-    """Yield *items*, each of which means long work."""
-    for item in items:  # noqa: UP028 - `yield from` does not hand the GIL over
-        yield item
-
-
 def sorted_in_pieces(values: list[bytes]) -> list[bytes]:
     """Return *values* in order."""
     runs = [sorted(some) for some in in_pieces(values, SORTED_AT_A_TIME)]

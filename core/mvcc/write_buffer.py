@@ -10,13 +10,14 @@ Belongs to the store's thread. pin() returns a reader for another thread.
 
 from __future__ import annotations
 
+from itertools import chain
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX, APPLIED_TERM
 from actcd.core.mvcc.record import POINTER_SIZE_BYTES, RECORD_TAG, tagged, untagged
 from actcd.core.mvcc.record_parts import parts_of, sizes_of
 from actcd.core.mvcc.staged_rows import Generation
-from actcd.core.pieces import one_by_one
+from actcd.core.pieces import in_pieces
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -100,7 +101,7 @@ class LayeredReader:
         """Return keys and values in order. Staged rows replace committed ones."""
         items = self._committed.scan(start, stop, reverse=reverse)
         layers = self._layers
-        for layer in reversed(layers) if len(layers) <= 2 else one_by_one(layers[::-1]):
+        for layer in reversed(layers) if len(layers) <= 2 else chain.from_iterable(in_pieces(layers[::-1], 1)):
             staged = layer.space(start).between(start, stop, reverse=reverse)
             if staged:
                 items = merge_buffer(items, staged, reverse=reverse)
