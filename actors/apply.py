@@ -124,7 +124,7 @@ class ApplyActor(NodeActor[_Message]):
         self._lent_token = 0
         """Token of the reply that ends the work on a large deletion. Other messages are queued until then."""
         self._unannounced: tuple[ApplyEntries, float] | None = None
-        """The large deletion after that work, and the time of its start."""
+        """A large deletion that the worker has applied but that is not published yet, and its start time."""
         self._backlog = Backlog()
         self._held: list[_Message] = []
         self._numbers = ApplyMetrics()

@@ -83,7 +83,7 @@ HELD_BYTES_MAX = 64 << 20
 
 
 HELD_S_MAX = 7.0
-"""Default time for which a proposal waits for a leader: at most as long as its client does."""
+"""Default time limit for a proposal that waits for a leader. Its client has timed out by then."""
 
 
 class _Drain:

@@ -191,7 +191,7 @@ class Queries(Protocol):
         """Apply *change*; *then* gets the members after it, as from `members`, or the error."""
 
     def promote_member(self, member: MemberId, then: Callable[[Sequence[bytes] | EtcdError], None]) -> None:
-        """Promote a learner to a voter.  The leader decides, wherever this is called."""
+        """Promote a learner to a voter.  Only the leader decides on a promotion."""
 
     def move_leader(self, to: MemberId, then: Callable[[EtcdError | None], None]) -> None:
         """Transfer the leadership to *to*.  *then* gets None once it is the leader."""

@@ -22,7 +22,7 @@ LEASE_COST_BYTES: Final = 64
 
 DELETION_OVERHEAD_BYTES: Final = 50
 COPIES_OF_A_DELETED_KEY: Final = 3
-"""A deletion writes a tombstone and three rows, which take this many times the key's size and the overhead."""
+"""A deletion writes a tombstone and three rows. Their size is this multiple of the key's, plus the overhead."""
 
 
 _PUT_SIZE_BYTES_MIN: Final = 7
