@@ -11,7 +11,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Protocol, final
 
 from actcd.actors.applying.background_compaction import BackgroundCompaction, CompactionRate
-from actcd.actors.applying.backlog import SLICE_REPLACED_BYTES, Backlog
+from actcd.actors.applying.backlog import SLICE_READ_BYTES, Backlog
 from actcd.actors.applying.snapshot_trigger import SnapshotPolicy, SnapshotTrigger
 from actcd.actors.applying.store_maintenance import StoreMaintenance
 from actcd.actors.applying.store_writer import StoreWriter
@@ -206,10 +206,10 @@ class ApplyActor(NodeActor[_Message]):
     def _apply(self, message: ApplyEntries) -> None:
         started_s, entries = self._clock.monotonic_s(), message.entries
         store = self._applier.store
-        began_bytes = store.replaced_bytes
-        limits = make_tuple(ApplyLimits, (DELETIONS_MAX, SLICE_REPLACED_BYTES))
+        began_bytes = store.read_bytes
+        limits = make_tuple(ApplyLimits, (DELETIONS_MAX, SLICE_READ_BYTES))
         is_next_large = self._applier.apply(entries, message.term, limits)
-        self._backlog.count_replaced(store.replaced_bytes - began_bytes)
+        self._backlog.count_read(store.read_bytes - began_bytes)
         left_count = entries[-1].index - store.applied_index
         if left_count <= 0:
             self._announce(message, started_s)

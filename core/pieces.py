@@ -17,11 +17,22 @@ T = TypeVar("T")
 SORTED_AT_A_TIME: Final = 8192
 """Sorting this many items takes about 2 ms."""
 
+BYTES_AT_A_TIME: Final = 4 << 20
+
 
 def in_pieces(items: list[T], count: int) -> Iterator[list[T]]:
     """Yield *items* in lists of at most *count*."""
     for first in range(0, len(items), count):
         yield items[first : first + count]
+
+
+def in_small_pieces(items: list[bytes], count: int) -> Iterator[list[bytes]]:
+    """Like in_pieces(), but yield the items of a list beyond BYTES_AT_A_TIME one by one."""
+    for some in in_pieces(items, count):
+        if sum(map(len, some)) <= BYTES_AT_A_TIME:
+            yield some
+        else:
+            yield from in_pieces(some, 1)
 
 
 def sorted_in_pieces(values: list[bytes]) -> list[bytes]:

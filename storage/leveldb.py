@@ -36,7 +36,6 @@ from actcd.storage.records.cleaning import GARBAGE_SHARE_MIN, choose, rewrite
 from actcd.storage.records.log import RecordLog
 from actcd.storage.records.manifest import MANIFEST, MANIFEST_END, decode_row
 from actcd.storage.records.places import place_of_key
-from actcd.storage.records.reader import hinted_size_bytes
 from actcd.storage.records.segment import DamagedRecord
 from actcd.storage.schema import StorageError, check_layout
 from actcd.storage.split_keys import delete_split_keys
@@ -232,10 +231,6 @@ class LevelDbBackend(LevelDbReader):
     def live_row(self, at: bytes) -> bytes:
         """Return the live row that refers to the record *at*."""
         return POINTER_TAG + at if place_of_key(at)[0] < self.log_start else self.log.reader.live_row(at)
-
-    def record_bytes(self, row: bytes) -> int:
-        """Return the size of the record of a live *row*, or 0 for one of the first layout's history."""
-        return hinted_size_bytes(row)
 
     def clear(self) -> None:
         """Delete everything except for the description of the store."""

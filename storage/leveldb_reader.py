@@ -63,6 +63,10 @@ class LevelDbReader:
         """Return the records that live *rows* refer to."""
         return resolve(rows, self.log_start, self.records, self.get)
 
+    def records_bytes(self, rows: list[bytes]) -> int:
+        """Return the approximate size of resolve(*rows*)."""
+        return self.records.size_bytes(rows)
+
     def record_parts(self, start: bytes, stop: bytes, ignored: list[bytes]) -> Iterator[list[bytes]]:
         """Yield keys without their prefix and values alternately, several records at a time."""
         return record_parts(self, start, stop, ignored)
@@ -146,6 +150,10 @@ class LevelDbSnapshot:
     def resolve(self, rows: list[bytes]) -> list[bytes]:
         """Return the records that live *rows* refer to."""
         return resolve(rows, self.log_start, self.records, self.get)
+
+    def records_bytes(self, rows: list[bytes]) -> int:
+        """Return the approximate size of resolve(*rows*)."""
+        return self.records.size_bytes(rows)
 
     def record_parts(self, start: bytes, stop: bytes, ignored: list[bytes]) -> Iterator[list[bytes]]:
         """Yield keys without their prefix and values alternately, several records at a time."""

@@ -118,11 +118,11 @@ class FakeNode(EtcdServer, Writes, Reads, Queries):
         self.tokens: TokenProvider = SimpleTokenProvider(SimpleTokens(300), Random(1))
         self.hashes: list[tuple[Callable[[], object], Callable[[object], None]]] = []
 
-    def put(self, *keys: bytes) -> None:
-        """Write these keys with the value ``v``, one revision each, and publish the new view."""
+    def put(self, *keys: bytes, value: bytes = b"v") -> None:
+        """Write these keys, one revision each, and publish the new view."""
         for key in keys:
             transaction = self.store.transaction()
-            transaction.put(key, b"v", 0)
+            transaction.put(key, value, 0)
             transaction.end()
         self.publish()
 

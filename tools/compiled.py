@@ -40,8 +40,8 @@ MODULES: Final = {
     "core/apply": "applier cost deletions effects fast_path header kv metrics range txn validation",
     "core/lease": "lease_store",
     "core/mvcc": "compaction event hashing kept_revisions key_block key_encoding key_index key_shelf large_delivery"
-    " packed_events predecessors record record_parts revision_set sorted_keys staged_rows store varint view watch_hub"
-    " watch_messages watch_replay watch_streams watcher_group write_buffer write_txn",
+    " packed_events predecessors read_limit record record_parts revision_set sorted_keys staged_rows store varint view"
+    " watch_hub watch_messages watch_replay watch_streams watcher_group write_buffer write_txn",
     "core/raft": "candidate election follower leader log messages node quorum read_index ready replication role"
     " tracker",
     "net": "fair_queue rpc_counters server_state timer_wheel",

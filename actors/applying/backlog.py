@@ -15,8 +15,8 @@ if TYPE_CHECKING:
 SLICE_BYTES: Final = 24 << 10
 """Size of the entries in one slice. Applying them takes 1 ms with usual values, and 10 ms with the smallest."""
 
-SLICE_REPLACED_BYTES: Final = 6 << 20
-"""Size of the values that one slice may overwrite or delete. Reading them takes 5 ms."""
+SLICE_READ_BYTES: Final = 6 << 20
+"""Size of the values that one slice may overwrite, delete or get. Reading them takes 5 ms."""
 
 
 class Backlog:
@@ -50,9 +50,9 @@ class Backlog:
                 return message._replace(entries=entries[:count])
         return message
 
-    def count_replaced(self, size_bytes: int) -> None:
-        """Shorten the slice, because its entries have replaced values of this size."""
-        self._left_bytes -= size_bytes // (SLICE_REPLACED_BYTES // SLICE_BYTES)
+    def count_read(self, size_bytes: int) -> None:
+        """Shorten the slice, because its entries have read values of this size."""
+        self._left_bytes -= size_bytes // (SLICE_READ_BYTES // SLICE_BYTES)
 
     def put_back(self, message: ApplyEntries) -> None:
         """Add entries that were taken but not applied."""

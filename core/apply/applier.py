@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from actcd.core.alarms.alarm_store import Alarm, AlarmStore
 from actcd.core.apply.auth import AuthApplier
 from actcd.core.apply.cost import put_cost, surely_fits_bytes, txn_cost
-from actcd.core.apply.deletions import deletions_count
+from actcd.core.apply.deletions import deletions_count, fast_txn_deletions_count
 from actcd.core.apply.effects import Effects, ScheduledCompaction
 from actcd.core.apply.fast_path import FastPathTxn, parse_entry
 from actcd.core.apply.kv import KvExecutor
@@ -82,8 +82,8 @@ class ApplyLimits(NamedTuple):
 
     deletions_max: int
     """As counted by core/apply/deletions.py."""
-    replaced_bytes_max: int
-    """Size of the replaced versions after which no further entry is applied."""
+    read_bytes_max: int
+    """Size of the versions that are replaced or read, after which no further entry is applied."""
 
 
 class UnknownEntry(Exception):
@@ -186,7 +186,7 @@ class Applier:
         store = self.store
         self._kv.term = term
         self._deletions_left = None if limits is None else limits.deletions_max
-        began_bytes = store.replaced_bytes
+        began_bytes = store.read_bytes
         for entry in entries:
             if entry.index <= store.applied_index:
                 continue
@@ -199,7 +199,7 @@ class Applier:
             else:
                 self._effects.leases.append(Promote(entry.term))
             store.advance(entry.index, entry.term)
-            if limits is not None and store.replaced_bytes - began_bytes >= limits.replaced_bytes_max:
+            if limits is not None and store.read_bytes - began_bytes >= limits.read_bytes_max:
                 break
         return False
 
@@ -290,23 +290,21 @@ class Applier:
     # -- requests ----------------------------------------------------------------------------------------------------
 
     def _apply_request(self, data: bytes) -> bool:
-        """Return False, and change nothing, if the request may delete too many keys."""
+        """Return False, and change nothing, if the request may take too long."""
         if len(data) <= self._fits_bytes and not self.alarms.any and not self._auth_book.enabled:
             plain = parse_entry(data)
             if plain is not None:
-                self._apply_plain(*plain)
-                return True
+                return self._apply_plain(*plain)
         kind = _KIND_BY_FIRST_BYTE.get(data[0], "")
         if not kind and (old := v2_request(data)) is not None:
             self._membership.apply_v2(old)
             return True
         request = InternalRaftRequest.FromString(data)
         kind, request_id = kind or self._kind(request), RequestId(request.header.ID or request.ID)
-        if self._deletions_left is not None:
-            self._deletions_left -= deletions_count(kind, request, self.store, self.leases, self._deletions_left + 1)
-            if self._deletions_left < 0:
-                self.stopped_before = request_id
-                return False
+        left = self._deletions_left
+        if left is not None and not self._spend(deletions_count(kind, request, self.store, self.leases, left + 1)):
+            self.stopped_before = request_id
+            return False
         self._size_bytes = len(data)
         outcome: bytes | EtcdError
         try:
@@ -319,7 +317,10 @@ class Applier:
             self._effects.outcomes.append((request_id, outcome))
         return True
 
-    def _apply_plain(self, request: PlainPut | FastPathTxn, request_id: RequestId) -> None:
+    def _apply_plain(self, request: PlainPut | FastPathTxn, request_id: RequestId) -> bool:
+        if isinstance(request, FastPathTxn) and not self._spend(fast_txn_deletions_count(request, self.store)):
+            self.stopped_before = request_id
+            return False
         outcome: bytes | EtcdError
         try:
             if isinstance(request, FastPathTxn):
@@ -330,6 +331,14 @@ class Applier:
         except EtcdError as error:
             outcome = without_traceback(error)
         self._effects.outcomes.append((request_id, outcome))
+        return True
+
+    def _spend(self, count: int) -> bool:
+        """Return whether the limits allow the work of *count* deletions."""
+        if self._deletions_left is None:
+            return True
+        self._deletions_left -= count
+        return self._deletions_left >= 0
 
     def _kind(self, request: InternalRaftRequest) -> str:
         for descriptor, _ in request.ListFields():

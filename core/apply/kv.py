@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 from actcd.core.apply.header import ResponseHeaders, operation_header
 from actcd.core.apply.metrics import OperationCounts
 from actcd.core.apply.range import range_response
-from actcd.core.apply.txn import plan_fast_txn, plan_txn
+from actcd.core.apply.txn import plan_fast_txn, plan_txn, txn_response
 from actcd.core.errors import KeyNotFound, LeaseNotFound
 from actcd.core.mvcc.record import decode_kv, tagged
 from actcd.core.mvcc.varint import field, varint
@@ -114,11 +114,11 @@ class KvExecutor:
     def _run(self, transaction: WriteTxn, plan: Plan) -> bytes:
         plan.check(transaction, self._leases.exists)
         executor = _TransactionExecutor(transaction)
-        answer = plan.run(executor)
+        fields = plan.run(executor)
         # As in etcd, the reads before the first write count as a transaction of their own.
         self.counts.add(ranges=plan.compares_count + executor.previous)
         self.counts.add(ranges=executor.ranges + executor.previous, puts=executor.puts, deletes=executor.deletes)
-        return self._end(transaction) + answer
+        return txn_response(self._end(transaction), fields)
 
     def range(self, request: RangeRequest) -> bytes:
         """Return the response of a range that is in an entry. Raises FutureRevision or Compacted."""
@@ -183,7 +183,7 @@ class _TransactionExecutor:
         if request.prev_kv:
             self.ranges += 1
         fields = _deletion_fields(self._transaction, request.key, request.range_end, request.prev_kv)
-        return self._operation_header() + fields
+        return b"".join((self._operation_header(), fields))
 
     def _operation_header(self) -> bytes:
         revision = self._transaction.revision

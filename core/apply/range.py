@@ -16,7 +16,7 @@ from actcd.core.mvcc.key_index import KEY_RECORDS_MAX
 from actcd.core.mvcc.record import key_of, tagged, untagged
 from actcd.core.mvcc.undo_view import undo_view
 from actcd.core.mvcc.varint import varint
-from actcd.core.pieces import in_pieces, sorted_positions
+from actcd.core.pieces import in_pieces, in_small_pieces, sorted_positions
 from actcd.proto.keys_pb2 import Keys
 from actcd.proto.rpc_pb2 import RangeRequest, RangeResponse
 
@@ -43,6 +43,9 @@ _REVISIONS: Final = attrgetter("mod_revision", "create_revision")
 
 KEYS_PER_READ: Final = 8
 """Reading a single key takes about as long as scanning this many."""
+
+KEYS_PER_ROW: Final = 4
+"""Listing this many keys from the index takes about as long as reading a row."""
 
 RECORDS_AT_A_TIME: Final = 256
 """Number of records that protobuf decodes at a time. With more, it spends its time on memory allocation."""
@@ -129,18 +132,26 @@ def _read_index(view: View, request: RangeRequest, take: int, key_index: KeyInde
     found_count = min(take, live_count) if take else live_count
     if found_count > KEY_RECORDS_MAX:
         return None
+    view.spend(found_count // KEYS_PER_ROW, 0)
     keys, records = key_index.first(request.key, found_count), key_index.records
+    unread_count = len([key for key in keys if key not in records])
+    if unread_count:
+        if len(records) + unread_count > KEY_RECORDS_MAX:
+            records.clear()
+        for some in in_pieces(keys, RECORDS_AT_A_TIME):  # if the view's limit ends the read, the next one continues
+            _cache_records(view, some, records)
+    return [records[key] for key in keys], live_count
+
+
+def _cache_records(view: View, keys: list[bytes], records: dict[bytes, bytes]) -> None:
+    """Add the missing records without values of neighbouring live *keys* to *records*."""
     unread = [key for key in keys if key not in records]
-    if unread and len(records) + len(unread) > KEY_RECORDS_MAX:
-        records.clear()
-        unread = keys
-    if len(unread) * KEYS_PER_READ > found_count:
-        unread, read = keys, view.range(request.key, request.range_end, limit=found_count)
+    if len(unread) * KEYS_PER_READ > len(keys):
+        unread, read = keys, view.range(keys[0], keys[-1] + b"\0", limit=len(keys))
     else:
         read = [record for key in unread for record in view.range(key, b"")]
     kvs = [tagged(kv.SerializeToString()) for some in _keys_of(read) for kv in some.kvs]
     records.update(zip(unread, kvs, strict=True))
-    return [records[key] for key in keys], live_count
 
 
 def _read(view: View, request: RangeRequest, take: int, key_index: KeyIndex | None) -> tuple[list[bytes], int]:
@@ -185,7 +196,7 @@ def _filtered(records: list[bytes], request: RangeRequest) -> list[bytes]:
     create_min, create_max = request.min_create_revision, request.max_create_revision or sys.maxsize
     return [
         record
-        for some in in_pieces(records, RECORDS_AT_A_TIME)
+        for some in in_small_pieces(records, RECORDS_AT_A_TIME)
         for record, (mod, create) in zip(some, _decode_fields(some, _REVISIONS), strict=True)
         if mod_min <= mod <= mod_max and create_min <= create <= create_max
     ]
@@ -222,5 +233,5 @@ def _keys_of(records: list[bytes]) -> Iterator[Keys]:
 
 
 def _joined(records: list[bytes]) -> Iterator[bytes]:
-    for some in in_pieces(records, RECORDS_AT_A_TIME):
+    for some in in_small_pieces(records, RECORDS_AT_A_TIME):
         yield b"".join(some)

@@ -154,7 +154,7 @@ class Plan:
             elif kind is TXN:
                 step._check(state, lease_exists, deletes)  # noqa: SLF001 (same class)
 
-    def run(self, executor: Executor) -> bytes:
+    def run(self, executor: Executor) -> list[bytes]:
         """Execute the chosen operations in order, and return the fields of TxnResponse after the header."""
         answer = [b"\x10\x01"] if self.succeeded else []
         for kind, step in self.steps:
@@ -169,9 +169,15 @@ class Plan:
             elif kind is DELETE_RANGE:
                 response = field(DELETE_RANGE, executor.delete_range(step))
             else:
-                response = field(TXN, b"\x0a\x00" + step.run(executor))
+                response = field(TXN, txn_response(b"\x0a\x00", step.run(executor)))
             answer.append(field(b"\x1a", response))
-        return b"".join(answer)
+        return answer
+
+
+def txn_response(header: bytes, fields: list[bytes]) -> bytes:
+    """Return the TxnResponse with the *fields* from Plan.run()."""
+    fields.insert(0, header)
+    return b"".join(fields)  # a join of large strings releases the GIL
 
 
 def plan_txn(state: State, request: TxnRequest) -> Plan:
@@ -216,7 +222,7 @@ def read_only_txn_response(view: View, request: TxnRequest, header: bytes, key_i
     """Return the TxnResponse of a read-only transaction. Raises FutureRevision or Compacted."""
     plan = plan_txn(view, request)
     plan.check(view, _no_lease)
-    return header + plan.run(ReadOnlyExecutor(view, key_index))
+    return txn_response(header, plan.run(ReadOnlyExecutor(view, key_index)))
 
 
 def _no_lease(_lease: int) -> bool:

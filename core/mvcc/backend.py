@@ -47,6 +47,9 @@ class Reader(Protocol):
     def resolve(self, rows: list[bytes]) -> list[bytes]:
         """Return the records that live *rows* refer to (core/mvcc/record.py), in the form of responses."""
 
+    def records_bytes(self, rows: list[bytes]) -> int:
+        """Return the approximate size of resolve(*rows*) without reading the records, which may be unwritten."""
+
     def record_parts(self, start: bytes, stop: bytes, ignored: list[bytes]) -> Iterator[list[bytes]]:
         """Yield the records of a range as in etcd's bucket "key", several at a time, for hashes and snapshots.
 
@@ -108,9 +111,6 @@ class Backend(Reader, Protocol):
 
     def live_row(self, at: bytes) -> bytes:
         """Return the live row that refers to the record *at*."""
-
-    def record_bytes(self, row: bytes) -> int:
-        """Return the approximate size of the record of a live *row* without reading it; 0 if that is not possible."""
 
     def clear(self) -> None:
         """Delete everything except for the description of the store. This takes long, and is not atomic."""
@@ -182,6 +182,12 @@ class MemoryReader(Reader):
     @override
     def resolve(self, rows: list[bytes]) -> list[bytes]:
         return [row if row[0] == RECORD_TAG else tagged(self._items[row[1:POINTER_SIZE_BYTES]]) for row in rows]
+
+    @override
+    def records_bytes(self, rows: list[bytes]) -> int:
+        return sum(
+            len(row if row[0] == RECORD_TAG else self._items.get(row[1:POINTER_SIZE_BYTES], b"")) for row in rows
+        )
 
     @override
     def record_parts(self, start: bytes, stop: bytes, ignored: list[bytes]) -> Iterator[list[bytes]]:
@@ -266,10 +272,6 @@ class MemoryBackend(MemoryReader, Backend):
     @override
     def live_row(self, at: bytes) -> bytes:
         return POINTER_TAG + at
-
-    @override
-    def record_bytes(self, row: bytes) -> int:
-        return len(self.get(row[1:POINTER_SIZE_BYTES]) or b"")
 
     @override
     def clear(self) -> None:

@@ -20,8 +20,18 @@ class StagedRows:
         self._order: list[bytes] = []
         """The sorted keys. Recent ones are added when the order is needed."""
 
-    def between(self, start: bytes, stop: bytes, *, reverse: bool = False) -> list[tuple[bytes, bytes | None]]:
-        """Return the rows of [start, stop) in order."""
+    def between(self, start: bytes, stop: bytes) -> list[bytes]:
+        """Return the keys of [start, stop) in order."""
+        order = self._sorted()
+        return order[bisect_left(order, start) : bisect_left(order, stop)]
+
+    def has_between(self, start: bytes, stop: bytes) -> bool:
+        """Return whether a key is in [start, stop)."""
+        order = self._sorted()
+        first = bisect_left(order, start)
+        return first < len(order) and order[first] < stop
+
+    def _sorted(self) -> list[bytes]:
         rows, order = self.rows, self._order
         new_count = len(rows) - len(order)
         if new_count:
@@ -32,8 +42,7 @@ class StagedRows:
             else:
                 for key in new_keys:
                     insort(order, key)
-        found = [(key, rows[key]) for key in order[bisect_left(order, start) : bisect_left(order, stop)]]
-        return found[::-1] if reverse else found
+        return order
 
 
 class Generation:

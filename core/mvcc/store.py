@@ -81,8 +81,10 @@ class Store:
         self.revision = max(revision, self.compaction.revision, EMPTY_REVISION)
         self.applied_index = applied_index
         self.applied_term = applied_term
-        self.replaced_bytes = 0
-        """Total size of the versions that changes have replaced since the start. Each of them had to be read."""
+        self.read_bytes = 0
+        """Total size of the versions that transactions have replaced or got since the start."""
+        self.largest_bytes = 0
+        """Once the key index is complete, no live record is much larger than this."""
         self.emptied: list[tuple[bytes, bytes]] = []
         """Ranges of the backend in which staged changes delete very many rows. The writer may compact them."""
         self._sealed_index = applied_index
@@ -177,7 +179,10 @@ class Store:
         frontier = self.key_index.frontier
         if frontier is None:
             return True
-        keys = [key[1:] for key in islice(self.staging.scan_keys(CURRENT + frontier, after(CURRENT)), limit)]
+        keys: list[bytes] = []
+        for at, row in islice(self.staging.scan(CURRENT + frontier, after(CURRENT)), limit):
+            keys.append(at[1:])
+            self.largest_bytes = max(self.largest_bytes, self.staging.records_bytes([row]))
         self.key_index.extend(keys, last=len(keys) < limit)
         return self.key_index.frontier is None
 

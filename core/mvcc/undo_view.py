@@ -30,19 +30,22 @@ class UndoView:
     def __init__(self, view: View, key: bytes, range_end: bytes, revision: int, changed: list[bytes]) -> None:
         self._view = view
         self._bounds = bounds(CURRENT, key, range_end)
-        self._before = [(CURRENT + name, _row_at(view, name, revision)) for name in changed]
+        self._keys = [CURRENT + name for name in changed]
+        self._rows_before = [_row_at(view, name, revision) for name in changed]
 
     def range(self, limit: int) -> list[bytes]:
         """Return the records in key order, at most *limit* unless that is 0."""
-        reader = self._view.reader
-        rows = (row for _, row in merge_buffer(reader.scan(*self._bounds), self._before, reverse=False))
-        return reader.resolve(list(islice(rows, limit) if limit > 0 else rows))
+        view = self._view
+        merged = merge_buffer(view.reader.scan(*self._bounds), self._keys, self._rows_before, reverse=False)
+        rows = [row for _, row in (islice(merged, limit) if limit > 0 else merged)]
+        view.spend(len(rows), 0)
+        return view.resolve(rows)
 
     def count(self, live_count: int) -> int:
         """Return the number of keys at the old revision, given the current number *live_count*."""
         reader = self._view.reader
-        there_before = sum(1 for _, row in self._before if row is not None)
-        there_now = sum(1 for at, _ in self._before if reader.get(at) is not None)
+        there_before = sum(1 for row in self._rows_before if row is not None)
+        there_now = sum(1 for at in self._keys if reader.get(at) is not None)
         return live_count + there_before - there_now
 
 
@@ -55,7 +58,10 @@ def undo_view(view: View, key: bytes, range_end: bytes, revision: int, live_coun
     if view.revision - revision > changes_max:
         return None
     changes = view.reader.scan_values(record_start(revision + 1), after(RECORDS))
-    names = [key_of(kv) for kv in islice(changes, changes_max + 1)]
+    names: list[bytes] = []
+    for kv in islice(changes, changes_max + 1):
+        view.spend(1, len(kv))
+        names.append(key_of(kv))
     if len(names) > changes_max:
         return None
     changed = sorted({name for name in names if covers(key, range_end, name)})

@@ -56,4 +56,6 @@ def signed(number: int) -> int:
 def field(tag: bytes, content: bytes) -> bytes:
     """Return a length-delimited field. *tag* is the encoded field number and wire type."""
     size = len(content)
-    return b"%b%b%b" % (tag, _SMALL[size] if size < _TWO_BYTES_END else varint(size), content)
+    if size < _TWO_BYTES_END:
+        return b"%b%b%b" % (tag, _SMALL[size], content)
+    return b"".join((tag, varint(size), content))  # a join of large strings releases the GIL

@@ -42,6 +42,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from actcd.core.mvcc.key_encoding import Bucket
+    from actcd.core.mvcc.read_limit import ReadLimit
     from actcd.core.mvcc.write_buffer import LayeredReader
 
 
@@ -57,7 +58,7 @@ HISTORY_SIZE_BYTES_MAX = 8 << 20
 class View:
     """The store at *revision*, as of *applied_index*."""
 
-    __slots__ = ("applied_index", "applied_term", "compact_revision", "reader", "revision")
+    __slots__ = ("_limit", "applied_index", "applied_term", "compact_revision", "reader", "revision")
 
     def __init__(
         self, reader: LayeredReader, revision: int, compact_revision: int, applied_index: int, applied_term: int
@@ -67,6 +68,7 @@ class View:
         self.compact_revision = compact_revision
         self.applied_index = applied_index
         self.applied_term = applied_term
+        self._limit: ReadLimit | None = None
 
     def is_current(self, revision: int) -> bool:
         """Return whether a read at *revision* (0 or less: that of the view) can use the live rows.
@@ -90,25 +92,52 @@ class View:
         """
         return View(self.reader.pin(), self.revision, self.compact_revision, self.applied_index, self.applied_term)
 
+    def limited(self, limit: ReadLimit) -> View:
+        """Return the same view for one read. Its gets, ranges and counts raise ReadTooLong at the *limit*."""
+        view = View(self.reader, self.revision, self.compact_revision, self.applied_index, self.applied_term)
+        view._limit = limit
+        return view
+
+    def spend(self, rows_count: int, size_bytes: int) -> None:
+        """Count work against the limit, if there is one."""
+        if self._limit is not None:
+            self._limit.spend(rows_count, size_bytes)
+
     def get(self, key: bytes, revision: int = 0) -> bytes | None:
         """Return the encoded KeyValue of *key*, or None."""
         current = self.is_current(revision)
         row = self.reader.get(CURRENT + key)
         if row is not None and (current or revision_of_row(row)[0] <= (revision if revision > 0 else self.revision)):
-            return self.reader.live_kv(row)
-        return None if current else self._get_at(key, revision if revision > 0 else self.revision)
+            kv: bytes | None = self.reader.live_kv(row)
+        else:
+            kv = None if current else self._get_at(key, revision if revision > 0 else self.revision)
+        self.spend(1, len(kv or b""))
+        return kv
 
     def range(self, key: bytes, range_end: bytes, revision: int = 0, limit: int = 0) -> list[bytes]:
         """Return the records of [key, range_end) in key order, at most *limit* unless that is 0."""
         reader = self.reader
         if not self.is_current(revision):
             found = self._rows_at(key, range_end, revision)
-            return self._resolve_all(list(islice(found, limit) if limit > 0 else found))
+            return self.resolve(list(islice(found, limit) if limit > 0 else found))
         if not range_end:
             row = reader.get(CURRENT + key)
-            return [] if row is None else reader.resolve([row])
-        rows = reader.scan_values(*bounds(CURRENT, key, range_end))
-        return self._resolve_all(list(islice(rows, limit) if limit > 0 else rows))
+            return [] if row is None else self.resolve([row])
+        found = reader.scan_values(*bounds(CURRENT, key, range_end))
+        rows = list(islice(found, limit) if limit > 0 else found)
+        self.spend(len(rows), 0)
+        return self.resolve(rows)
+
+    def resolve(self, rows: list[bytes]) -> list[bytes]:
+        """Return the records that live *rows* refer to."""
+        if self._limit is not None:
+            self._limit.spend(0, self.reader.records_bytes(rows))
+        if len(rows) <= _RESOLVED_AT_A_TIME:
+            return self.reader.resolve(rows)
+        records: list[bytes] = []
+        for some in in_pieces(rows, _RESOLVED_AT_A_TIME):
+            records += self.reader.resolve(some)
+        return records
 
     def walk(self, key: bytes, range_end: bytes, revision: int = 0) -> Iterator[bytes]:
         """Yield the records of [key, range_end) one by one, for callers that stop at a size limit."""
@@ -122,7 +151,11 @@ class View:
         """Return the number of keys in [key, range_end) by scanning them."""
         if not self.is_current(revision):
             return sum(1 for _ in self._rows_at(key, range_end, revision))
-        return sum(1 for _ in self.reader.scan_keys(*bounds(CURRENT, key, range_end)))
+        count = 0
+        for _ in self.reader.scan_keys(*bounds(CURRENT, key, range_end)):
+            self.spend(1, 0)
+            count += 1
+        return count
 
     def history(
         self,
@@ -255,16 +288,9 @@ class View:
 
     def _rows_at(self, key: bytes, range_end: bytes, revision: int) -> Iterator[bytes]:
         for _, row in self.versions_at(key, range_end, revision if revision > 0 else self.revision):
+            self.spend(1, 0)
             if row:
                 yield row
-
-    def _resolve_all(self, rows: list[bytes]) -> list[bytes]:
-        if len(rows) <= _RESOLVED_AT_A_TIME:
-            return self.reader.resolve(rows)
-        records: list[bytes] = []
-        for some in in_pieces(rows, _RESOLVED_AT_A_TIME):
-            records += self.reader.resolve(some)
-        return records
 
     def _resolved(self, rows: Iterator[bytes]) -> Iterator[bytes]:
         for row in rows:  # one by one, because a value may have several megabytes

@@ -87,6 +87,10 @@ class LayeredReader:
                 found[number] = record
         return found
 
+    def records_bytes(self, rows: list[bytes]) -> int:
+        """Return the approximate size of resolve(*rows*) without reading the records."""
+        return self._committed.records_bytes(rows)
+
     def live_kv(self, row: bytes) -> bytes:
         """Return the KeyValue that a live *row* refers to."""
         if row[0] != RECORD_TAG:
@@ -102,9 +106,12 @@ class LayeredReader:
         items = self._committed.scan(start, stop, reverse=reverse)
         layers = self._layers
         for layer in reversed(layers) if len(layers) <= 2 else chain.from_iterable(in_pieces(layers[::-1], 1)):
-            staged = layer.space(start).between(start, stop, reverse=reverse)
-            if staged:
-                items = merge_buffer(items, staged, reverse=reverse)
+            staged = layer.space(start)
+            keys, rows = staged.between(start, stop), staged.rows
+            if keys:
+                if reverse:
+                    keys.reverse()
+                items = merge_buffer(items, keys, [rows[key] for key in keys], reverse=reverse)
         return items
 
     def scan_keys(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[bytes]:
@@ -135,9 +142,7 @@ class LayeredReader:
         self, start: bytes, stop: bytes, ignored: list[bytes]
     ) -> tuple[list[bytes], Iterator[list[bytes]]]:
         """Return the keys to ignore among the committed records, and the parts of new ones, which follow these."""
-        staged: dict[bytes, bytes | None] = {}
-        for layer in reversed(self._layers):
-            staged.update(layer.records.between(start, stop))
+        staged = self._staged_between(start, stop)
         staged.update(dict.fromkeys(ignored))
         keys = sorted(staged)
         return keys, parts_of([(at, kv) for at in keys if (kv := staged[at]) is not None], ())
@@ -151,9 +156,7 @@ class LayeredReader:
         committed = self._committed.finder()
 
         def last(start: bytes, stop: bytes) -> tuple[bytes, bytes] | None:
-            staged: dict[bytes, bytes | None] = {}
-            for layer in reversed(self._layers):
-                staged.update(layer.space(start).between(start, stop))
+            staged = self._staged_between(start, stop)
             for key in sorted(staged, reverse=True):
                 found = committed(key + b"\x00", stop)
                 if found is not None:
@@ -166,10 +169,18 @@ class LayeredReader:
 
         return last
 
+    def _staged_between(self, start: bytes, stop: bytes) -> dict[bytes, bytes | None]:
+        found: dict[bytes, bytes | None] = {}
+        for layer in reversed(self._layers):
+            staged = layer.space(start)
+            for key in staged.between(start, stop):
+                found[key] = staged.rows[key]
+        return found
+
     def _touches(self, start: bytes, stop: bytes) -> bool:
         for layer in self._layers:
             staged = layer.space(start)
-            if staged.rows and staged.between(start, stop):
+            if staged.rows and staged.has_between(start, stop):
                 return True
         return False
 
@@ -384,25 +395,29 @@ def _values(items: Iterator[tuple[bytes, bytes]]) -> Iterator[bytes]:
 
 
 def merge_buffer(
-    committed: Iterator[tuple[bytes, bytes]], staged: list[tuple[bytes, bytes | None]], *, reverse: bool
+    committed: Iterator[tuple[bytes, bytes]], keys: list[bytes], values: list[bytes | None], *, reverse: bool
 ) -> Iterator[tuple[bytes, bytes]]:
-    """Return the merged rows. *staged* replaces *committed*, and None deletes a key. Both are in the same order."""
+    """Yield the rows of *committed*, replaced by staged *keys* in the same order. None in *values* deletes a key.
+
+    They are two lists, because the garbage collector would visit each pair.
+    """
     at = 0
-    end = len(staged)
+    end = len(keys)
     for item in committed:
         key = item[0]
-        while at < end and (staged[at][0] > key if reverse else staged[at][0] < key):
-            staged_key, value = staged[at]
-            at += 1
+        while at < end and (keys[at] > key if reverse else keys[at] < key):
+            value = values[at]
             if value is not None:
-                yield staged_key, value
-        if at < end and staged[at][0] == key:
-            value = staged[at][1]
+                yield keys[at], value
+            at += 1
+        if at < end and keys[at] == key:
+            value = values[at]
             at += 1
             if value is not None:
                 yield key, value
         else:
             yield item
-    for key, value in staged[at:]:
+    for rest in range(at, end):
+        value = values[rest]
         if value is not None:
-            yield key, value
+            yield keys[rest], value

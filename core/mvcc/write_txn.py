@@ -76,7 +76,7 @@ class WriteTxn:
         self._events: list[Event] = []
         self._packed: PackedEvents | None = None
         """The events before those in _events."""
-        self._packed_until_bytes = store.replaced_bytes
+        self._packed_until_bytes = store.read_bytes
         self._divided_at = 0
 
     @property
@@ -106,7 +106,11 @@ class WriteTxn:
     def get(self, key: bytes) -> bytes | None:
         """Return the encoded KeyValue of *key*, or None."""
         row = self._staging.get_current(CURRENT + key)
-        return None if row is None else self._staging.live_kv(row)
+        if row is None:
+            return None
+        kv = self._staging.live_kv(row)
+        self._store.read_bytes += len(kv)
+        return kv
 
     def range(self, key: bytes, range_end: bytes, revision: int = 0, limit: int = 0) -> list[bytes]:
         """Return records like View.range(), including the changes so far."""
@@ -128,10 +132,11 @@ class WriteTxn:
             before = staging.live_kv(row)
             create_revision, version, old_lease = succession(before, key)
             version += 1
-            self._store.replaced_bytes += len(before)
+            self._store.read_bytes += len(before)
             self._store.key_index.changed(key)
             self._keep_version(key, row)
         kv = encode_kv(key, create_revision, self._encoded_main, version, value, lease)
+        self._store.largest_bytes = max(self._store.largest_bytes, len(kv))
         at = record_key(self._main, self._count)
         staging.revision = self._main
         staging.put_current(live_key, staging.put_record(at, kv))
@@ -175,12 +180,12 @@ class WriteTxn:
 
     def _delete(self, key: bytes, row: bytes, deleted: Callable[[bytes], object] | None) -> None:
         store, staging = self._store, self._staging
-        unpacked_bytes = store.replaced_bytes - self._packed_until_bytes
+        unpacked_bytes = store.read_bytes - self._packed_until_bytes
         if len(self._events) >= EVENTS_AT_A_TIME or unpacked_bytes > EVENT_BYTES_AT_A_TIME:
             self._pack()
         main, sub = self._main, self._count
         before = staging.live_kv(row)
-        store.replaced_bytes += len(before)
+        store.read_bytes += len(before)
         self._keep_version(key, row)
         staging.revision = main
         staging.put_record(record_key(main, sub) + TOMBSTONE, encode_key_only(key))
@@ -202,7 +207,7 @@ class WriteTxn:
         if self._packed is None:
             self._packed = PackedEvents()
         self._packed.add(self._events)
-        self._events, self._packed_until_bytes = [], self._store.replaced_bytes
+        self._events, self._packed_until_bytes = [], self._store.read_bytes
         if self._count - self._divided_at >= KEYS_PER_GENERATION:
             self._divided_at = self._count
             self._staging.divide()

@@ -7,6 +7,7 @@ ones immediately, large ones by a worker.
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.apply.auth import check_txn as check_txn_permission
@@ -16,6 +17,7 @@ from actcd.core.apply.range import range_response, records_max
 from actcd.core.apply.txn import read_only_txn_response
 from actcd.core.apply.validation import check_delete, check_put, check_range, check_txn, is_read_only, is_serializable
 from actcd.core.auth.permissions import READ
+from actcd.core.mvcc.read_limit import ReadLimit, ReadTooLong
 from actcd.proto.rpc_pb2 import CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest
 from actcd.services.decode import decode, decode_entry
 from actcd.services.interceptors.auth import admit_read
@@ -35,6 +37,9 @@ COMPACTION_TAG: Final = b"\x3a"
 
 INLINE_KEYS_MAX = 20_000
 """Ranges that may touch more keys run on a worker.  10,000 keys take about 4 ms."""
+
+INLINE_BYTES_MAX = 16 << 20
+"""So do reads of more bytes of values.  This many take about 20 ms."""
 
 
 class KvService:
@@ -110,15 +115,19 @@ class KvService:
     def _answer_range(self, call: Call, request: RangeRequest) -> None:
         view, header = self._newest()
         key_index = self._reads.key_index_for(view)
-        if is_large(request, key_index):
-            pinned = view.pin()
-            self._reads.run_in_worker(
-                self._reads.times.long_range(call, request), lambda: range_response(pinned, request, header)
-            )
-        else:
-            self._reads.times.answer_range(
-                call, request, lambda: range_response(view, request, header, key_index), alike=not request.range_end
-            )
+        times = self._reads.times
+        if not request.range_end:
+            times.answer_range(call, request, lambda: range_response(view, request, header, key_index), alike=True)
+            return
+        if not is_large(request, key_index):
+            short = for_the_loop(view)
+            with suppress(ReadTooLong):
+                times.answer_range(
+                    call, request, lambda: range_response(short, request, header, key_index), alike=False
+                )
+                return
+        pinned = view.pin()
+        self._reads.run_in_worker(times.long_range(call, request), lambda: range_response(pinned, request, header))
 
     def _read_only_txn(self, call: Call, request: TxnRequest) -> None:
         if self._node.auth.enabled:
@@ -135,13 +144,16 @@ class KvService:
         view, header = self._newest()
         key_index = self._reads.key_index_for(view)
         ranges = [op.request_range for ops in (request.success, request.failure) for op in ops]
-        if any(compare.range_end for compare in request.compare) or any(is_large(each, key_index) for each in ranges):
-            timed, pinned = self._reads.times.long_txn(call, request), view.pin()
-            self._reads.run_in_worker(timed, lambda: read_only_txn_response(pinned, request, header))
-        else:
-            self._reads.times.answer_txn(
-                call, request, lambda: read_only_txn_response(view, request, header, key_index)
-            )
+        times, compares_ranges = self._reads.times, any(compare.range_end for compare in request.compare)
+        if not compares_ranges and not any(is_large(each, key_index) for each in ranges):
+            short = for_the_loop(view)
+            with suppress(ReadTooLong):
+                times.answer_txn(call, request, lambda: read_only_txn_response(short, request, header, key_index))
+                return
+        pinned = view.pin()
+        self._reads.run_in_worker(
+            times.long_txn(call, request), lambda: read_only_txn_response(pinned, request, header)
+        )
 
     def _newest(self) -> tuple[View, bytes]:
         """Return the latest view, and the header of responses from it.
@@ -157,8 +169,13 @@ def no_lease(_lease: LeaseId) -> tuple[bytes, ...]:
     return ()
 
 
+def for_the_loop(view: View) -> View:
+    """Return *view* for one read, which raises ReadTooLong if it needs a worker."""
+    return view.limited(ReadLimit(INLINE_KEYS_MAX, INLINE_BYTES_MAX))
+
+
 def is_large(request: RangeRequest, key_index: KeyIndex | None) -> bool:
-    """Whether answering *request* may take long.  Without *key_index*, counting keys needs a scan."""
+    """Whether *request* has too many keys to try it on the loop.  Without *key_index*, counting keys needs a scan."""
     if not request.range_end:
         return False
     if key_index is None:

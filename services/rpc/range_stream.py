@@ -16,18 +16,20 @@ from actcd.core.apply.validation import check_range
 from actcd.core.auth.permissions import READ
 from actcd.core.auth.rules import ANONYMOUS
 from actcd.core.errors import AuthOldRevision, EtcdError
+from actcd.core.mvcc.read_limit import ReadTooLong
 from actcd.core.mvcc.varint import field, varint
 from actcd.net.rpc import Code, Status
 from actcd.override import override
 from actcd.proto.rpc_pb2 import RangeRequest
 from actcd.services.errors import status_of, undecodable_message
-from actcd.services.rpc.kv import is_large
+from actcd.services.rpc.kv import for_the_loop, is_large
 from actcd.services.server import ReadWaiter, ReplyTarget
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from actcd.core.auth.rules import AuthInfo
+    from actcd.core.mvcc.key_index import KeyIndex
     from actcd.core.mvcc.view import View
     from actcd.net.rpc import Stream
     from actcd.services.server import EtcdServer
@@ -155,20 +157,26 @@ class RangeStream(ReadWaiter):
     def _answer_whole(self, view: View, request: RangeRequest) -> None:
         """Send the response in a single part: a count, or a range that is not sorted by key."""
         key_index = self._node.reads.key_index_for(view)
-        pinned = view.pin()
 
-        def job() -> bytes:
-            return field(_RANGE_RESPONSE, range_response(pinned, request, self._header))
+        def whole(source: View, index: KeyIndex | None) -> bytes:
+            return field(_RANGE_RESPONSE, range_response(source, request, self._header, index))
 
-        if is_large(request, key_index):
-            self._node.reads.run_in_worker(_Part(self, self._send_last), job)
-            return
+        short = not is_large(request, key_index)
+        if not (short and self._try_on_the_loop(lambda: whole(for_the_loop(view), key_index), self._send_last)):
+            pinned = view.pin()
+            self._node.reads.run_in_worker(_Part(self, self._send_last), lambda: whole(pinned, None))
+
+    def _try_on_the_loop(self, read: Callable[[], bytes], send: Callable[[bytes], None]) -> bool:
+        """Send the result of *read*, or end the stream with its error.  Return False if it needs a worker."""
         try:
-            message = field(_RANGE_RESPONSE, range_response(view, request, self._header, key_index))
+            message = read()
+        except ReadTooLong:
+            return False
         except EtcdError as error:
             self._finish(status_of(error))
         else:
-            self._send_last(message)
+            send(message)
+        return True
 
     def _let_go(self) -> None:
         self._view = None
@@ -185,24 +193,19 @@ class RangeStream(ReadWaiter):
             left.revision = 0
         found: list[Chunk] = []
 
-        def job() -> bytes:
-            chunk, message = self._part(view, request)
+        def part(source: View) -> bytes:
+            chunk, message = self._part(source, request)
             found.append(chunk)
             return message
 
-        try:
-            # Parts after the first one are always read by a worker.  Otherwise a fast client would occupy the loop.
-            large = self._sent_count > 0 or is_large(left, self._node.reads.key_index_for(view))
-            if not large:
-                message = job()
-        except EtcdError as error:
-            self._finish(status_of(error))
-            return
-        if large:
-            self._reading = True
-            self._node.reads.run_in_worker(_Part(self, lambda message: self._send(found[0], message)), job)
-        else:
+        def send(message: bytes) -> None:
             self._send(found[0], message)
+
+        # Parts after the first one are always read by a worker.  Otherwise a fast client would occupy the loop.
+        short = not self._sent_count and not is_large(left, self._node.reads.key_index_for(view))
+        if not (short and self._try_on_the_loop(lambda: part(for_the_loop(view)), send)):
+            self._reading = True
+            self._node.reads.run_in_worker(_Part(self, send), lambda: part(view))
 
     def _part(self, view: View, request: RangeRequest) -> tuple[Chunk, bytes]:
         """Return the next part, and its encoded message.  Runs on any thread."""

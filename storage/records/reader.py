@@ -22,19 +22,14 @@ _HINTED_FILE: Final = 19
 _HINTED_START: Final = 23
 _HINTED_END: Final = 27
 _SIZES_AT_A_TIME: Final = 2048
+_UNKNOWN_SIZE_BYTES: Final = 32 << 10
+"""Assumed size of a record that is not in the log. The first layout has pointers only to large ones."""
 
 
 def hinted_row(at: bytes, number: int, start: int, end: int) -> bytes:
     """Return a live row: the pointer to the record *at*, and as a hint the file number and the offsets of its frame."""
     row: bytes = _pack_row(at, number, start, end)
     return row
-
-
-def hinted_size_bytes(row: bytes) -> int:
-    """Return the size of the record of a live *row* according to the row itself; 0 if it has no hint."""
-    if row[0] == RECORD_TAG:
-        return len(row)
-    return _number_at(row, _HINTED_END) - _number_at(row, _HINTED_START) if len(row) > POINTER_SIZE_BYTES else 0
 
 
 class RecordReader:
@@ -60,6 +55,19 @@ class RecordReader:
         if len(rows) == 1:  # often the version that a put replaces, which is not read again
             return [self._resolve(rows[0])]
         return [self._cached(row) for row in rows]
+
+    def size_bytes(self, rows: list[bytes]) -> int:
+        """Return the approximate size of resolve(*rows*), from their hints or from the index."""
+        size_bytes = 0
+        for row in rows:
+            if row[0] == RECORD_TAG:
+                size_bytes += len(row)
+            elif len(row) > POINTER_SIZE_BYTES:
+                size_bytes += _number_at(row, _HINTED_END) - _number_at(row, _HINTED_START)
+            else:
+                segment, start, end = self._find(row[1:])
+                size_bytes += _UNKNOWN_SIZE_BYTES if segment is None else end - start
+        return size_bytes
 
     def _cached(self, row: bytes) -> bytes:
         record = row if row[0] == RECORD_TAG else self._cache.by_row.get(row)

@@ -43,6 +43,8 @@ READ_SIZE_BYTES_MIN: Final = 8 << 10
 READ_SIZE_BYTES_MAX: Final = 128 << 10
 """The reads of a scan grow from the first size to the second, because many scans end early. They do not use the
 mapping, so that they do not count as memory in use."""
+MAPPED_BYTES_MAX: Final = 32 << 10
+"""A larger frame is read by a system call, which releases the GIL."""
 _LOW_BYTE: Final = array("Q", [1]).tobytes().index(1)
 """Position of the lowest byte in a key of the index."""
 
@@ -238,7 +240,9 @@ class RecordSegment:
         return bisect_left(self.ends, self.start_of(begin) + size_bytes, begin, end - 1) + 1
 
     def frame(self, start: int, end: int) -> bytes:
-        """Return the frame between two offsets, from mapped memory. Raises DamagedRecord."""
+        """Return the frame between two offsets. Raises DamagedRecord."""
+        if end - start > MAPPED_BYTES_MAX:
+            return self._read_frames(start, end)
         data = self._data
         if end > len(data):
             data = self._data = mmap.mmap(self._descriptor, 0, access=mmap.ACCESS_READ)

@@ -278,6 +278,48 @@ def test_a_deletion_of_few_large_values_is_applied_in_the_worker(machine, deleti
     assert len(machine.worker.take()) == 1
 
 
+LARGE_KEYS = [b"k%d" % number for number in range(9)]
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"success": [{"request_put": {"key": key}} for key in LARGE_KEYS]},
+        {"success": [{"request_put": {"key": key, "prev_kv": True}} for key in LARGE_KEYS]},
+        {"success": [{"request_delete_range": {"key": key}} for key in LARGE_KEYS]},
+        {"failure": [{"request_range": {"key": key}} for key in LARGE_KEYS]},
+        {"success": [{"request_range": {"key": key, "keys_only": True}} for key in LARGE_KEYS]},
+        {"success": [{"request_range": {"key": b"gone", "revision": 2}}]},
+        {"compare": [{"key": key} for key in LARGE_KEYS]},
+        {"success": [{"request_txn": {"compare": [{"key": key} for key in LARGE_KEYS]}}]},
+    ],
+)
+@pytest.mark.parametrize("key_index", ["complete", "incomplete", "built again"])
+def test_a_transaction_on_single_keys_with_large_values_is_applied_in_the_worker(machine, fields, key_index):
+    applier = machine.applier
+    if key_index == "complete":
+        applier.store.build_key_index_step(100)
+    for key in LARGE_KEYS:
+        machine.apply(machine.log.put(key, bytes(1 << 20)))
+        machine.write()
+    if key_index == "built again":
+        applier.restart()
+        applier.store.build_key_index_step(100)
+    small, large = TxnRequest(success=[{"request_put": {"key": b"new%d" % n}} for n in range(9)]), TxnRequest(**fields)
+    large.success.add().request_put.key = b"z"
+    machine.apply(machine.log.request(txn=small)[0], machine.log.request(txn=large)[0])
+    assert (len(machine.worker.take()), applier.store.applied_index) == (1, len(LARGE_KEYS) + 1)
+
+
+def test_small_transactions_that_compare_large_values_end_a_slice(machine):
+    machine.applier.store.build_key_index_step(100)
+    machine.apply(machine.log.put(b"a", bytes(1 << 20)))
+    machine.journal.clear()
+    txn = TxnRequest(compare=[{"key": b"a"}], failure=[{"request_put": {"key": b"z"}}])
+    machine.apply(*[machine.log.request(txn=txn)[0] for _ in range(9)])
+    assert [applied.index for applied in machine.of(Applied)] == [7, 10]
+
+
 def test_small_entries_that_replace_large_values_end_a_slice(machine):
     keys = [b"k%d" % number for number in range(9)]
     machine.apply(*[machine.log.put(key, bytes(1 << 20)) for key in keys])

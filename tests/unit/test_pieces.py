@@ -7,7 +7,7 @@ import pytest
 from actcd.core.apply.range import range_response
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.store import Store
-from actcd.core.pieces import SORTED_AT_A_TIME, sorted_positions
+from actcd.core.pieces import BYTES_AT_A_TIME, SORTED_AT_A_TIME, in_small_pieces, sorted_positions
 from actcd.proto.rpc_pb2 import RangeRequest, RangeResponse
 from tools.compiled import sources
 
@@ -35,6 +35,11 @@ def test_a_large_range_is_filtered_and_sorted(limit):
     expected = keys[10:][::-1]
     assert [kv.key for kv in response.kvs] == expected[: limit or None]
     assert (response.more, response.count) == (0 < limit < len(expected), len(keys))
+
+
+def test_large_items_come_one_by_one():
+    large = bytes(BYTES_AT_A_TIME)
+    assert list(in_small_pieces([b"a", b"b", large, b"c", b"d"], 2)) == [[b"a", b"b"], [large], [b"c"], [b"d"]]
 
 
 def test_the_module_is_not_compiled():

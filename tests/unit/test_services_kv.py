@@ -253,6 +253,79 @@ def test_a_page_of_a_large_range_needs_no_worker(monkeypatch: pytest.MonkeyPatch
         assert not on_the_spot(**{bound: 1})
 
 
+A_TO_Z = {"key": b"a", "range_end": b"z", "serializable": True}
+
+
+def read(node, request):
+    """Return the response, and whether it needed a worker."""
+    call, service = FakeCall(), KvService(node)
+    (service.txn if isinstance(request, TxnRequest) else service.range)(call, request.SerializeToString())
+    on_worker = bool(node.jobs)
+    node.run_jobs()
+    assert call.status == OK
+    return call.answer, on_worker
+
+
+@pytest.mark.parametrize(
+    "request_",
+    [
+        RangeRequest(**A_TO_Z),
+        RangeRequest(**A_TO_Z, keys_only=True),
+        RangeRequest(**A_TO_Z, revision=4),
+        RangeRequest(**A_TO_Z, limit=1, sort_target="MOD", sort_order="DESCEND"),
+        RangeRequest(**A_TO_Z, min_mod_revision=5),
+        TxnRequest(success=[{"request_range": A_TO_Z}]),
+        TxnRequest(success=[{"request_range": {"key": b"a", "serializable": True}}] * 3),
+        TxnRequest(success=[{"request_range": {"key": b"a", "revision": 2, "serializable": True}}] * 3),
+        TxnRequest(compare=[{"key": b"a", "result": "GREATER"}] * 3),
+    ],
+)
+def test_a_read_of_few_large_values_is_left_to_a_worker(monkeypatch, request_):
+    node, limited = FakeNode(), FakeNode()
+    for each in (node, limited):
+        each.put(b"a", b"b", b"c", b"d", value=bytes(1000))
+    answer, on_worker = read(node, request_)
+    monkeypatch.setattr(kv_module, "INLINE_BYTES_MAX", 2500)
+    assert (on_worker, read(limited, request_)) == (False, (answer, True))
+
+
+@pytest.mark.parametrize("fields", [{}, {"keys_only": True}])
+def test_the_ranges_of_a_transaction_count_together(monkeypatch, fields):
+    monkeypatch.setattr(kv_module, "INLINE_KEYS_MAX", 10)
+    node, op = FakeNode(), {"request_range": {**A_TO_Z, **fields}}
+    node.put(b"a", b"b", b"c", b"d")
+    assert [read(node, TxnRequest(success=[op] * count))[1] for count in (2, 11)] == [False, True]
+
+
+@pytest.mark.parametrize("fields", [{}, {"limit": 1}, {"count_only": True}])
+def test_a_range_of_one_key_with_a_long_history_is_left_to_a_worker(monkeypatch, fields):
+    monkeypatch.setattr(kv_module, "INLINE_KEYS_MAX", 10)
+    node = FakeNode()
+    node.put(*[b"a"] * 20)
+    answer, on_worker = read(node, RangeRequest(**A_TO_Z, revision=5, **fields))
+    assert (RangeResponse.FromString(answer).count, on_worker) == (1, True)
+
+
+def test_a_page_is_left_to_a_worker_if_the_changes_after_its_revision_are_large(monkeypatch):
+    monkeypatch.setattr(kv_module, "INLINE_BYTES_MAX", 2500)
+    node = FakeNode()
+    node.put(*[b"k%d" % number for number in range(10)])
+    page = RangeRequest(**A_TO_Z, limit=1, revision=node.view.revision)
+    node.put(b"z1", b"z2", value=bytes(1000))
+    assert not read(node, page)[1]
+    node.put(b"z3", value=bytes(1000))
+    assert read(node, page)[1]
+
+
+def test_repeated_reads_of_keys_fill_the_cache_despite_large_values(monkeypatch):
+    monkeypatch.setattr(kv_module, "INLINE_BYTES_MAX", 2500)
+    monkeypatch.setattr("actcd.core.apply.range.RECORDS_AT_A_TIME", 2)
+    node = FakeNode()
+    node.put(b"a", b"b", b"c", b"d", b"e", b"f", value=bytes(1000))
+    answers, on_worker = zip(*[read(node, RangeRequest(**A_TO_Z, keys_only=True)) for _ in range(4)], strict=True)
+    assert (len(set(answers)), on_worker) == (1, (True, True, False, False))
+
+
 def test_a_read_only_transaction_is_not_proposed() -> None:
     """A serializable one is answered immediately, a linearizable one after its round."""
     node, serializable, linearizable = FakeNode(), FakeCall(), FakeCall()

@@ -245,3 +245,15 @@ def test_a_stream_begins_when_its_caller_is_identified() -> None:
     answer = merged(finish(node, handler, stream))
     assert answer.kvs[-1].key == b"k9"
     assert answer.header.revision == answer.kvs[-1].mod_revision
+
+
+@pytest.mark.parametrize("request_", [every(limit=1), every(sort_target=RangeRequest.MOD, limit=10)], ids=str)
+def test_a_first_part_that_reaches_the_limit_of_the_loop_is_read_by_a_worker(monkeypatch, request_):
+    """The last part counts the rest of the range, and a sorted one reads all values."""
+    node = filled(20)
+    whole = ranged(node, request_)
+    monkeypatch.setattr("actcd.services.rpc.kv.INLINE_KEYS_MAX", 15)
+    monkeypatch.setattr("actcd.services.rpc.kv.INLINE_BYTES_MAX", 100)
+    handler, stream = begin(node, request_)
+    assert not stream.sent
+    assert merged(finish(node, handler, stream)) == whole
