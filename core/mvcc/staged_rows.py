@@ -6,8 +6,11 @@ from bisect import bisect_left, insort
 from itertools import islice
 from typing import Final
 
+from actcd.core.pieces import in_pieces
+
 _COMPARISONS_PER_INSERT: Final = 100
 """Cost of inserting one key. Sorting all keys again takes about one comparison for each old one."""
+_VALUES_AT_A_TIME: Final = 4096
 
 
 class StagedRows:
@@ -30,6 +33,13 @@ class StagedRows:
         order = self._sorted()
         first = bisect_left(order, start)
         return first < len(order) and order[first] < stop
+
+    def values_of(self, keys: list[bytes]) -> list[bytes | None]:
+        """Return the rows of staged *keys*."""
+        rows = self.rows
+        if len(keys) <= _VALUES_AT_A_TIME:
+            return [rows[key] for key in keys]
+        return [rows[key] for some in in_pieces(keys, _VALUES_AT_A_TIME) for key in some]
 
     def _sorted(self) -> list[bytes]:
         rows, order = self.rows, self._order

@@ -10,14 +10,12 @@ Belongs to the store's thread. pin() returns a reader for another thread.
 
 from __future__ import annotations
 
-from itertools import chain
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX, APPLIED_TERM
 from actcd.core.mvcc.record import POINTER_SIZE_BYTES, RECORD_TAG, tagged, untagged
 from actcd.core.mvcc.record_parts import parts_of, sizes_of
 from actcd.core.mvcc.staged_rows import Generation
-from actcd.core.pieces import in_pieces
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -104,14 +102,13 @@ class LayeredReader:
     def scan(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[tuple[bytes, bytes]]:
         """Return keys and values in order. Staged rows replace committed ones."""
         items = self._committed.scan(start, stop, reverse=reverse)
-        layers = self._layers
-        for layer in reversed(layers) if len(layers) <= 2 else chain.from_iterable(in_pieces(layers[::-1], 1)):
+        for layer in reversed(self._layers):
             staged = layer.space(start)
-            keys, rows = staged.between(start, stop), staged.rows
+            keys = staged.between(start, stop)
             if keys:
                 if reverse:
                     keys.reverse()
-                items = merge_buffer(items, keys, [rows[key] for key in keys], reverse=reverse)
+                items = merge_buffer(items, keys, staged.values_of(keys), reverse=reverse)
         return items
 
     def scan_keys(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[bytes]:

@@ -44,3 +44,11 @@ def test_large_items_come_one_by_one():
 
 def test_the_module_is_not_compiled():
     assert "actcd/core/pieces.py" not in sources()
+
+
+def test_many_staged_rows_are_scanned_in_both_directions():
+    store, keys = Store.open(MemoryBackend()), [b"%05d" % number for number in range(10_000)]
+    for key in keys:
+        store.staging.change(b"L" + key, key)
+    for reverse in (False, True):
+        assert [value for _, value in store.staging.scan(b"L", b"M", reverse=reverse)] == sorted(keys, reverse=reverse)
