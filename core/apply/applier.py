@@ -17,7 +17,7 @@ from actcd.core.apply.auth import AuthApplier
 from actcd.core.apply.cost import put_cost, surely_fits_bytes, txn_cost
 from actcd.core.apply.deletions import deletions_count, fast_txn_deletions_count
 from actcd.core.apply.effects import Effects, ScheduledCompaction
-from actcd.core.apply.fast_path import FastPathTxn, parse_entry
+from actcd.core.apply.fast_path import FastPathGrant, FastPathTxn, parse_entry
 from actcd.core.apply.kv import KvExecutor
 from actcd.core.apply.membership import MembershipApplier
 from actcd.core.apply.v2_request import v2_request
@@ -30,6 +30,7 @@ from actcd.core.mvcc.hashing import CompactionHashes
 from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.varint import field as encode_field
+from actcd.core.mvcc.varint import number_field
 from actcd.core.raft.messages import ConfChange, ConfChangeV2, EntryType, Snapshot, SnapshotMetadata
 from actcd.core.types import Index, LeaseId, MemberId, RequestId, Revision, Term
 from actcd.core.version import STORAGE_VERSION, UNNOTED_STORAGE_VERSION, keeps_checkpoints
@@ -40,7 +41,6 @@ from actcd.proto.rpc_pb2 import (
     AlarmRequest,
     AlarmResponse,
     AlarmType,
-    LeaseGrantResponse,
 )
 from actcd.proto.rpc_pb2 import Member as ClientMember
 
@@ -48,7 +48,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from actcd.core.alarms.quota import Quota
-    from actcd.core.apply.fast_path import PlainPut
+    from actcd.core.apply.fast_path import PlainRequest
     from actcd.core.apply.header import ResponseHeaders
     from actcd.core.apply.metrics import OperationCounts
     from actcd.core.membership.member import Member
@@ -168,7 +168,7 @@ class Applier:
             "txn": self._txn,
             "range": lambda request: self._kv.range(request.range),
             "compaction": self._compact,
-            "lease_grant": self._grant,
+            "lease_grant": lambda request: self._grant(LeaseId(request.lease_grant.ID), request.lease_grant.TTL),
             "lease_revoke": self._revoke,
             "lease_checkpoint": self._checkpoint,
             "alarm": self._alarm,
@@ -317,7 +317,7 @@ class Applier:
             self._effects.outcomes.append((request_id, outcome))
         return True
 
-    def _apply_plain(self, request: PlainPut | FastPathTxn, request_id: RequestId) -> bool:
+    def _apply_plain(self, request: PlainRequest, request_id: RequestId) -> bool:
         if isinstance(request, FastPathTxn) and not self._spend(fast_txn_deletions_count(request, self.store)):
             self.stopped_before = request_id
             return False
@@ -325,6 +325,8 @@ class Applier:
         try:
             if isinstance(request, FastPathTxn):
                 outcome = self._kv.txn_plain(request)
+            elif isinstance(request, FastPathGrant):
+                outcome = self._grant(LeaseId(request.lease), request.ttl_s)
             else:
                 key, value, lease = request
                 outcome = self._kv.put(key, value, lease)
@@ -393,16 +395,15 @@ class Applier:
 
     # -- leases ------------------------------------------------------------------------------------------------------
 
-    def _grant(self, request: InternalRaftRequest) -> bytes:
+    def _grant(self, lease: LeaseId, asked_ttl_s: int) -> bytes:
         self.alarms.check_growth()
-        lease = LeaseId(request.lease_grant.ID)
         if self.leases.exists(lease):
             raise LeaseExists
-        ttl_s = max(request.lease_grant.TTL, self._minimum_ttl_s)
+        ttl_s = max(asked_ttl_s, self._minimum_ttl_s)
         self.leases.grant(lease, ttl_s)
         self._store_lease(lease, ttl_s)
         self._effects.leases.append(Granted([(lease, ttl_s)]))
-        return self._header() + LeaseGrantResponse(ID=lease, TTL=ttl_s).SerializeToString()
+        return self._header() + number_field(b"\x10", lease) + number_field(b"\x18", ttl_s)
 
     def _revoke(self, request: InternalRaftRequest) -> bytes:
         self.alarms.check_write()
@@ -422,8 +423,8 @@ class Applier:
         return self._header()
 
     def _store_lease(self, lease: LeaseId, ttl_s: int, remaining_s: int = 0) -> None:
-        stored = Lease(ID=lease, TTL=ttl_s, RemainingTTL=remaining_s)
-        self.store.bucket_put(Bucket.LEASE, lease.to_bytes(8, signed=True), stored.SerializeToString())
+        stored = number_field(b"\x08", lease) + number_field(b"\x10", ttl_s) + number_field(b"\x18", remaining_s)
+        self.store.bucket_put(Bucket.LEASE, lease.to_bytes(8, signed=True), stored)
 
     # -- alarms ------------------------------------------------------------------------------------------------------
 

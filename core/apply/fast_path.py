@@ -1,6 +1,7 @@
 """Decode the most common requests without protobuf.
 
 A plain put has a key, a value and optionally a lease. A plain transaction compares, puts and gets single keys.
+A plain lease grant has a positive time to live.
 
 Each request is decoded twice, when it is received and when it is applied, and creating protobuf's objects takes longer
 than everything else that is done with them. The functions return None for any other request, even if it is only encoded
@@ -12,6 +13,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.core.mvcc.varint import read_varint, signed
+from actcd.core.tuples import make_tuple
 from actcd.core.types import RequestId
 
 if TYPE_CHECKING:
@@ -20,6 +22,7 @@ if TYPE_CHECKING:
 # Tags of InternalRaftRequest.
 _PUT: Final = 0x22
 _TXN: Final = 0x32
+_GRANT: Final = 0x42
 _HEADER: Final = b"\xa2\x06"
 
 _HEADER_ID: Final = 0x08
@@ -29,6 +32,10 @@ _HEADER_ID: Final = 0x08
 _KEY: Final = 0x0A
 _VALUE: Final = 0x12
 _LEASE: Final = 0x18
+
+# Tags of LeaseGrantRequest.
+_TTL: Final = 0x08
+_LEASE_ID: Final = 0x10
 
 # Tags of TxnRequest and of RequestOp.
 _COMPARE: Final = 0x0A
@@ -79,6 +86,19 @@ class FastPathTxn(NamedTuple):
         return max(len(self.compares), len(self.success), len(self.failure))
 
 
+class FastPathGrant:
+    """A LeaseGrantRequest. With the *lease* 0, the server chooses the id."""
+
+    __slots__ = ("lease", "ttl_s")
+
+    def __init__(self, ttl_s: int, lease: int) -> None:
+        self.ttl_s = ttl_s
+        self.lease = lease
+
+
+PlainRequest = PlainPut | FastPathTxn | FastPathGrant
+
+
 class _Unusual(Exception):
     """The request is not a plain one."""
 
@@ -99,7 +119,15 @@ def parse_txn(data: bytes, at: int, end: int) -> FastPathTxn | None:
         return None
 
 
-def parse_entry(data: bytes) -> tuple[PlainPut | FastPathTxn, RequestId] | None:
+def parse_grant(data: bytes, at: int, end: int) -> FastPathGrant | None:
+    """Return the LeaseGrantRequest in ``data[at:end]`` if it is a plain one."""
+    try:
+        return _grant(data, at, end)
+    except (_Unusual, IndexError):
+        return None
+
+
+def parse_entry(data: bytes) -> tuple[PlainRequest, RequestId] | None:
     """Return the request and its id from an entry's *data*, if the request is plain and its header has only an id."""
     try:
         read = _READERS.get(data[0])
@@ -205,7 +233,7 @@ def _txn(data: bytes, at: int, end: int) -> FastPathTxn:
         (success if tag == _SUCCESS else failure).append(op)
     if not success_keys and not failure_keys:
         raise _Unusual
-    return FastPathTxn(compares, success, failure)
+    return make_tuple(FastPathTxn, (compares, success, failure))
 
 
 def _op(data: bytes, at: int, end: int) -> PlainOp:
@@ -248,4 +276,14 @@ def _compare(data: bytes, at: int, end: int) -> PlainCompare:
     return result, target, key, data[start:end]
 
 
-_READERS: Final[dict[int, Callable[[bytes, int, int], PlainPut | FastPathTxn]]] = {_PUT: _put, _TXN: _txn}
+def _grant(data: bytes, at: int, end: int) -> FastPathGrant:
+    if data[at] != _TTL:
+        raise _Unusual
+    _, stop = read_varint(data, at + 1)
+    ttl_s = _number(data, at + 1, stop)
+    if ttl_s <= 0 or stop > end or (stop < end and data[stop] != _LEASE_ID):
+        raise _Unusual
+    return FastPathGrant(ttl_s, _number(data, stop + 1, end) if stop < end else 0)
+
+
+_READERS: Final[dict[int, Callable[[bytes, int, int], PlainRequest]]] = {_PUT: _put, _TXN: _txn, _GRANT: _grant}

@@ -53,6 +53,11 @@ def signed(number: int) -> int:
     return number - (1 << 64) if number >= _SIGN_BIT else number
 
 
+def number_field(tag: bytes, number: int) -> bytes:
+    """Return a varint field; nothing for 0, as protobuf does."""
+    return tag + varint(number) if number else b""
+
+
 def field(tag: bytes, content: bytes) -> bytes:
     """Return a length-delimited field. *tag* is the encoded field number and wire type."""
     size = len(content)

@@ -12,9 +12,11 @@ from typing import TYPE_CHECKING
 from google.protobuf.message import DecodeError
 
 from actcd.core.apply.cost import LEASE_COST_BYTES
+from actcd.core.apply.fast_path import parse_grant
 from actcd.core.auth.permissions import READ, WRITE
 from actcd.core.errors import EtcdError, LeaseTtlTooLarge
 from actcd.core.lease.lease_store import TTL_S_MAX
+from actcd.core.mvcc.varint import varint
 from actcd.core.types import LeaseId
 from actcd.net.rpc import OK
 from actcd.proto.rpc_pb2 import (
@@ -60,13 +62,19 @@ class LeaseService:
 
     def grant(self, call: Call, payload: bytes) -> None:
         """Grant a lease.  With id 0, the server chooses the id."""
+        writes, plain = self._node.writes, parse_grant(payload, 0, len(payload))
+        if plain is not None and plain.ttl_s <= TTL_S_MAX:
+            if writes.check_quota(call, LEASE_COST_BYTES):
+                lease = plain.lease or writes.make_lease_id()
+                writes.propose(call, GRANT_TAG, b"\x08%b\x10%b" % (varint(plain.ttl_s), varint(lease)))
+            return
         request = decode_entry(call, LeaseGrantRequest, GRANT_TAG, payload, check_grant)
-        if request is None or not self._node.writes.check_quota(call, LEASE_COST_BYTES):
+        if request is None or not writes.check_quota(call, LEASE_COST_BYTES):
             return
         if request.ID == 0:
-            request.ID = self._node.writes.make_lease_id()
+            request.ID = writes.make_lease_id()
             payload = request.SerializeToString()
-        self._node.writes.propose(call, GRANT_TAG, payload)
+        writes.propose(call, GRANT_TAG, payload)
 
     def revoke(self, call: Call, payload: bytes) -> None:
         """Revoke a lease, and delete its keys."""

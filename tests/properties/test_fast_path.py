@@ -3,12 +3,22 @@
 from __future__ import annotations
 
 from functools import partial
+from itertools import product
 
 from google.protobuf.message import DecodeError
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from actcd.core.apply.fast_path import PARTS_MAX, FastPathTxn, PlainOp, parse_entry, parse_put, parse_txn
+from actcd.core.apply.fast_path import (
+    PARTS_MAX,
+    FastPathGrant,
+    FastPathTxn,
+    PlainOp,
+    parse_entry,
+    parse_grant,
+    parse_put,
+    parse_txn,
+)
 from actcd.core.apply.header import ResponseHeaders
 from actcd.core.apply.kv import KvExecutor
 from actcd.core.apply.validation import check_txn, is_read_only
@@ -16,7 +26,15 @@ from actcd.core.errors import EtcdError
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.store import Store
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest, RequestHeader
-from actcd.proto.rpc_pb2 import Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest
+from actcd.proto.rpc_pb2 import (
+    Compare,
+    DeleteRangeRequest,
+    LeaseGrantRequest,
+    PutRequest,
+    RangeRequest,
+    RequestOp,
+    TxnRequest,
+)
 
 KEYS = st.binary(max_size=40) | st.sampled_from([b"k" * size for size in (0x7F, 0x80, 300, 0x3FFF, 0x4000, 0x20_0000)])
 PUTS = st.builds(
@@ -238,8 +256,30 @@ def test_entries_are_parsed_like_protobuf(put: PutRequest, header: RequestHeader
     assert parse_entry(data) == ((plain, header.ID) if is_plain else None)
 
 
+INT64 = st.sampled_from([0, 1, 0x80]) | st.integers(-(2**63), 2**63 - 1)
+GRANTS = st.builds(LeaseGrantRequest, TTL=INT64, ID=INT64)
+
+
+@given(grant=GRANTS, request_id=MADE_IDS)
+def test_grants_with_a_time_to_live_are_parsed_like_protobuf(grant, request_id):
+    data = grant.SerializeToString()
+    entry = InternalRaftRequest(header=RequestHeader(ID=request_id), lease_grant=grant).SerializeToString()
+    for plain in (parse_grant(data, 0, len(data)), (parse_entry(entry) or [None])[0]):
+        assert (plain and (plain.ttl_s, plain.lease)) == ((grant.TTL, grant.ID) if grant.TTL > 0 else None)
+
+
+def test_other_bytes_are_not_parsed_as_a_different_grant():
+    for pieces in product([b"", b"\x08", b"\x10", b"\x18", *NUMBERS], repeat=4):
+        data = b"".join(pieces)
+        if (plain := parse_grant(data + b"\x01", 0, len(data))) is not None:
+            expected = LeaseGrantRequest(TTL=plain.ttl_s, ID=plain.lease)
+            assert LeaseGrantRequest.FromString(data).SerializeToString() == expected.SerializeToString()
+
+
 REQUESTS = st.one_of(
-    st.builds(InternalRaftRequest, put=PUTS), st.builds(InternalRaftRequest, txn=st.one_of(PLAIN_TXNS, TXNS))
+    st.builds(InternalRaftRequest, lease_grant=GRANTS),
+    st.builds(InternalRaftRequest, put=PUTS),
+    st.builds(InternalRaftRequest, txn=st.one_of(PLAIN_TXNS, TXNS)),
 )
 
 
@@ -259,6 +299,8 @@ def test_damaged_entries_are_left_to_protobuf(
         if isinstance(plain, FastPathTxn):
             without_zeros(read.txn)
             assert read == InternalRaftRequest(header=header, txn=rebuilt(plain))
+        elif isinstance(plain, FastPathGrant):
+            assert read == InternalRaftRequest(header=header, lease_grant={"TTL": plain.ttl_s, "ID": plain.lease})
         else:
             key, value, lease = plain
             assert read == InternalRaftRequest(header=header, put=PutRequest(key=key, value=value, lease=lease))

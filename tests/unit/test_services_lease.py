@@ -52,11 +52,12 @@ def test_a_grant_keeps_the_id_that_the_client_chose() -> None:
     assert [(proposed.tag, proposed.body) for proposed in node.proposed] == [(GRANT_TAG, payload)]
 
 
-def test_a_grant_without_an_id_gets_one_here() -> None:
+@pytest.mark.parametrize("ttl_s", [10, 0, -1])
+def test_a_grant_without_an_id_gets_one_here(ttl_s) -> None:
     """All members must use the same id, so it is chosen before the proposal."""
     node = FakeNode()
-    LeaseService(node).grant(FakeCall(), LeaseGrantRequest(TTL=10).SerializeToString())
-    assert LeaseGrantRequest.FromString(node.proposed[0].body) == LeaseGrantRequest(ID=77, TTL=10)
+    LeaseService(node).grant(FakeCall(), LeaseGrantRequest(TTL=ttl_s).SerializeToString())
+    assert LeaseGrantRequest.FromString(node.proposed[0].body) == LeaseGrantRequest(ID=77, TTL=ttl_s)
 
 
 def test_a_grant_that_is_too_long_is_refused() -> None:
