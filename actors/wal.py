@@ -123,6 +123,7 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
         self._syncer_syncs = False
         self._writing_since_s = 0.0
         self._stall_s = stall_s
+        self._ticked_s = self._resumed_s = 0.0
         self._stalled = False
         self._raft: Address[DiskStallUpdate] | None = None
         self._alone = False
@@ -294,7 +295,10 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
         self._notice_full(str(error))
 
     def _check_for_stall(self, now_s: float) -> None:
-        waited_s = now_s - self._writing_since_s
+        if now_s - self._ticked_s > self._stall_s / 2:
+            self._resumed_s = now_s  # the process or the machine was paused, which says nothing about the disk
+        self._ticked_s = now_s
+        waited_s = now_s - max(self._writing_since_s, self._resumed_s)
         if self._order.writing and not self._stalled and waited_s > self._stall_s:
             self._stalled = True
             self._logger.error("the disk does not respond", waited_s=round(waited_s, 3))

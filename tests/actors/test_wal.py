@@ -131,6 +131,12 @@ class Disk:
         after = (Delivery(Told(self.journal), index),)
         self.wal.actor_ref.tell(Append([entry(index, data)], state(index), after, must_sync))
 
+    def pass_time(self, duration_s):
+        """Let time pass, with ten ticks in each STALL_S."""
+        for _ in range(round(10 * duration_s / STALL_S)):
+            self.dispatcher.clock.now_s += STALL_S / 10
+            self.dispatcher.tell(self.wal, Tick(self.dispatcher.clock.now_s))
+
     def observe(self) -> None:
         self.dispatcher.tell(self.wal, ObserveDiskFull(self.writer))
 
@@ -302,13 +308,23 @@ def test_a_stalled_kernel_sync_is_reported(with_kernel: Disk) -> None:
     with_kernel.dispatcher.tell(with_kernel.wal, ObserveStalls(with_kernel.raft, alone=False))
     with_kernel.append(1)
     with_kernel.dispatcher.run()
-    with_kernel.dispatcher.clock.now_s += STALL_S * 1.1
-    with_kernel.dispatcher.tell(with_kernel.wal, Tick(with_kernel.dispatcher.clock.now_s))
+    with_kernel.pass_time(STALL_S * 1.2)
     assert with_kernel.raft.take() == [DiskStallUpdate(stalled=True)]
     with_kernel.kernel.work()
     with_kernel.dispatcher.run()
     assert with_kernel.raft.take() == [DiskStallUpdate(stalled=False)]
     assert with_kernel.journal == [1]
+
+
+def test_a_pause_of_the_process_during_a_sync_is_no_stall(with_kernel):
+    """Otherwise each pause of a virtual machine would cost a busy cluster its leader."""
+    with_kernel.append(1)
+    with_kernel.pass_time(STALL_S * 0.5)
+    with_kernel.dispatcher.clock.now_s += STALL_S * 5
+    with_kernel.pass_time(STALL_S * 0.9)
+    assert with_kernel.raft.take() == []
+    with_kernel.pass_time(STALL_S * 0.3)
+    assert with_kernel.raft.take() == [DiskStallUpdate(stalled=True)]
 
 
 def test_a_full_disk_during_a_kernel_sync_is_survived(with_kernel: Disk) -> None:
@@ -388,8 +404,7 @@ def test_a_stalled_sync_and_its_end_are_reported_once(disk: Disk) -> None:
     disk.append(1)
     disk.dispatcher.run()
     for _ in range(3):
-        disk.dispatcher.clock.now_s += STALL_S * 0.6
-        disk.dispatcher.tell(disk.wal, Tick(disk.dispatcher.clock.now_s))
+        disk.pass_time(STALL_S * 0.6)
     assert disk.raft.take() == [DiskStallUpdate(stalled=True)]
     disk.work()
     assert disk.raft.take() == [DiskStallUpdate(stalled=False)]
@@ -402,8 +417,7 @@ def test_slow_syncs_are_not_a_stall(disk: Disk) -> None:
     for index in range(1, 5):
         disk.append(index)
         disk.dispatcher.run()
-        disk.dispatcher.clock.now_s += STALL_S * 0.9
-        disk.dispatcher.tell(disk.wal, Tick(disk.dispatcher.clock.now_s))
+        disk.pass_time(STALL_S * 0.9)
         disk.work()
     assert disk.raft.take() == []
 
