@@ -291,6 +291,7 @@ class Applier:
 
     def _apply_request(self, data: bytes) -> bool:
         """Return False, and change nothing, if the request may take too long."""
+        self._size_bytes = len(data)
         if len(data) <= self._fits_bytes and not self.alarms.any and not self._auth_book.enabled:
             plain = parse_entry(data)
             if plain is not None:
@@ -302,10 +303,11 @@ class Applier:
         request = InternalRaftRequest.FromString(data)
         kind, request_id = kind or self._kind(request), RequestId(request.header.ID or request.ID)
         left = self._deletions_left
-        if left is not None and not self._spend(deletions_count(kind, request, self.store, self.leases, left + 1)):
+        if left is not None and not self._spend(
+            deletions_count(kind, request, len(data), self.store, self.leases, left + 1)
+        ):
             self.stopped_before = request_id
             return False
-        self._size_bytes = len(data)
         outcome: bytes | EtcdError
         try:
             if self._auth_book.enabled:
@@ -318,7 +320,9 @@ class Applier:
         return True
 
     def _apply_plain(self, request: PlainRequest, request_id: RequestId) -> bool:
-        if isinstance(request, FastPathTxn) and not self._spend(fast_txn_deletions_count(request, self.store)):
+        if isinstance(request, FastPathTxn) and not self._spend(
+            fast_txn_deletions_count(request, self._size_bytes, self.store)
+        ):
             self.stopped_before = request_id
             return False
         outcome: bytes | EtcdError

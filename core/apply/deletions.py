@@ -26,24 +26,33 @@ UNCOUNTED_BYTES_MAX = 8 << 20
 """The single keys of a transaction are only looked up if their values may be larger than this together."""
 
 
-def deletions_count(kind: str, request: InternalRaftRequest, store: Store, leases: LeaseStore, enough: int) -> int:
-    """Return the work for *request*. Both branches of a transaction count. Counting may end at *enough*."""
+def deletions_count(
+    kind: str, request: InternalRaftRequest, size_bytes: int, store: Store, leases: LeaseStore, enough: int
+) -> int:
+    """Return the work for *request*, whose entry has *size_bytes*. Counting may end at *enough*.
+
+    Both branches of a transaction count. Each of its reads may return everything that it has put before.
+    """
     if kind == "delete_range":
         delete = request.delete_range
         return _for_range(delete.key, delete.range_end, store, enough) if delete.range_end else 0
     if kind == "txn":
         keys: list[bytes] = []
-        count = _for_txn(request.txn, store, enough, keys)
+        count = _for_txn(request.txn, size_bytes, store, enough, keys)
         return count + _for_keys(keys, store) if count < enough and _may_be_large(len(keys), store) else count
     return _for_lease(LeaseId(request.lease_revoke.ID), store, leases, enough) if kind == "lease_revoke" else 0
 
 
-def fast_txn_deletions_count(txn: FastPathTxn, store: Store) -> int:
-    """Return the work for a transaction that was decoded without protobuf."""
-    if not _may_be_large(len(txn.compares) + len(txn.success) + len(txn.failure), store):
-        return 0
-    keys = [op if isinstance(op, bytes) else op[0] for op in txn.success + txn.failure]
-    return _for_keys(keys + [compare[2] for compare in txn.compares], store)
+def fast_txn_deletions_count(txn: FastPathTxn, size_bytes: int, store: Store) -> int:
+    """Like deletions_count(), for a transaction that was decoded without protobuf."""
+    compares, ops = txn.compares, txn.success + txn.failure
+    count = size_bytes // BYTES_PER_DELETION
+    if count:
+        count *= len([op for op in ops if isinstance(op, bytes)])
+    if not _may_be_large(len(compares) + len(ops), store):
+        return count
+    keys = [op if isinstance(op, bytes) else op[0] for op in ops] + [compare[2] for compare in compares]
+    return count + _for_keys(keys, store)
 
 
 def _may_be_large(keys_count: int, store: Store) -> bool:
@@ -55,7 +64,7 @@ def _for_lease(lease: LeaseId, store: Store, leases: LeaseStore, enough: int) ->
     return count + _for_keys(leases.keys(lease), store) if 1 < count < enough else count
 
 
-def _for_txn(txn: TxnRequest, store: Store, enough: int, keys: list[bytes]) -> int:
+def _for_txn(txn: TxnRequest, size_bytes: int, store: Store, enough: int, keys: list[bytes]) -> int:
     """Return the work for ranges and reads. Add the single keys of other operations to *keys*."""
     count = 0
     for compare in txn.compare:
@@ -69,9 +78,9 @@ def _for_txn(txn: TxnRequest, store: Store, enough: int, keys: list[bytes]) -> i
             if kind == "request_put":
                 keys.append(op.request_put.key)
             elif kind == "request_range":
-                count += _for_read(op.request_range, store, enough)
+                count += _for_read(op.request_range, store, enough) + size_bytes // BYTES_PER_DELETION
             elif kind == "request_txn":
-                count += _for_txn(op.request_txn, store, enough, keys)
+                count += _for_txn(op.request_txn, size_bytes, store, enough, keys)
             elif op.request_delete_range.range_end:
                 count += _for_range(op.request_delete_range.key, op.request_delete_range.range_end, store, enough)
             else:

@@ -278,6 +278,7 @@ def test_a_deletion_of_few_large_values_is_applied_in_the_worker(machine, deleti
     assert len(machine.worker.take()) == 1
 
 
+X_TO_Y = {"key": b"x", "range_end": b"y"}
 LARGE_KEYS = [b"k%d" % number for number in range(9)]
 
 
@@ -290,6 +291,13 @@ LARGE_KEYS = [b"k%d" % number for number in range(9)]
         {"failure": [{"request_range": {"key": key}} for key in LARGE_KEYS]},
         {"success": [{"request_range": {"key": key, "keys_only": True}} for key in LARGE_KEYS]},
         {"success": [{"request_range": {"key": b"gone", "revision": 2}}]},
+        {
+            "success": [
+                {"request_put": {"key": b"own", "value": bytes(1 << 20)}},
+                *[{"request_range": {"key": b"own"}}] * 9,
+            ]
+        },
+        {"success": [{"request_put": {"key": b"x", "value": bytes(1 << 20)}}, *[{"request_range": X_TO_Y}] * 9]},
         {"compare": [{"key": key} for key in LARGE_KEYS]},
         {"success": [{"request_txn": {"compare": [{"key": key} for key in LARGE_KEYS]}}]},
     ],
