@@ -35,12 +35,6 @@ def in_small_pieces(items: list[bytes], count: int) -> Iterator[list[bytes]]:
             yield from in_pieces(some, 1)
 
 
-def sorted_in_pieces(values: list[bytes]) -> list[bytes]:
-    """Return *values* in order."""
-    runs = [sorted(some) for some in in_pieces(values, SORTED_AT_A_TIME)]
-    return runs[0] if len(runs) == 1 else list(merge(*runs))
-
-
 def sorted_positions(values: list[Any], *, reverse: bool) -> Iterator[int]:
     """Return the positions of *values* in the order of a stable sort."""
     positions, value_at = range(len(values)), values.__getitem__

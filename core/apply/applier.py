@@ -158,7 +158,7 @@ class Applier:
         self.cluster = self._membership.cluster
         store.flush()  # so that views include it before the next entry is applied
         self._kv = KvExecutor(store, self.leases, self.headers)
-        self.auth = AuthApplier(store, self._header, self.lease_keys)
+        self.auth = AuthApplier(store, self._header, self.leases.first_key)
         self._auth_book = self.auth.book
         self.compaction_hashes = CompactionHashes()
         self._effects = Effects()

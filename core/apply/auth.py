@@ -75,11 +75,16 @@ request checks this, as in etcd, because members also propose these entries them
 class AuthApplier:
     """Users, roles and permissions, changed by entries. Belongs to the store's thread."""
 
-    def __init__(self, store: Store, header: Callable[[], bytes], lease_keys: LeaseKeys) -> None:
-        """Load users and roles from *store*. *header* returns the encoded header of a response."""
+    def __init__(
+        self, store: Store, header: Callable[[], bytes], first_key: Callable[[LeaseId, bytes], bytes | None]
+    ) -> None:
+        """Load users and roles from *store*. *header* returns the encoded header of a response.
+
+        *first_key* returns the first key of a lease from a given one on.
+        """
         self._store = store
         self._header = header
-        self._lease_keys = lease_keys
+        self._first_key = first_key
         self.book = AuthStore(
             _StoredAuth(store),
             enabled=store.bucket_get(Bucket.AUTH, _ENABLED_KEY) == b"\x01",
@@ -132,17 +137,21 @@ class AuthApplier:
         *kind* is the name of its field. Auth is enabled.
         """
         rules, identity = self.book.rules, identity_of(request)
+
+        def lease_keys(lease: LeaseId) -> list[bytes]:  # checking all of them for each put would take quadratic time
+            return rules.decisive_keys(identity, lambda start: self._first_key(lease, start), WRITE)
+
         match kind:
             case "put":
-                check_put(rules, identity, request.put, self._lease_keys)
+                check_put(rules, identity, request.put, lease_keys)
             case "delete_range":
                 check_delete(rules, identity, request.delete_range)
             case "txn":
-                check_txn(rules, identity, request.txn, self._lease_keys)
+                check_txn(rules, identity, request.txn, lease_keys)
             case "range":
                 rules.check_key(identity, request.range.key, request.range.range_end, READ)
             case "lease_revoke":
-                rules.check_keys(identity, self._lease_keys(_lease(request.lease_revoke.ID)), WRITE)
+                rules.check_keys(identity, lease_keys(_lease(request.lease_revoke.ID)), WRITE)
             case "auth_user_get":
                 if request.auth_user_get.name != identity.user:
                     rules.check_root(identity)

@@ -71,6 +71,10 @@ class KeyRanges:
         self._starts.append(start)
         self._ends.append(end)
 
+    def end_of(self, key: bytes) -> bytes | None:
+        """Return the end of the interval that contains *key*; None if it is unbounded or does not exist."""
+        return self._ends[bisect_right(self._starts, key) - 1] if self.covers(key, b"") else None
+
     def covers(self, key: bytes, range_end: bytes) -> bool:
         """Return whether the set contains all keys of [key, range_end).
 

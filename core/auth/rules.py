@@ -12,7 +12,7 @@ from actcd.core.auth.permissions import READ, WRITE, KeyRanges, Permission
 from actcd.core.errors import AuthOldRevision, PermissionDenied, UserEmpty, UserNotFound
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Callable, Iterable, Mapping
 
 ROOT_USER = "root"
 ROOT_ROLE = "root"
@@ -107,10 +107,7 @@ class AuthRules:
             raise PermissionDenied
         if ROOT_ROLE in user.roles:
             return
-        ranges = self._ranges.get(user.name)
-        if ranges is None:
-            ranges = self._ranges[user.name] = self._merged(user)
-        if not ranges[access].covers(key, range_end):
+        if not self._ranges_of(user)[access].covers(key, range_end):
             raise PermissionDenied
 
     def check_keys(self, identity: AuthInfo, keys: Iterable[bytes], access: int) -> None:
@@ -121,6 +118,27 @@ class AuthRules:
         if self.enabled and not self.is_root(identity):
             for key in keys:
                 self.check_key(identity, key, b"", access)
+
+    def decisive_keys(
+        self, identity: AuthInfo, first_from: Callable[[bytes], bytes | None], access: int
+    ) -> list[bytes]:
+        """Return a few keys of a sorted set, for which check_keys() has the same result as for all.
+
+        They are one for each of the user's ranges, up to the first key outside of these. *first_from* searches the set.
+        """
+        user, key = self.users.get(identity.user), first_from(b"")
+        keys: list[bytes] = []
+        while key is not None:
+            keys.append(key)
+            end = None if user is None else self._ranges_of(user)[access].end_of(key)
+            key = None if end is None else first_from(end)
+        return keys
+
+    def _ranges_of(self, user: User) -> tuple[KeyRanges, KeyRanges]:
+        ranges = self._ranges.get(user.name)
+        if ranges is None:
+            ranges = self._ranges[user.name] = self._merged(user)
+        return ranges
 
     def _merged(self, user: User) -> tuple[KeyRanges, KeyRanges]:
         """Return the ranges that *user* may read and those that it may write."""

@@ -13,7 +13,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.errors import LeaseExists, LeaseNotFound, LeaseTtlTooLarge
-from actcd.core.pieces import sorted_in_pieces
+from actcd.core.mvcc.sorted_keys import SortedKeys
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -24,8 +24,7 @@ TTL_S_MAX: Final = 9_000_000_000
 """Maximum TTL. This is etcd's limit, which prevents its nanoseconds from overflowing 64 bits."""
 
 _LIST_KEYS_MAX: Final = 16
-"""Maximum number of a lease's keys in a list. With more, they are a set, which searches faster but needs four times the
-memory."""
+"""Maximum number of a lease's keys in a list, which is searched one by one."""
 
 
 def minimum_ttl_s(*, election_ticks: int, tick_ms: int) -> int:
@@ -48,8 +47,8 @@ class LeaseStore:
         """*leases* are the persisted pairs of id and TTL in seconds."""
         self._ttl_s: dict[LeaseId, int] = dict(leases)
         # Most leases have one key or a few. To save memory, one key is stored as such, a few as a list, and more as a
-        # set.
-        self._keys: dict[int, bytes | list[bytes] | set[bytes]] = {}
+        # sorted set.
+        self._keys: dict[int, bytes | list[bytes] | SortedKeys] = {}
         self._detached: set[tuple[int, bytes]] = set()
         self._complete = not self._ttl_s
 
@@ -105,8 +104,17 @@ class LeaseStore:
         assert self._complete, lease_id
         if lease_id not in self._ttl_s:
             raise LeaseNotFound
-        attached = self._keys.get(lease_id, ())
-        return [attached] if isinstance(attached, bytes) else sorted_in_pieces(list(attached))
+        attached = self._keys.get(lease_id, [])
+        if isinstance(attached, SortedKeys):
+            return attached.to_list()
+        return [attached] if isinstance(attached, bytes) else sorted(attached)
+
+    def first_key(self, lease_id: LeaseId, start: bytes) -> bytes | None:
+        """Return the first attached key from *start* on; None if there is none, or no lease."""
+        attached = self._keys.get(lease_id)
+        if isinstance(attached, SortedKeys):
+            return attached.first_from(start)
+        return None if attached is None else min([key for key in self.keys(lease_id) if key >= start], default=None)
 
     def keys_count(self, lease_id: LeaseId) -> int:
         """Return the number of attached keys; 0 if the lease does not exist."""
@@ -123,12 +131,13 @@ class LeaseStore:
         elif isinstance(attached, bytes):
             if attached != key:
                 self._keys[lease_id] = [attached, key]
-        elif isinstance(attached, set):
+        elif isinstance(attached, SortedKeys):
             attached.add(key)
         elif key not in attached:
             attached.append(key)
             if len(attached) > _LIST_KEYS_MAX:
-                self._keys[lease_id] = set(attached)
+                self._keys[lease_id] = many = SortedKeys()
+                many.extend(sorted(attached))
 
     def detach(self, lease_id: int, key: bytes) -> None:
         """Detach *key*, which was deleted or got another lease. An unknown lease or key has no effect."""
@@ -142,7 +151,7 @@ class LeaseStore:
                 del self._keys[lease_id]
         elif key in attached:
             attached.remove(key)
-            if not attached:
+            if len(attached) == 0:
                 del self._keys[lease_id]
 
     def rebuild(self, pairs: Iterable[tuple[int, bytes]]) -> None:

@@ -10,8 +10,9 @@ from __future__ import annotations
 from bisect import bisect_right
 from typing import TYPE_CHECKING, Final
 
-from actcd.core.mvcc.key_block import EMPTY, Block, pack, unpack, with_key
+from actcd.core.mvcc.key_block import EMPTY, Block, key_at, pack, unpack, with_key
 from actcd.core.mvcc.key_shelf import Shelf
+from actcd.core.pieces import in_pieces
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -97,6 +98,21 @@ class SortedKeys:
             if at == len(blocks):
                 number, at = number + 1, 0
         return found
+
+    def first_from(self, start: bytes) -> bytes | None:
+        """Return the first key from *start* on, or None."""
+        number = self._shelf_for(start)
+        shelf = self._shelves[number]
+        at, place, _ = shelf.find(start)
+        if place < shelf.counts[at]:
+            return key_at(shelf.blocks[at], place)
+        if at + 1 < len(shelf.blocks):
+            return key_at(shelf.blocks[at + 1], 0)
+        return self.first_from(self._starts[number + 1]) if number + 1 < len(self._shelves) else None
+
+    def to_list(self) -> list[bytes]:
+        """Return all keys in order."""
+        return [key for [shelf] in in_pieces(self._shelves, 1) for block in shelf.blocks for key in unpack(block)]
 
     def _shelf_for(self, key: bytes) -> int:
         return bisect_right(self._starts, key) - 1

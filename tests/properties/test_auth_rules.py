@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from functools import partial
 from itertools import product
 from typing import TYPE_CHECKING
 
@@ -13,6 +14,7 @@ from actcd.core.apply.auth import check_delete, check_put, check_txn
 from actcd.core.auth.permissions import READ, READWRITE, WRITE, Permission
 from actcd.core.auth.rules import ANONYMOUS, AuthInfo, AuthRules, Role, User
 from actcd.core.errors import EtcdError, PermissionDenied
+from actcd.core.lease.lease_store import LeaseStore
 from actcd.core.mvcc.key_encoding import FROM_KEY
 from actcd.proto.rpc_pb2 import (
     Compare,
@@ -186,6 +188,21 @@ def test_attaching_a_key_needs_permission_for_all_keys_of_the_lease(
         not prev_kv or naively(granted, (key, b""), READ)
     )
     assert passes(lambda: check_put(rules, identity, request, lambda lease: held if lease == 7 else ())) == expected
+
+
+@given(user_permissions, st.sets(keys), st.sets(keys, max_size=2), st.sampled_from(["user", "root", "unknown"]))
+def test_a_few_keys_of_a_lease_decide_for_all(granted, chosen, others, user):
+    """A lease may have a million keys, and each put with it is checked."""
+    (rules, writer), leases, identity = rules_for(granted), LeaseStore(), AuthInfo(user, 5)
+    held = {key for key in set(KEYS) - chosen if allowed(rules, writer, (key, b""), WRITE)} | others
+    leases.grant(7, 60)
+    for key in held:
+        leases.attach(7, key)
+    decisive = rules.decisive_keys(identity, partial(leases.first_key, 7), WRITE)
+    assert len(decisive) <= len(granted) + 1
+    assert passes(lambda: rules.check_keys(identity, decisive, WRITE)) == passes(
+        lambda: rules.check_keys(identity, held, WRITE)
+    )
 
 
 @given(user_permissions, ranges, st.booleans())

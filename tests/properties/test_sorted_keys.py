@@ -30,6 +30,7 @@ def test_ranges_are_those_of_a_sorted_set(shape):
         start, stop = make_key(random), make_key(random)
         inside = sorted(key for key in model if start <= key < stop)
         assert keys.first(start, keys.count(start, stop)) == inside
+        assert keys.first_from(start) == min((key for key in model if key >= start), default=None)
         if random.random() < 0.3:
             for key in inside:
                 keys.remove(key)
@@ -61,7 +62,8 @@ def test_keys_on_many_shelves_are_counted_listed_and_removed(order):
             assert keys.add(key)
     assert len(keys._shelves) > 3
     while model:
-        assert keys.first(b"", len(model) + 1) == model
+        assert keys.first(b"", len(model) + 1) == keys.to_list() == model
+        assert [keys.first_from(start) for start in [b"", *[key + b"\0" for key in model]]] == [*model, None]
         for start, stop in [sorted(b"/jobs/%d" % random.randrange(1000) for _ in range(2)) for _ in range(50)]:
             first = bisect_left(model, start)
             assert keys.count(start, stop) == bisect_left(model, stop) - first
