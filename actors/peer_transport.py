@@ -58,6 +58,7 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address
     from actcd.core.clock import Clock
     from actcd.core.mvcc.hashing import HashKv
+    from actcd.core.mvcc.sorted_keys import SortedKeys
     from actcd.core.mvcc.view import View
     from actcd.core.raft.messages import Message
     from actcd.core.types import LeaseId, MemberId
@@ -334,8 +335,12 @@ class PeerTransportActor(NodeActor[PeerTransportMessage], TransportHandler, Peer
         self._lease.tell(TimeToLive(self._replies.expect(then), lease, self.actor_ref, may_forward=False))
 
     @override
-    def lease_keys(self, lease: LeaseId, then: Callable[[list[bytes]], None]) -> None:
-        self._replies.query(lambda applier: applier.lease_keys(lease), then)
+    def lease_keys(self, lease: LeaseId, then: Callable[[SortedKeys], None]) -> None:
+        self._replies.query(lambda applier: applier.leases.copy_keys(lease), then)
+
+    @override
+    def run_in_worker(self, job: Callable[[], bytes], then: Callable[[bytes], None]) -> None:
+        self._replies.run_in_worker(self._checker, job, then)
 
     @override
     def hash_kv(self, revision: int, then: Callable[[tuple[HashKv, int] | EtcdError], None]) -> None:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Iterable, Mapping, Sequence
 
     from actcd.core.apply.header import ResponseHeaders
     from actcd.core.auth.rules import AuthInfo, AuthRules
@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from actcd.core.metrics import Sample
     from actcd.core.mvcc.hashing import HashKv
     from actcd.core.mvcc.key_index import KeyIndex
+    from actcd.core.mvcc.sorted_keys import SortedKeys
     from actcd.core.mvcc.view import View
     from actcd.core.mvcc.watch_streams import StreamId
     from actcd.core.raft.messages import ConfChange
@@ -175,14 +176,14 @@ class Queries(Protocol):
     def lease_times(self, lease: LeaseId, then: Callable[[LeaseTimes | EtcdError], None]) -> None:
         """Call *then* with the TTL and the remaining time of *lease*."""
 
-    def lease_keys(self, lease: LeaseId, then: Callable[[Sequence[bytes]], None]) -> None:
-        """Call *then* with the keys attached to *lease*."""
+    def lease_keys(self, lease: LeaseId, then: Callable[[SortedKeys], None]) -> None:
+        """Call *then* with a copy of the keys attached to *lease*."""
 
-    def leased_keys(self, then: Callable[[Sequence[bytes]], None]) -> None:
+    def leased_keys(self, then: Callable[[Iterable[bytes]], None]) -> None:
         """Call *then* with all keys that are attached to any lease."""
 
-    def list_leases(self, then: Callable[[Sequence[tuple[float, LeaseId]]], None]) -> None:
-        """Call *then* with the expiry times of all leases, unsorted."""
+    def list_leases(self, then: Callable[[dict[LeaseId, float]], None]) -> None:
+        """Call *then* with the expiry times of all leases."""
 
     def members(self, then: Callable[[Sequence[bytes]], None]) -> None:
         """Call *then* with the members, sorted by id, each encoded as MemberListResponse.members, including the tag."""

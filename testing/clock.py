@@ -143,7 +143,7 @@ class _Renewal:
         """Renew all leases that a Reply lists."""
         if isinstance(message, Reply):
             found: Any = message.outcome
-            self._leases.tell(KeepAlive([(0, lease) for _, lease in found], self, may_forward=False))
+            self._leases.tell(KeepAlive([(0, lease) for lease in found], self, may_forward=False))
 
 
 def read_duration_s(duration: float | str) -> float:

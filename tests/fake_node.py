@@ -227,13 +227,13 @@ class FakeNode(EtcdServer, Writes, Reads, Queries):
     def lease_times(self, lease: LeaseId, then: Callable[..., None]) -> None:
         self.asked.append(("times", lease, then))
 
-    def lease_keys(self, lease: LeaseId, then: Callable[[Sequence[bytes]], None]) -> None:
+    def lease_keys(self, lease: LeaseId, then: Callable[..., None]) -> None:
         self.asked.append(("keys", lease, then))
 
-    def leased_keys(self, then: Callable[[Sequence[bytes]], None]) -> None:
+    def leased_keys(self, then: Callable[..., None]) -> None:
         self.asked.append(("leased keys", then))
 
-    def list_leases(self, then: Callable[[Sequence[tuple[float, LeaseId]]], None]) -> None:
+    def list_leases(self, then: Callable[[dict[LeaseId, float]], None]) -> None:
         self.asked.append(("leases", then))
 
     def members(self, then: Callable[[Sequence[bytes]], None]) -> None:

@@ -40,7 +40,7 @@ class TimeToLive(NamedTuple):
 
 
 class ListLeases(NamedTuple):
-    """Return the expiry time and id of each lease, unsorted."""
+    """Return the expiry time of each lease, by id."""
 
     token: int
     reply_to: Address[Reply]

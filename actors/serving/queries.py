@@ -12,7 +12,7 @@ from actcd.actors.messages.metrics import Gather
 from actcd.core.alarms.alarm_store import Alarm
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Iterable, Mapping, Sequence
 
     from actcd.actors.messages.serve import ServeMessage
     from actcd.actors.messages.worker import Work
@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from actcd.core.errors import EtcdError
     from actcd.core.metrics import Sample
     from actcd.core.mvcc.hashing import HashKv
+    from actcd.core.mvcc.sorted_keys import SortedKeys
     from actcd.core.mvcc.view import View
     from actcd.core.raft.messages import ConfChange
     from actcd.core.raft.node import RaftNode
@@ -71,13 +72,13 @@ class ServerQueries:
     def lease_times(self, lease: LeaseId, then: Callable[[LeaseTimes | EtcdError], None]) -> None:
         self._refs.lease.tell(TimeToLive(self._replies.expect(then), lease, self._listener))
 
-    def lease_keys(self, lease: LeaseId, then: Callable[[Sequence[bytes]], None]) -> None:
-        self._replies.query(lambda applier: applier.lease_keys(lease), then)
+    def lease_keys(self, lease: LeaseId, then: Callable[[SortedKeys], None]) -> None:
+        self._replies.query(lambda applier: applier.leases.copy_keys(lease), then)
 
-    def leased_keys(self, then: Callable[[Sequence[bytes]], None]) -> None:
-        self._replies.query(lambda applier: applier.leased_keys(), then)
+    def leased_keys(self, then: Callable[[Iterable[bytes]], None]) -> None:
+        self._replies.query(lambda applier: applier.leases.all_keys(), then)
 
-    def list_leases(self, then: Callable[[Sequence[tuple[float, LeaseId]]], None]) -> None:
+    def list_leases(self, then: Callable[[dict[LeaseId, float]], None]) -> None:
         self._refs.lease.tell(ListLeases(self._replies.expect(then), self._listener))
 
     # -- members -----------------------------------------------------------------------------------------------------

@@ -234,14 +234,6 @@ class Applier:
         """Raft's configuration after the last applied entry."""
         return self._membership.conf_state
 
-    def lease_keys(self, lease: LeaseId) -> list[bytes]:
-        """Return the keys attached to *lease*; none if it does not exist."""
-        return self.leases.keys(lease) if self.leases.exists(lease) else []
-
-    def leased_keys(self) -> list[bytes]:
-        """Return every key that is attached to a lease."""
-        return [key for lease in self.leases.ids for key in self.leases.keys(lease)]
-
     def stored_leases(self) -> list[tuple[LeaseId, int, int]]:
         """Return (id, time to live, remaining time) of each lease in seconds. Without a checkpoint, the latter is 0."""
         stored = (Lease.FromString(value) for _, value in self.store.bucket_items(Bucket.LEASE))
@@ -303,11 +295,11 @@ class Applier:
         request = InternalRaftRequest.FromString(data)
         kind, request_id = kind or self._kind(request), RequestId(request.header.ID or request.ID)
         left = self._deletions_left
-        if left is not None and not self._spend(
-            deletions_count(kind, request, len(data), self.store, self.leases, left + 1)
-        ):
-            self.stopped_before = request_id
-            return False
+        if left is not None:
+            count = deletions_count(kind, request, len(data), self.store, self.leases, left + 1)
+            if not self._spend(count):
+                self.stopped_before = request_id
+                return False
         outcome: bytes | EtcdError
         try:
             if self._auth_book.enabled:
@@ -320,11 +312,11 @@ class Applier:
         return True
 
     def _apply_plain(self, request: PlainRequest, request_id: RequestId) -> bool:
-        if isinstance(request, FastPathTxn) and not self._spend(
-            fast_txn_deletions_count(request, self._size_bytes, self.store)
-        ):
-            self.stopped_before = request_id
-            return False
+        if isinstance(request, FastPathTxn):
+            count = fast_txn_deletions_count(request, self._size_bytes, self.store)
+            if not self._spend(count):
+                self.stopped_before = request_id
+                return False
         outcome: bytes | EtcdError
         try:
             if isinstance(request, FastPathTxn):

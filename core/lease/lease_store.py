@@ -10,13 +10,14 @@ etcd v3 API.
 
 from __future__ import annotations
 
+from itertools import chain
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.errors import LeaseExists, LeaseNotFound, LeaseTtlTooLarge
 from actcd.core.mvcc.sorted_keys import SortedKeys
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Iterator
 
     from actcd.core.types import LeaseId
 
@@ -108,6 +109,29 @@ class LeaseStore:
         if isinstance(attached, SortedKeys):
             return attached.to_list()
         return [attached] if isinstance(attached, bytes) else sorted(attached)
+
+    def copy_keys(self, lease_id: LeaseId) -> SortedKeys:
+        """Return a copy of the attached keys, which is fast for any number; none if the lease does not exist."""
+        attached = self._keys.get(lease_id)
+        if isinstance(attached, SortedKeys):
+            return attached.copy()
+        copied = SortedKeys()
+        if attached is not None:
+            copied.extend(self.keys(lease_id))
+        return copied
+
+    def all_keys(self) -> Iterator[bytes]:
+        """Return the keys that are now attached to any lease, unsorted. Another thread may iterate over them."""
+        listed: list[bytes] = []
+        packed: list[Iterator[list[bytes]]] = []
+        for attached in self._keys.values():
+            if isinstance(attached, bytes):
+                listed.append(attached)
+            elif isinstance(attached, SortedKeys):
+                packed.append(attached.copy().parts())
+            else:
+                listed += attached
+        return chain(listed, chain.from_iterable(chain(*packed)))
 
     def first_key(self, lease_id: LeaseId, start: bytes) -> bytes | None:
         """Return the first attached key from *start* on; None if there is none, or no lease."""

@@ -241,9 +241,9 @@ class Lessor:
             lease.checkpoint_due_s = lease.checkpoint_queued_s = inf
             lease.on_their_way = 0  # those that are committed will be applied before the next promotion
 
-    def expiries(self) -> list[tuple[float, LeaseId]]:
-        """Return the expiry time of each lease, unsorted. The caller sorts them, outside of this thread."""
-        return [(lease.expiry_s, lease_id) for lease_id, lease in self._leases.items()]
+    def expiries(self) -> dict[LeaseId, float]:
+        """Return the expiry time of each lease. The caller sorts them, outside of this thread."""
+        return {lease_id: lease.expiry_s for lease_id, lease in self._leases.items()}
 
     def _requeue_unanswered(self, now_s: float) -> None:
         while self._in_flight:

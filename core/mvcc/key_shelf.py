@@ -22,6 +22,9 @@ class Shelf:
     def start(self) -> bytes:
         return key_at(self._starts, 0)
 
+    def copy(self) -> Shelf:
+        return Shelf(self._starts, self.blocks.copy(), self.counts.copy())
+
     def find(self, key: bytes) -> tuple[int, int, bool]:
         """Return the index of the block for *key*, the key's place in that block, and whether it is present."""
         at, is_start = find(self._starts, key)

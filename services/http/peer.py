@@ -6,6 +6,7 @@ Formats are etcd's: ids are JSON numbers, and empty optional fields are left out
 from __future__ import annotations
 
 import json
+from functools import partial
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Protocol
 
@@ -13,16 +14,19 @@ from google.protobuf.message import DecodeError
 
 from actcd.core.errors import ClusterIdMismatch, EtcdError
 from actcd.core.membership.member import go_json
+from actcd.core.mvcc.varint import field
 from actcd.core.types import LeaseId, MemberId
-from actcd.proto.lease_pb2 import LeaseInternalRequest, LeaseInternalResponse
+from actcd.proto.lease_pb2 import LeaseInternalRequest
 from actcd.proto.rpc_pb2 import LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveResponse
 from actcd.services.http.peer_requests import HASH_PATH, PROMOTE_PATH, RENEW_PATH, TIMES_PATH, promote_refusal
 from actcd.services.http.status import JSON, NO_SNIFF, PLAIN, version_body
+from actcd.services.lease_lists import INLINE_ITEMS_MAX, encode_keys
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from actcd.core.mvcc.hashing import HashKv
+    from actcd.core.mvcc.sorted_keys import SortedKeys
     from actcd.net.rpc import HttpRequest, HttpResponder
     from actcd.services.server import LeaseTimes
 
@@ -32,6 +36,9 @@ ID_DIGITS_MAX = 20
 """Most digits of a 64-bit number.  For thousands of digits int() raises an error of its own."""
 
 PROTOBUF = ("content-type", "application/protobuf")
+
+TIMES_TAG = b"\x0a"
+"""The only field of LeaseInternalResponse."""
 
 
 class PeerNode(Protocol):
@@ -69,8 +76,11 @@ class PeerNode(Protocol):
     def lease_times(self, lease: LeaseId, then: Callable[[LeaseTimes | EtcdError], None]) -> None:
         """Call *then* with the remaining time of *lease*, if this member is primary."""
 
-    def lease_keys(self, lease: LeaseId, then: Callable[[list[bytes]], None]) -> None:
-        """Call *then* with the keys of *lease*."""
+    def lease_keys(self, lease: LeaseId, then: Callable[[SortedKeys], None]) -> None:
+        """Call *then* with a copy of the keys of *lease*."""
+
+    def run_in_worker(self, job: Callable[[], bytes], then: Callable[[bytes], None]) -> None:
+        """Run *job* on another thread, and call *then* with its result."""
 
     def hash_kv(self, revision: int, then: Callable[[tuple[HashKv, int] | EtcdError], None]) -> None:
         """Hash the keys at *revision* (0: the current one).  Call *then* with the hash and the store's revision."""
@@ -154,11 +164,16 @@ class PeerHandler:
             return
         lease, want_keys = LeaseId(asked.ID), asked.keys
 
-        def reply(times: LeaseTimes, keys: list[bytes]) -> None:
-            found = LeaseTimeToLiveResponse(ID=lease, TTL=times.remaining_s, grantedTTL=times.granted_s, keys=keys)
+        def reply(times: LeaseTimes, encoded_keys: bytes) -> None:
+            found = LeaseTimeToLiveResponse(ID=lease, TTL=times.remaining_s, grantedTTL=times.granted_s)
             found.header.SetInParent()  # etcd as a client sets fields of this header, and panics if it is missing
-            answer = LeaseInternalResponse(LeaseTimeToLiveResponse=found)
-            responder.reply(200, [PROTOBUF], answer.SerializeToString())
+            responder.reply(200, [PROTOBUF], field(TIMES_TAG, found.SerializeToString() + encoded_keys))
+
+        def with_keys(times: LeaseTimes, keys: SortedKeys) -> None:
+            if len(keys) > INLINE_ITEMS_MAX:
+                self._node.run_in_worker(partial(encode_keys, keys), partial(reply, times))
+            else:
+                reply(times, encode_keys(keys))
 
         def with_times(times: LeaseTimes | EtcdError) -> None:
             if isinstance(times, EtcdError):
@@ -166,9 +181,9 @@ class PeerHandler:
             elif times.remaining_s is None:
                 self._refuse(responder, HTTPStatus.NOT_FOUND, "lease not found")
             elif want_keys:
-                self._node.lease_keys(lease, lambda keys: reply(times, keys))
+                self._node.lease_keys(lease, partial(with_keys, times))
             else:
-                reply(times, [])
+                reply(times, b"")
 
         self._node.lease_times(lease, with_times)
 

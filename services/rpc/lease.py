@@ -7,6 +7,7 @@ LeaseActor.
 from __future__ import annotations
 
 from collections import deque
+from functools import partial
 from typing import TYPE_CHECKING
 
 from google.protobuf.message import DecodeError
@@ -24,20 +25,20 @@ from actcd.proto.rpc_pb2 import (
     LeaseKeepAliveRequest,
     LeaseKeepAliveResponse,
     LeaseLeasesRequest,
-    LeaseLeasesResponse,
     LeaseRevokeRequest,
-    LeaseStatus,
     LeaseTimeToLiveRequest,
     LeaseTimeToLiveResponse,
 )
 from actcd.services.decode import decode, decode_entry
 from actcd.services.errors import status_of, undecodable_message
-from actcd.services.interceptors.auth import admit
+from actcd.services.interceptors.auth import admit, refuse
+from actcd.services.lease_lists import INLINE_ITEMS_MAX, encode_keys, encode_leases
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable
 
-    from actcd.core.auth.rules import AuthInfo
+    from actcd.core.auth.rules import AuthInfo, AuthRules
+    from actcd.core.mvcc.sorted_keys import SortedKeys
     from actcd.net.rpc import Call, Status, Stream
     from actcd.services.server import EtcdServer, LeaseTimes
 
@@ -46,9 +47,6 @@ REVOKE_TAG = b"\x4a"
 
 RENEWALS_WAITING_MAX = 1000
 """Requests of one keep-alive stream without a response so far, above which the stream is not read from."""
-
-INLINE_LEASES_MAX = 1000
-"""Longer lists are encoded by a worker: a hundred thousand leases take a quarter of a second."""
 
 UNSENT_BYTES_MAX = 1 << 20
 """Unsent bytes of a keep-alive stream, above which the stream is not read from."""
@@ -98,20 +96,11 @@ class LeaseService:
                 call.reply(header + answer.SerializeToString())
                 return
             answer.TTL, answer.grantedTTL = times.remaining_s, times.granted_s
-            if not request.keys:
-                call.reply(header + answer.SerializeToString())
-                return
-
-            def with_keys(keys: Sequence[bytes]) -> None:
-                answer.keys.extend(keys)
-                admit(
-                    self._node,
-                    call,
-                    lambda rules, identity: rules.check_keys(identity, keys, READ),
-                    lambda: call.reply(header + answer.SerializeToString()),
-                )
-
-            self._node.queries.lease_keys(lease, with_keys)
+            start = header + answer.SerializeToString()
+            if request.keys:
+                self._node.queries.lease_keys(lease, partial(self._reply_with_keys, call, start))
+            else:
+                call.reply(start)
 
         if self._node.leader:
             # The response of the primary must not be older than any write that this client knows of.
@@ -120,38 +109,54 @@ class LeaseService:
             # This waits for a primary, which has then applied all writes that were acknowledged before.
             self._node.queries.lease_times(lease, with_times)
 
+    def _reply_with_keys(self, call: Call, start: bytes, keys: SortedKeys) -> None:
+        def reply() -> None:
+            if len(keys) > INLINE_ITEMS_MAX:
+                self._node.reads.run_in_worker(call, lambda: start + encode_keys(keys))
+            else:
+                call.reply(start + encode_keys(keys))
+
+        admit(self._node, call, lambda rules, identity: _check_keys(rules, identity, keys, READ), reply)
+
     def leases(self, call: Call, payload: bytes) -> None:
         """List the leases in the order of their expiry, for users who can read the keys of all leases."""
         if decode(call, LeaseLeasesRequest, payload) is None:
             return
-        if not self._node.auth.enabled:
+        node = self._node
+
+        def with_identity(identity: AuthInfo) -> None:
+            rules = node.auth
+            if rules.is_root(identity):
+                self._list(call)
+            else:
+                node.queries.leased_keys(lambda keys: self._list(call, partial(rules.check_keys, identity, keys, READ)))
+
+        if node.auth.enabled:
+            node.identify(call, with_identity, partial(refuse, call))
+        else:
             self._list(call)
-            return
 
-        def with_keys(keys: Sequence[bytes]) -> None:
-            admit(
-                self._node,
-                call,
-                lambda rules, identity: rules.check_keys(identity, keys, READ),
-                lambda: self._list(call),
-            )
+    def _list(self, call: Call, check: Callable[[], None] | None = None) -> None:
+        """Reply with all leases, unless *check* raises an EtcdError. It may take long."""
 
-        self._node.queries.leased_keys(with_keys)
-
-    def _list(self, call: Call) -> None:
-        def with_expiries(expiries: Sequence[tuple[float, LeaseId]]) -> None:
+        def with_expiries(expiries: dict[LeaseId, float]) -> None:
             header = self._node.header()
 
             def answer() -> bytes:
-                leases = [LeaseStatus(ID=lease) for _, lease in sorted(expiries)]
-                return header + LeaseLeasesResponse(leases=leases).SerializeToString()
+                if check is not None:
+                    check()
+                return header + encode_leases(expiries)
 
-            if len(expiries) > INLINE_LEASES_MAX:
+            if check is not None or len(expiries) > INLINE_ITEMS_MAX:
                 self._node.reads.run_in_worker(call, answer)
             else:
                 call.reply(answer())
 
         self._node.queries.list_leases(with_expiries)
+
+
+def _check_keys(rules: AuthRules, identity: AuthInfo, keys: SortedKeys, access: int) -> None:
+    rules.check_keys(identity, rules.decisive_keys(identity, keys.first_from, access), access)
 
 
 def check_grant(request: LeaseGrantRequest) -> None:
@@ -201,11 +206,11 @@ class KeepAliveStream:
     def _renew_as(self, identity: AuthInfo, renewal: _Renewal) -> None:
         """Renew a lease if the user can write its keys: a renewal prevents their deletion."""
 
-        def with_keys(keys: Sequence[bytes]) -> None:
+        def with_keys(keys: SortedKeys) -> None:
             rules = self._node.auth
             try:
                 rules.check_known(identity)
-                rules.check_keys(identity, keys, WRITE)
+                _check_keys(rules, identity, keys, WRITE)
             except EtcdError as error:
                 self._refuse(error)
             else:

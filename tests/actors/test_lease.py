@@ -349,8 +349,8 @@ def test_leases_are_listed_with_their_expiry(leases: Leases) -> None:
     leases.lead((A, 20), (B, 10))
     leases.dispatcher.tell(leases.actor, ListLeases(1, leases.asker))
     token, expiries = leases.asker.last(Reply)
-    assert isinstance(expiries, list)
-    assert (token, [lease for _, lease in sorted(expiries)]) == (1, [B, A])
+    assert isinstance(expiries, dict)
+    assert (token, sorted(expiries, key=expiries.get)) == (1, [B, A])
 
 
 # Checkpoints of long leases.

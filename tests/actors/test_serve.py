@@ -650,7 +650,8 @@ def test_queries_run_in_the_state_machine(listener: Listener) -> None:
     for inspect in listener.apply.of(LocalQuery):
         inspect.question(listener.applier)
     listener.turn()
-    assert received == [[], [], listener.applier.sizes(), [], []]
+    *lists, leased, keys = received
+    assert (lists, list(leased), len(keys)) == ([[], [], listener.applier.sizes()], [], 0)
 
 
 def test_renewals_of_one_turn_share_a_message(listener: Listener) -> None:

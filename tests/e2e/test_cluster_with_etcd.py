@@ -12,7 +12,9 @@ from typing import Any
 import grpc
 import pytest
 
+from actcd.core.pieces import in_pieces
 from actcd.proto import rpc_pb2
+from actcd.services.lease_lists import INLINE_ITEMS_MAX
 from tests.e2e.client import CALL_TIMEOUT_S, connect
 from tests.e2e.cluster import Cluster, SharedCluster, make_leader, members_of, put_many
 from tests.e2e.harness import actcd, real_etcd, wait_for
@@ -58,6 +60,15 @@ def test_every_member_accepts_writes_reads_and_leases(mixed: Cluster, leading: i
                 assert next(client.lease.LeaseKeepAlive(renewal, timeout=10.0)).TTL == 60
                 times = rpc_pb2.LeaseTimeToLiveRequest(ID=lease, keys=True)
                 assert client.lease.LeaseTimeToLive(times, timeout=CALL_TIMEOUT_S).keys == [b"key"]
+    keys = [b"%04d" % number for number in range(INLINE_ITEMS_MAX + 100)]
+    with connect(mixed.leader().endpoint) as client:
+        for some in in_pieces(keys, 100):
+            puts = [{"request_put": {"key": key, "lease": lease}} for key in some]
+            client.kv.Txn(rpc_pb2.TxnRequest(success=puts), timeout=CALL_TIMEOUT_S)
+    for reader in mixed.followers():
+        with connect(reader.endpoint) as client:
+            client.kv.Range(rpc_pb2.RangeRequest(key=b"key"), timeout=CALL_TIMEOUT_S)
+            assert sorted(client.lease.LeaseTimeToLive(times, timeout=CALL_TIMEOUT_S).keys) == [*keys, b"key"]
     mixed.wait_until_equal()
 
 

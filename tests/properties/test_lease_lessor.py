@@ -90,7 +90,8 @@ class LessorMachine(RuleBasedStateMachine):
 
     @invariant()
     def same_leases(self) -> None:
-        ids = [lease_id for _, lease_id in sorted(self.lessor.expiries())]
+        expiries = self.lessor.expiries()
+        ids = sorted(expiries, key=lambda lease_id: (expiries[lease_id], lease_id))
         assert sorted(ids) == sorted(self.ttl_s)
         if self.primary:
             assert ids == sorted(ids, key=lambda lease_id: (self.expiry_s[lease_id], lease_id))

@@ -126,8 +126,11 @@ class SimPages:
     def lease_times(self, lease: LeaseId, then: Callable[[LeaseTimes | EtcdError], None]) -> None:
         self._lease.tell(TimeToLive(self._token(then), lease, self, may_forward=False))
 
-    def lease_keys(self, lease: LeaseId, then: Callable[[list[bytes]], None]) -> None:
-        self._inspect(then, lambda applier: applier.lease_keys(lease))
+    def lease_keys(self, lease: LeaseId, then: Callable[..., None]) -> None:
+        self._inspect(then, lambda applier: applier.leases.copy_keys(lease))
+
+    def run_in_worker(self, job, then):
+        self._checker.tell(Work(self._token(then), job, self))
 
     def hash_kv(self, revision: int, then: Callable[[tuple[HashKv, int] | EtcdError], None]) -> None:
 

@@ -240,7 +240,7 @@ def test_a_negative_lease_id_is_an_id(machine: Machine) -> None:
     grant(machine, lease=-5)
     machine.apply(machine.log.put(b"a", lease=-5))
     again = machine.restarted()
-    assert again.lease_keys(next(iter(again.leases.ids))) == [b"a"]
+    assert again.leases.keys(next(iter(again.leases.ids))) == [b"a"]
 
 
 def test_an_unknown_lease_cannot_be_revoked_and_has_no_keys(machine: Machine) -> None:
@@ -281,7 +281,7 @@ def test_leases_and_their_keys_survive_a_restart(machine: Machine) -> None:
     grant(machine)
     machine.apply(machine.log.put(b"a", lease=5), machine.log.put(b"b", lease=5), machine.log.put(b"b"))
     again = machine.restarted()
-    assert [again.lease_keys(lease) for lease in again.leases.ids] == [[b"a"]]
+    assert [again.leases.keys(lease) for lease in again.leases.ids] == [[b"a"]]
 
 
 # Alarms and the quota.

@@ -208,9 +208,9 @@ def test_a_list_says_when_each_lease_ends() -> None:
     """LeaseLeases shows the lease that ends next at the top."""
     lessor = primary((A, 30), (B, 10), (C, 20))
     lessor.renew(B, 9)
-    assert sorted(lessor.expiries()) == [(19, B), (20, C), (30, A)]
+    assert lessor.expiries() == {B: 19, C: 20, A: 30}
     lessor.renew(B, 11)
-    assert sorted(lessor.expiries()) == [(20, C), (21, B), (30, A)]
+    assert lessor.expiries() == {C: 20, B: 21, A: 30}
 
 
 def test_checkpoints_are_due_for_long_leases_once_an_interval() -> None:

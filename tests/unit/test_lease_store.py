@@ -33,6 +33,22 @@ def test_grant_makes_a_lease() -> None:
     assert len(book) == 1
 
 
+@pytest.mark.parametrize("count", [0, 1, 5, 17, 30_000])
+def test_copies_of_keys_do_not_see_later_changes(count):
+    """Workers read them while entries are applied."""
+    book, keys = LeaseStore([(ONE, 60), (TWO, 60)]), [b"%d" % number for number in range(count)]
+    book.rebuild([(TWO, b"other"), *[(ONE, key) for key in keys]])
+    book.rebuilt()
+    copy, leased = book.copy_keys(ONE), book.all_keys()
+    for key in keys:
+        book.attach(ONE, key + b"+")
+        book.detach(ONE, key)
+    assert (len(copy), [key for part in copy.parts() for key in part]) == (count, sorted(keys))
+    assert [copy.first_from(key) for key in keys] == keys
+    assert sorted(leased) == [*sorted(keys), b"other"]
+    assert len(book.copy_keys(LeaseId(3))) == 0
+
+
 def test_grant_refuses_an_id_in_use() -> None:
     """A second grant must not take over the keys of the first."""
     book = LeaseStore()

@@ -6,8 +6,11 @@ from typing import Any
 
 import pytest
 
-from actcd.core.errors import NotPrimaryLessor
+from actcd.core.auth.permissions import READWRITE, Permission
+from actcd.core.auth.rules import AuthInfo, AuthRules, Role, User
+from actcd.core.errors import NotPrimaryLessor, PermissionDenied
 from actcd.core.lease.lease_store import TTL_S_MAX
+from actcd.core.mvcc.sorted_keys import SortedKeys
 from actcd.net.rpc import OK, Code
 from actcd.proto.rpc_pb2 import (
     LeaseGrantRequest,
@@ -19,10 +22,10 @@ from actcd.proto.rpc_pb2 import (
     LeaseTimeToLiveRequest,
     LeaseTimeToLiveResponse,
 )
+from actcd.services.lease_lists import INLINE_ITEMS_MAX
 from actcd.services.rpc import lease as lease_module
 from actcd.services.rpc.lease import (
     GRANT_TAG,
-    INLINE_LEASES_MAX,
     REVOKE_TAG,
     UNSENT_BYTES_MAX,
     KeepAliveStream,
@@ -33,6 +36,29 @@ from tests.fake_node import FakeNode
 from tests.fakes import FakeCall, FakeStream
 
 NOT_A_MESSAGE = b"\xff"
+MANY_KEYS = [b"k/%05d" % number for number in range(20 * INLINE_ITEMS_MAX)]
+
+
+def sorted_keys(keys):
+    found = SortedKeys()
+    found.extend(keys)
+    return found
+
+
+class CountingRules(AuthRules):
+    checks_count = 0
+
+    def check_key(self, *arguments):
+        self.checks_count += 1
+        super().check_key(*arguments)
+
+
+def sign_in(node):
+    """Enable auth, with a caller who may use the keys below k/."""
+    role = Role("role", (Permission(READWRITE, b"k/", b"k0"),))
+    node.auth = CountingRules(True, 5, {"user": User("user", b"", ("role",))}, {"role": role})
+    node.identity = AuthInfo("user", 5)
+    return node
 
 
 @pytest.mark.parametrize("method", ["grant", "revoke", "time_to_live", "leases"])
@@ -117,9 +143,38 @@ def test_keys_are_looked_up_if_asked_for() -> None:
     node = FakeNode()
     call = time_to_live(node, LeaseTimes(7, 10), keys=True)
     assert not call.done
-    node.answer([b"a", b"b"])
+    node.answer(sorted_keys([b"a", b"b"]))
     assert call.answer is not None
     assert list(LeaseTimeToLiveResponse.FromString(call.answer).keys) == [b"a", b"b"]
+
+
+def test_many_keys_are_checked_by_range_and_encoded_on_a_worker():
+    node = sign_in(FakeNode())
+    time_to_live(node, LeaseTimes(7, 10), keys=True)
+    node.answer(sorted_keys(MANY_KEYS))
+    [(_, job)] = node.jobs
+    answer = LeaseTimeToLiveResponse.FromString(job())
+    assert (answer.TTL, answer.keys, node.auth.checks_count) == (7, MANY_KEYS, 1)
+
+
+def test_one_foreign_key_among_many_hides_all():
+    node = sign_in(FakeNode())
+    call = time_to_live(node, LeaseTimes(7, 10), keys=True)
+    node.answer(sorted_keys([*MANY_KEYS, b"other"]))
+    assert (call.status.code, node.jobs) == (Code.PERMISSION_DENIED, [])
+
+
+def test_the_keys_of_all_leases_are_checked_on_a_worker():
+    node = sign_in(FakeNode())
+    for keys in (MANY_KEYS, [*MANY_KEYS, b"other"]):
+        LeaseService(node).leases(FakeCall(), b"")
+        node.answer(iter(keys))
+        node.answer({5: 20.0})
+    assert node.auth.checks_count == 0
+    [(_, permitted), (_, denied)] = node.jobs
+    assert [lease.ID for lease in LeaseLeasesResponse.FromString(permitted()).leases] == [5]
+    with pytest.raises(PermissionDenied):
+        denied()
 
 
 def test_a_member_that_is_not_primary_says_so() -> None:
@@ -133,16 +188,16 @@ def test_leases_are_listed_in_their_order() -> None:
     """The lease that expires first comes first. Long lists are sorted on another thread."""
     node, call = FakeNode(), FakeCall()
     LeaseService(node).leases(call, LeaseLeasesRequest().SerializeToString())
-    node.answer([(20.0, 5), (10.0, 7)])
+    node.answer({5: 20.0, 7: 10.0})
     assert call.answer is not None
     assert [lease.ID for lease in LeaseLeasesResponse.FromString(call.answer).leases] == [7, 5]
     other = FakeCall()
     LeaseService(node).leases(other, LeaseLeasesRequest().SerializeToString())
-    node.answer([(-number, number) for number in range(INLINE_LEASES_MAX + 1)])
+    node.answer({number: -number for number in range(INLINE_ITEMS_MAX + 1)})
     [(waiting, job)] = node.jobs
     assert waiting is other
     listed = [lease.ID for lease in LeaseLeasesResponse.FromString(job()).leases]
-    assert listed == list(range(INLINE_LEASES_MAX, -1, -1))
+    assert listed == list(range(INLINE_ITEMS_MAX, -1, -1))
 
 
 class KeepAlive:
@@ -169,6 +224,18 @@ def test_each_request_is_answered() -> None:
     keep_alive.node.answer(10)
     keep_alive.node.answer(0)
     assert keep_alive.sent() == [(5, 10), (6, 0)]
+
+
+def test_a_renewal_checks_many_keys_by_range():
+    keep_alive = KeepAlive()
+    node = sign_in(keep_alive.node)
+    keep_alive.ask(5)
+    node.answer(sorted_keys(MANY_KEYS))
+    node.answer(10)
+    assert (keep_alive.sent(), node.auth.checks_count) == ([(5, 10)], 1)
+    keep_alive.ask(5)
+    node.answer(sorted_keys([*MANY_KEYS, b"other"]))
+    assert (keep_alive.stream.status.code, node.asked) == (Code.PERMISSION_DENIED, [])
 
 
 def test_answers_keep_the_order_of_the_requests() -> None:
@@ -261,6 +328,6 @@ def test_the_header_does_not_run_ahead_of_the_keys() -> None:
     revision = node.view.revision
     call = time_to_live(node, LeaseTimes(7, 10), keys=True)
     node.put(b"later")
-    node.answer([b"a", b"b"])
+    node.answer(sorted_keys([b"a", b"b"]))
     assert call.answer is not None
     assert LeaseTimeToLiveResponse.FromString(call.answer).header.revision == revision
