@@ -1,9 +1,9 @@
 """Decode the most common requests without protobuf.
 
 A plain put has a key, a value and optionally a lease. A plain transaction compares, puts and gets single keys.
-A plain lease grant has a positive time to live.
+A plain lease grant has a positive time to live. A plain get has only a key, and may be serializable.
 
-Each request is decoded twice, when it is received and when it is applied, and creating protobuf's objects takes longer
+Each write is decoded twice, when it is received and when it is applied, and creating protobuf's objects takes longer
 than everything else that is done with them. The functions return None for any other request, even if it is only encoded
 unusually, and protobuf decodes it. All other results are equal to protobuf's (tests/properties/test_fast_path.py).
 """
@@ -32,6 +32,9 @@ _HEADER_ID: Final = 0x08
 _KEY: Final = 0x0A
 _VALUE: Final = 0x12
 _LEASE: Final = 0x18
+
+_SERIALIZABLE: Final = b"\x38\x01"
+"""RangeRequest.serializable, if it is set."""
 
 # Tags of LeaseGrantRequest.
 _TTL: Final = 0x08
@@ -125,6 +128,17 @@ def parse_grant(data: bytes, at: int, end: int) -> FastPathGrant | None:
         return _grant(data, at, end)
     except (_Unusual, IndexError):
         return None
+
+
+def parse_get(data: bytes) -> tuple[bytes, bool] | None:
+    """Return the key of the RangeRequest *data* and whether it is serializable, if it is a plain get."""
+    try:
+        key, at = _key(data, _KEY, 0, len(data))
+    except (_Unusual, IndexError):
+        return None
+    if at == len(data):
+        return key, False
+    return (key, True) if data[at:] == _SERIALIZABLE else None
 
 
 def parse_entry(data: bytes) -> tuple[PlainRequest, RequestId] | None:

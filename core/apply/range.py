@@ -41,6 +41,8 @@ _SORT_FIELDS: Final = {
 }
 _REVISIONS: Final = attrgetter("mod_revision", "create_revision")
 
+_COUNT_OF_ONE: Final = b"\x20\x01"
+
 KEYS_PER_READ: Final = 8
 """Reading a single key takes about as long as scanning this many."""
 
@@ -67,12 +69,14 @@ def range_response(view: View, request: RangeRequest, header: bytes, key_index: 
     *key_index* is the index of the live keys in *view*, if available (Store.key_index_for()). check_range() must have
     accepted the request. Raises FutureRevision or Compacted.
     """
+    if not (request.range_end or request.count_only or request.keys_only or _filters(request)):
+        return get_response(view, request.key, request.revision, header)  # limit and order have no effect
+    if request.count_only:
+        return header + _count_field(_count(view, request, key_index))
     limit = request.limit
     take = records_max(request)
     indexed = None if key_index is None else _read_index(view, request, take, key_index)
     records, total = indexed or _read(view, request, take, key_index)
-    if request.count_only:
-        return header + _count_field(total)
     if _filters(request):
         records = _filtered(records, request)
     records = _sorted(records, request)
@@ -86,6 +90,12 @@ def range_response(view: View, request: RangeRequest, header: bytes, key_index: 
         records.append(b"\x18\x01")
     records.append(_count_field(total))
     return b"".join(records)
+
+
+def get_response(view: View, key: bytes, revision: int, header: bytes) -> bytes:
+    """Like range_response(), for a single key with its value."""
+    found = view.range(key, b"", revision)
+    return b"".join((header, found[0], _COUNT_OF_ONE)) if found else header
 
 
 class Chunk(NamedTuple):
@@ -124,7 +134,7 @@ def _read_index(view: View, request: RangeRequest, take: int, key_index: KeyInde
 
     Return None if values are needed or the index does not apply.
     """
-    if not request.keys_only or request.count_only or not request.range_end or request.sort_target == _BY_VALUE:
+    if not request.keys_only or not request.range_end or request.sort_target == _BY_VALUE:
         return None
     if not view.is_current(request.revision):
         return None
@@ -155,26 +165,34 @@ def _cache_records(view: View, keys: list[bytes], records: dict[bytes, bytes]) -
 
 
 def _read(view: View, request: RangeRequest, take: int, key_index: KeyIndex | None) -> tuple[list[bytes], int]:
-    """Return the first *take* records (0: all; none for count_only), and the number of keys in the whole range."""
+    """Return the first *take* records (0: all), and the number of keys in the whole range."""
     key, range_end, revision = request.key, request.range_end, request.revision
-    current = view.is_current(revision)
-    if not current and range_end and key_index is not None:
+    if range_end and key_index is not None:
         live_count = key_index.count(key, range_end)
+        if view.is_current(revision):
+            # With a larger limit, the scan would continue through deleted keys after the last live one.
+            if not live_count:
+                return [], 0
+            return view.range(key, range_end, revision, min(take, live_count) if take else live_count), live_count
         past = undo_view(view, key, range_end, revision, live_count)
         if past is not None:
-            return [] if request.count_only else past.range(take), past.count(live_count)
-    if current and range_end and key_index is not None and not request.count_only:
-        # With a larger limit, the scan would continue through deleted keys after the last live one.
-        live_count = key_index.count(key, range_end)
-        if not live_count:
-            return [], 0
-        return view.range(key, range_end, revision, min(take, live_count) if take else live_count), live_count
-    records = [] if request.count_only else view.range(key, range_end, revision, take)
-    if not request.count_only and (not take or len(records) < take):
+            return past.range(take), past.count(live_count)
+    records = view.range(key, range_end, revision, take)
+    if not take or len(records) < take:
         return records, len(records)
-    if current and key_index is not None:
-        return records, key_index.count(key, range_end)
     return records, view.count(key, range_end, revision)
+
+
+def _count(view: View, request: RangeRequest, key_index: KeyIndex | None) -> int:
+    key, range_end, revision = request.key, request.range_end, request.revision
+    if key_index is not None:
+        live_count = key_index.count(key, range_end)
+        if view.is_current(revision):
+            return live_count
+        past = undo_view(view, key, range_end, revision, live_count) if range_end else None
+        if past is not None:
+            return past.count(live_count)
+    return view.count(key, range_end, revision)
 
 
 def _count_field(count: int) -> bytes:

@@ -5,6 +5,14 @@ from __future__ import annotations
 from actcd.core.mvcc.key_block import Block, count_of, find, key_at, pack, separator, unpack, with_key, without_key
 
 
+def total(counts: list[int], first: int, end: int) -> int:
+    """Return ``sum(counts[first:end])``. Compiled, a loop is several times faster."""
+    found = 0
+    for at in range(first, end):
+        found += counts[at]
+    return found
+
+
 class Shelf:
     """Holds the keys from its start up to that of the next shelf."""
 
@@ -36,7 +44,7 @@ class Shelf:
     def rank(self, key: bytes) -> int:
         """Return the number of keys below *key*."""
         at, place, _ = self.find(key)
-        return sum(self.counts[:at]) + place
+        return total(self.counts, 0, at) + place
 
     def remove(self, key: bytes) -> None:
         """Remove *key*, which must be present."""

@@ -11,7 +11,7 @@ from bisect import bisect_right
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.key_block import EMPTY, Block, key_at, pack, unpack, with_key
-from actcd.core.mvcc.key_shelf import Shelf
+from actcd.core.mvcc.key_shelf import Shelf, total
 from actcd.core.pieces import in_pieces
 
 if TYPE_CHECKING:
@@ -82,9 +82,9 @@ class SortedKeys:
         first = self._shelf_for(start)
         before = self._shelves[first].rank(start)
         if stop is None:
-            return sum(self._counts[first:]) - before
+            return total(self._counts, first, len(self._counts)) - before
         last = self._shelf_for(stop)
-        return sum(self._counts[first:last]) - before + self._shelves[last].rank(stop)
+        return total(self._counts, first, last) - before + self._shelves[last].rank(stop)
 
     def first(self, start: bytes, count: int) -> list[bytes]:
         """Return the first *count* keys from *start* on."""

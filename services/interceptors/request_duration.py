@@ -93,6 +93,11 @@ class RequestDurations:
         if alike:
             self.alike_s = took_s
 
+    def answer_alike(self, call: Call, response: bytes) -> None:
+        """Answer a read of a single key with the duration of the first one, `alike_s`, which must not be 0."""
+        call.reply(response)
+        self._alike_count += 1
+
     def answer_txn(self, call: Call, request: Message, make: Callable[[], bytes]) -> None:
         """Answer a read-only transaction in the same way."""
         began_s = self._now_s() if self.since_s is None else self.since_s

@@ -7,13 +7,12 @@ ones immediately, large ones by a worker.
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.apply.auth import check_txn as check_txn_permission
 from actcd.core.apply.cost import put_cost, txn_cost
-from actcd.core.apply.fast_path import parse_put, parse_txn
-from actcd.core.apply.range import range_response, records_max
+from actcd.core.apply.fast_path import parse_get, parse_put, parse_txn
+from actcd.core.apply.range import get_response, range_response, records_max
 from actcd.core.apply.txn import read_only_txn_response
 from actcd.core.apply.validation import check_delete, check_put, check_range, check_txn, is_read_only, is_serializable
 from actcd.core.auth.permissions import READ
@@ -72,6 +71,14 @@ class KvService:
 
     def range(self, call: Call, payload: bytes) -> None:
         """Read a key or a range."""
+        plain = parse_get(payload)
+        if plain is not None:
+            key, serializable = plain
+            if serializable:
+                self._get(call, key, payload)
+            else:
+                self._reads.read(call, lambda _view: self._get(call, key, payload))
+            return
         request = decode(call, RangeRequest, payload, check_range)
         if request is None:
             return
@@ -101,6 +108,14 @@ class KvService:
     def _check_txn(self, request: TxnRequest) -> None:
         check_txn(request, self._txn_ops_max)
 
+    def _get(self, call: Call, key: bytes, payload: bytes) -> None:
+        times = self._reads.times
+        if self._node.auth.enabled or not times.alike_s:  # the first of a group is measured, and logged if it is slow
+            self._range(call, RangeRequest.FromString(payload))
+        else:
+            view, header = self._newest()
+            times.answer_alike(call, get_response(view, key, 0, header))
+
     def _range(self, call: Call, request: RangeRequest) -> None:
         if self._node.auth.enabled:
             admit_read(
@@ -121,10 +136,13 @@ class KvService:
             return
         if not is_large(request, key_index):
             short = for_the_loop(view)
-            with suppress(ReadTooLong):
+            try:
                 times.answer_range(
                     call, request, lambda: range_response(short, request, header, key_index), alike=False
                 )
+            except ReadTooLong:
+                pass
+            else:
                 return
         pinned = view.pin()
         self._reads.run_in_worker(times.long_range(call, request), lambda: range_response(pinned, request, header))
@@ -147,8 +165,11 @@ class KvService:
         times, compares_ranges = self._reads.times, any(compare.range_end for compare in request.compare)
         if not compares_ranges and not any(is_large(each, key_index) for each in ranges):
             short = for_the_loop(view)
-            with suppress(ReadTooLong):
+            try:
                 times.answer_txn(call, request, lambda: read_only_txn_response(short, request, header, key_index))
+            except ReadTooLong:
+                pass
+            else:
                 return
         pinned = view.pin()
         self._reads.run_in_worker(

@@ -15,6 +15,7 @@ from actcd.core.apply.fast_path import (
     FastPathTxn,
     PlainOp,
     parse_entry,
+    parse_get,
     parse_grant,
     parse_put,
     parse_txn,
@@ -274,6 +275,19 @@ def test_other_bytes_are_not_parsed_as_a_different_grant():
         if (plain := parse_grant(data + b"\x01", 0, len(data))) is not None:
             expected = LeaseGrantRequest(TTL=plain.ttl_s, ID=plain.lease)
             assert LeaseGrantRequest.FromString(data).SerializeToString() == expected.SerializeToString()
+
+
+@given(key=KEYS, serializable=st.booleans())
+def test_gets_are_parsed_like_protobuf(key, serializable):
+    plain = parse_get(RangeRequest(key=key, serializable=serializable).SerializeToString())
+    assert plain == ((key, serializable) if 0 < len(key) < 0x20_0000 else None)
+
+
+def test_other_bytes_are_not_parsed_as_a_different_get():
+    for pieces in product([b"", b"\x0a", b"\x0a\x01k", b"\x12\x01l", b"\x38", b"\x40", *NUMBERS], repeat=4):
+        data = b"".join(pieces)
+        if (plain := parse_get(data)) is not None:
+            assert RangeRequest.FromString(data) == RangeRequest(key=plain[0], serializable=plain[1])
 
 
 REQUESTS = st.one_of(

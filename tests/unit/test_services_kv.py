@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import count
 from typing import Any
 
 import pytest
@@ -22,6 +23,7 @@ from actcd.proto.rpc_pb2 import (
     TxnRequest,
     TxnResponse,
 )
+from actcd.services.interceptors.request_duration import RequestDurations
 from actcd.services.rpc import kv as kv_module
 from actcd.services.rpc.kv import KvService
 from tests.fake_node import MEMBER, FakeNode
@@ -398,3 +400,27 @@ def test_header_and_data_have_the_same_revision(method: str, counts: bool) -> No
         found, revision = answer.responses[0].response_range, answer.header.revision
     assert [kv.key for kv in found.kvs] == [b"a1", b"a2"], "the read sees the state at the time of authentication"
     assert revision == found.kvs[-1].mod_revision
+
+
+@pytest.mark.parametrize("serializable", [False, True])
+def test_later_gets_of_a_turn_are_answered_and_counted_like_the_first(serializable):
+    """They skip protobuf, but neither the confirmation by the leader nor the permissions."""
+    node = FakeNode()
+    node.times = RequestDurations(count(1.0).__next__, lambda *_anything: None)
+    node.put(b"k")
+
+    def get(key):
+        call = FakeCall()
+        KvService(node).range(call, RangeRequest(key=key, serializable=serializable).SerializeToString())
+        assert call.done == serializable
+        node.run_reads()
+        return call
+
+    first, later, missing = get(b"k"), get(b"k"), get(b"missing")
+    assert later.answer == first.answer
+    assert [RangeResponse.FromString(call.answer).count for call in (later, missing)] == [1, 0]
+    node.auth = AuthRules(True, 5, {}, {})
+    assert get(b"k").status.code is Code.INVALID_ARGUMENT
+    node.times.answering(None)
+    counts = [sum(each.value.counts) for each in node.times.samples() if each.family.startswith("actcd_request")]
+    assert counts == [3]
