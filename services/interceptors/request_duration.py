@@ -52,7 +52,7 @@ class RequestDurations:
         self.since_s: float | None = None
         """Arrival time of the reads that are being answered, if they had to wait."""
         self.alike_s = 0.0
-        """Duration of the first read of a single key since the last call of `answering`; 0 without one."""
+        """Duration of the first of the alike reads since the last call of `answering`; 0 without one."""
         self._alike_count = 0
         """Successful reads after the first one that are not counted yet."""
         self._txn_count = 0
@@ -74,7 +74,7 @@ class RequestDurations:
     def answer_range(self, call: Call, request: Message, make: Callable[[], bytes], *, alike: bool) -> None:
         """Answer *call* with the range that *make* returns, or with the EtcdError that it raises.
 
-        *alike* marks reads of a single key, of which only the first is measured.
+        *alike* marks reads of a single key and counts from the key index, of which only the first is measured.
         """
         if alike and self.alike_s:
             if reply_with(call, make):

@@ -131,7 +131,7 @@ class KvService:
         view, header = self._newest()
         key_index = self._reads.key_index_for(view)
         times = self._reads.times
-        if not request.range_end:
+        if not request.range_end or (request.count_only and not request.revision and key_index is not None):
             times.answer_range(call, request, lambda: range_response(view, request, header, key_index), alike=True)
             return
         if not is_large(request, key_index):
