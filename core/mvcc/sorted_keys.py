@@ -112,11 +112,11 @@ class SortedKeys:
 
     def to_list(self) -> list[bytes]:
         """Return all keys in order."""
-        return [key for [shelf] in in_pieces(self._shelves, 1) for block in shelf.blocks for key in unpack(block)]
+        return [key for part in self.parts() for key in part]
 
     def parts(self) -> Iterator[list[bytes]]:
         """Yield all keys in order, a block at a time."""
-        for shelf in self._shelves:
+        for [shelf] in in_pieces(self._shelves, 1):
             for block in shelf.blocks:
                 yield unpack(block)
 

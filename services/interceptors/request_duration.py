@@ -1,8 +1,9 @@
 """Measures requests on one listener: etcd's request_duration_seconds by kind, and range_duration_seconds.
 
 The overhead per request is very small.  Writes are counted per batch of responses.  In one turn of the event loop only
-the first read of a single key is measured, and the others are counted with its duration, because they are all alike.
-Requests that may take long are measured individually.  All requests that arrive in one turn have the same start time.
+the first read of a single key or count from the key index is measured, and the others are counted with its duration,
+because they are all alike.  Requests that may take long are measured individually.  All requests that arrive in one
+turn have the same start time.
 """
 
 from __future__ import annotations
@@ -74,7 +75,7 @@ class RequestDurations:
     def answer_range(self, call: Call, request: Message, make: Callable[[], bytes], *, alike: bool) -> None:
         """Answer *call* with the range that *make* returns, or with the EtcdError that it raises.
 
-        *alike* marks reads of a single key and counts from the key index, of which only the first is measured.
+        Set *alike* for a read of one key or a count from the key index.  Only the first of these in a turn is measured.
         """
         if alike and self.alike_s:
             if reply_with(call, make):

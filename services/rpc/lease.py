@@ -119,7 +119,7 @@ class LeaseService:
         admit(self._node, call, lambda rules, identity: _check_keys(rules, identity, keys, READ), reply)
 
     def leases(self, call: Call, payload: bytes) -> None:
-        """List the leases in the order of their expiry, for users who can read the keys of all leases."""
+        """List the leases by expiry time.  With auth, the user needs read permission for every leased key."""
         if decode(call, LeaseLeasesRequest, payload) is None:
             return
         node = self._node
@@ -137,7 +137,7 @@ class LeaseService:
             self._list(call)
 
     def _list(self, call: Call, check: Callable[[], None] | None = None) -> None:
-        """Reply with all leases, unless *check* raises an EtcdError. It may take long."""
+        """Reply with all leases.  *check* runs first, on a worker, and rejects the call by raising an EtcdError."""
 
         def with_expiries(expiries: dict[LeaseId, float]) -> None:
             header = self._node.header()

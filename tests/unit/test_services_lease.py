@@ -54,7 +54,7 @@ class CountingRules(AuthRules):
 
 
 def sign_in(node):
-    """Enable auth, with a caller who may use the keys below k/."""
+    """Enable auth. The caller has read and write permission for the prefix k/."""
     role = Role("role", (Permission(READWRITE, b"k/", b"k0"),))
     node.auth = CountingRules(True, 5, {"user": User("user", b"", ("role",))}, {"role": role})
     node.identity = AuthInfo("user", 5)
