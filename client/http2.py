@@ -363,7 +363,7 @@ class Connection:
             self.cancel(call)
             return
         call.owed_bytes += len(payload)
-        if flags & PADDED:
+        if flags & PADDED and payload:
             payload = payload[1 : len(payload) - payload[0]]
         try:
             call.feed(payload)
@@ -381,7 +381,7 @@ class Connection:
             self.grant(call)
 
     def _headers(self, call: Call | None, flags: int, stream_id: int, payload: bytes) -> None:
-        if flags & PADDED:
+        if flags & PADDED and payload:
             payload = payload[1 : len(payload) - payload[0]]
         if flags & PRIORITIZED:
             payload = payload[5:]
@@ -403,6 +403,8 @@ class Connection:
             self.output.append(_RESET.pack(4 << 8 | RST_STREAM, 0, stream_id, CANCEL))
 
     def _control(self, kind: int, flags: int, stream_id: int, payload: bytes) -> None:
+        if (kind in {WINDOW_UPDATE, RST_STREAM} and len(payload) != 4) or (kind == GOAWAY and len(payload) < 8):
+            raise WireError(f"the server sent a frame of type {kind} with {len(payload)} bytes")
         if kind == CONTINUATION and self._unfinished is not None:
             stream_id, first_flags, block = self._unfinished
             self._unfinished = None

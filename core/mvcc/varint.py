@@ -32,7 +32,11 @@ def varint(number: int) -> bytes:
 
 
 def read_varint(data: bytes, at: int) -> tuple[int, int]:
-    """Return the unsigned varint at *at* and the position after it. Raises IndexError if the data ends too early."""
+    """Return the unsigned varint at *at* and the position after it.
+
+    Raises IndexError if it does not end within the data and within ten bytes. Without the second limit, the time would
+    grow with the square of its length.
+    """
     byte = data[at]
     at += 1
     if byte < 0x80:
@@ -46,6 +50,8 @@ def read_varint(data: bytes, at: int) -> tuple[int, int]:
         if byte < 0x80:
             return number, at
         shift += 7
+        if shift > 63:
+            raise IndexError("a varint of more than ten bytes")
 
 
 def signed(number: int) -> int:

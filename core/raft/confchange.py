@@ -11,6 +11,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from actcd.core.mvcc.varint import read_varint
 from actcd.core.raft.messages import (
     ConfChange,
     ConfChangeSingle,
@@ -81,14 +82,17 @@ def holds_changes(data: bytes) -> bool:
     bytes count as changes; applying the entry rejects them.
     """
     position = 0
-    while position < len(data):
-        tag, position = _varint(data, position)
-        if tag >> 3 == 2 or tag & 7 not in {0, 2}:
-            return True
-        value, position = _varint(data, position)
-        if tag & 7 == 2:
-            position += value
-    return False
+    try:
+        while position < len(data):
+            tag, position = read_varint(data, position)
+            if tag >> 3 == 2 or tag & 7 not in {0, 2}:
+                return True
+            value, position = read_varint(data, position)
+            if tag & 7 == 2:
+                position += value
+    except IndexError:
+        return True
+    return position > len(data)
 
 
 @dataclass(slots=True)
@@ -166,15 +170,3 @@ def _leave_joint(conf_state: ConfState) -> ConfState:
     draft.learners |= draft.learners_next
     draft.learners_next, draft.outgoing, draft.auto_leave = set(), set(), False
     return draft.frozen()
-
-
-def _varint(data: bytes, position: int) -> tuple[int, int]:
-    value = shift = 0
-    while position < len(data):
-        byte = data[position]
-        position += 1
-        value |= (byte & 0x7F) << shift
-        if byte < 0x80:
-            break
-        shift += 7
-    return value, position

@@ -138,6 +138,9 @@ class MsgAppV2Decoder(FrameDecoder):
         self._buffer = bytearray()
         self._term = Term(0)
         self._index = Index(0)
+        self._entries: list[Entry] = []
+        """The entries so far of an incomplete frame.  Starting again with each read would take quadratic time."""
+        self._entries_bytes = 0
 
     @override
     def feed(self, data: bytes) -> list[Message]:
@@ -172,20 +175,23 @@ class MsgAppV2Decoder(FrameDecoder):
             raise ValueError(f"too many entries in a frame: {count}")
         if not self._term:
             raise ValueError("entries without a preceding whole message")
-        at += _NUMBER.size
-        # Find the entries first, and decode them only when the frame is complete.  Otherwise a frame that arrives in
-        # many reads would be decoded again with each of them.
-        spans: list[tuple[int, int]] = []
-        for _ in range(count):
+        first = at + _NUMBER.size
+        at = first + self._entries_bytes
+        found = self._entries
+        while len(found) < count:
             if size - at < _NUMBER.size:
                 return None
             start = at + _NUMBER.size
             at = start + checked_length(_NUMBER.unpack_from(buffer, at)[0])
-            spans.append((start, at))
+            if at > size:
+                return None
+            found.append(decode_entry(bytes(buffer[start:at])))
+            self._entries_bytes = at - first
         if size - at < _NUMBER.size:
             return None
         (commit,) = _NUMBER.unpack_from(buffer, at)
-        entries: tuple[Entry, ...] = tuple([decode_entry(bytes(buffer[start:end])) for start, end in spans])
+        entries: tuple[Entry, ...] = tuple(found)
+        self._entries, self._entries_bytes = [], 0
         index = self._index
         self._index = Index(index + count)
         term = self._term

@@ -30,10 +30,10 @@ if TYPE_CHECKING:
 
     Changes = Iterable[tuple[bytes, bytes | None]]
 
-_NUMBER = rb"([\x80-\xff]{0,9}[\x00-\x7f])"
+_NUMBER = rb"([\x80-\xff]{0,8}[\x00-\x7f])"
 _BEHIND_KEY = re.compile(rb"\x10%b\x18%b\x20%b(?:\x2a%b)?" % (_NUMBER, _NUMBER, _NUMBER, _NUMBER))
 """The fields of KeyValue from create_revision to the length of the value, in the order in which etcd writes them."""
-_LEASE = re.compile(rb"\x30%b" % _NUMBER)
+_LEASE = re.compile(rb"\x30(?:%b|[\x80-\xff]{9}\x01)" % _NUMBER)  # the only number that may be negative
 _PUT_KEY_SIZE_BYTES = 17
 _TOMBSTONE_KEY_SIZE_BYTES = 18
 _META_SIZES_BYTES = {b"consistent_index": 8, b"term": 8, b"scheduledCompactRev": 17, b"finishedCompactRev": 17}
@@ -143,6 +143,8 @@ def record_fault(key: bytes, kv: bytes) -> str:
         length, at = read_varint(kv, 1)
     except IndexError:
         return "the length of its key is incomplete"
+    if at > 2 and not kv[at - 1]:
+        return "the length of its key is padded"
     at += length
     if at > len(kv) or not length:
         return f"its key of {length} bytes does not fit"

@@ -1,0 +1,1 @@
+"""Fuzzing of the decoders that are written by hand."""
