@@ -6,9 +6,12 @@ class to a gRPC code.
 
 from __future__ import annotations
 
-from typing import ClassVar, TypeVar
+from typing import ClassVar, Final, TypeVar
 
 E = TypeVar("E", bound=Exception)
+
+TXN_LEVELS_MAX: Final = 49
+"""Levels of a client's transaction. Each takes two of the 100 levels of messages that protobuf decodes."""
 
 
 def without_traceback(error: E) -> E:
@@ -48,6 +51,12 @@ class LeaseProvided(EtcdError):
 
 class TooManyOps(EtcdError):
     text = "etcdserver: too many operations in txn request"
+
+
+class NestedTooDeeply(EtcdError):
+    """Not an error of etcd, where only max-txn-ops limits the nesting."""
+
+    text = f"etcdserver: txn request is nested too deeply: the limit is {TXN_LEVELS_MAX} levels"
 
 
 class DuplicateKey(EtcdError):

@@ -7,10 +7,12 @@ from typing import TYPE_CHECKING, Final, TypeVar
 from google.protobuf.message import DecodeError, Message
 from google.protobuf.message_factory import GetMessageClass
 
-from actcd.core.errors import EtcdError
+from actcd.core.errors import TXN_LEVELS_MAX, EtcdError, NestedTooDeeply
 from actcd.core.mvcc.varint import field, varint
 from actcd.proto.descriptor_pool import find
+from actcd.proto.nesting_pb2 import TxnLevel
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
+from actcd.proto.rpc_pb2 import TxnRequest
 from actcd.services.errors import status_of, undecodable
 
 if TYPE_CHECKING:
@@ -32,7 +34,7 @@ def decode(call: Call, kind: type[M], payload: bytes, check: Callable[[M], None]
         if check is not None:
             check(request)
     except DecodeError as error:
-        call.fail(undecodable(error))
+        call.fail(_refusal(kind, payload, error))
         return None
     except EtcdError as error:
         call.fail(status_of(error))
@@ -46,7 +48,7 @@ def decode_entry(
     """Decode like `decode`, for a request that will be proposed as the field *tag* of InternalRaftRequest.
 
     The request is decoded within its entry, as it will be in the log.  Protobuf limits the nesting of messages, so a
-    request at that limit could be committed, but its entry could not be decoded.
+    request at that limit could be committed, but its entry could not be decoded.  Propose it by `reencode`.
     """
     try:
         entry = InternalRaftRequest.FromString(field(tag, payload))
@@ -54,12 +56,48 @@ def decode_entry(
         if check is not None:
             check(request)
     except DecodeError as error:
-        call.fail(undecodable(DecodeError(str(error).replace(_ENTRY.full_name, kind.DESCRIPTOR.full_name))))
+        call.fail(_refusal(kind, payload, DecodeError(str(error).replace(_ENTRY.full_name, kind.DESCRIPTOR.full_name))))
         return None
     except EtcdError as error:
         call.fail(status_of(error))
         return None
     return request
+
+
+def reencode(request: Message) -> bytes:
+    """Return *request* for a log entry: encoded anew, and without unknown fields.
+
+    The client's own bytes must not be proposed, unless a fast path has accepted them.  Go rejects encodings that our
+    protobuf library accepts, and an etcd that cannot decode a committed entry panics at every start.
+    """
+    _discard_unknown_fields(request)
+    return request.SerializeToString()
+
+
+def _discard_unknown_fields(request: Message) -> None:
+    request.DiscardUnknownFields()  # it reaches only 64 levels of messages
+    if isinstance(request, TxnRequest):
+        for op in request.success[:] + request.failure[:]:
+            if op.HasField("request_txn"):
+                _discard_unknown_fields(op.request_txn)
+
+
+def _refusal(kind: type[Message], payload: bytes, error: DecodeError) -> Status:
+    return status_of(NestedTooDeeply()) if kind is TxnRequest and _is_too_deep(payload) else undecodable(error)
+
+
+def _is_too_deep(txns: bytes) -> bool:
+    """Return whether a transaction has too many levels.  Concatenated messages merge, so a level takes two parses."""
+    try:
+        for _ in range(TXN_LEVELS_MAX):
+            level = TxnLevel.FromString(txns)
+            nested = TxnLevel.FromString(b"".join(level.success[:] + level.failure[:])).request_txn
+            if not nested:
+                return False
+            txns = b"".join(nested[:])
+    except DecodeError:
+        return False
+    return True
 
 
 def unreadable(method: str, payload: bytes, words: Callable[[DecodeError], Status] = undecodable) -> Status | None:

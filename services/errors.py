@@ -16,6 +16,7 @@ CODES: dict[type[e.EtcdError], Code] = {
     e.ValueProvided: Code.INVALID_ARGUMENT,
     e.LeaseProvided: Code.INVALID_ARGUMENT,
     e.TooManyOps: Code.INVALID_ARGUMENT,
+    e.NestedTooDeeply: Code.INVALID_ARGUMENT,
     e.DuplicateKey: Code.INVALID_ARGUMENT,
     e.InvalidClientApiVersion: Code.INVALID_ARGUMENT,
     e.InvalidSortOption: Code.INVALID_ARGUMENT,

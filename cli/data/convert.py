@@ -21,6 +21,7 @@ from actcd.cli.data.members_in_log import membership_from_log
 from actcd.core.alarms.quota import NO_QUOTA
 from actcd.core.apply.applier import Applier
 from actcd.core.apply.conf_state import decode_conf_state, encode_conf_state
+from actcd.core.apply.foreign_entry import decode_request
 from actcd.core.apply.header import ResponseHeaders
 from actcd.core.membership.cluster import DOWNGRADE_KEY, Cluster
 from actcd.core.membership.downgrade import downgrade_to_keep
@@ -32,7 +33,6 @@ from actcd.core.raft.confchange import members as raft_members
 from actcd.core.raft.messages import ConfState, EntryType
 from actcd.core.version import CLUSTER_VERSION, STORAGE_VERSION
 from actcd.daemon.bootstrap.datadir import DIRECTORY_MODE
-from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.storage.bbolt.export import export
 from actcd.storage.bbolt.load import import_into
 from actcd.storage.leveldb import open_leveldb
@@ -190,7 +190,7 @@ def _version_in(entry: Entry) -> str:
     if entry.type is not EntryType.NORMAL or _VERSION_TAG not in entry.data:
         return ""
     try:
-        return InternalRaftRequest.FromString(entry.data).cluster_version_set.ver
+        return decode_request(entry.data).cluster_version_set.ver
     except DecodeError:  # a request of etcd's v2 API, which its old releases can read
         return ""
 

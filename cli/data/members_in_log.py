@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from actcd.core.alarms.quota import NO_QUOTA
 from actcd.core.apply.applier import Applier
 from actcd.core.apply.conf_state import encode_conf_state
+from actcd.core.apply.foreign_entry import decode_request
 from actcd.core.apply.header import ResponseHeaders
 from actcd.core.apply.v2_request import v2_request
 from actcd.core.membership import v2store
@@ -20,7 +21,6 @@ from actcd.core.mvcc.key_encoding import APPLIED_INDEX, Bucket
 from actcd.core.mvcc.store import Store
 from actcd.core.raft.messages import EntryType
 from actcd.core.types import MemberId, Term
-from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.wal.codec import decode_change
 
 if TYPE_CHECKING:
@@ -57,4 +57,4 @@ def membership_from_log(snapshot: Snapshot | None, entries: Iterable[Entry]) -> 
 def _is_about_members(entry: Entry) -> bool:
     if entry.type is not EntryType.NORMAL or not entry.data or v2_request(entry.data) is not None:
         return True
-    return InternalRaftRequest.FromString(entry.data).HasField("cluster_member_attr_set")
+    return decode_request(entry.data).HasField("cluster_member_attr_set")

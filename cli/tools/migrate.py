@@ -19,13 +19,13 @@ from actcd.cli.data.convert import KEPT_BBOLT, read_log, to_actcd, to_etcd
 from actcd.cli.tools.commands import BadArguments, Command, Option, choice_option, switch, text_option
 from actcd.cli.tools.offline import LOCK_TIMEOUT, Kind, NotUsable, find_member, lock_store, open_store
 from actcd.cli.tools.output import Progress, put_line
+from actcd.core.apply.foreign_entry import decode_request
 from actcd.core.apply.v2_request import v2_request
 from actcd.core.membership.version import MalformedVersion, Version
 from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.mvcc.store import Store
 from actcd.core.raft.messages import EntryType
 from actcd.core.version import STORAGE_VERSION
-from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.storage.leveldb import open_leveldb
 from actcd.wal.errors import WalCorrupt
 
@@ -156,7 +156,7 @@ def _holds_newer(place: Place, wal_dir: Path, target: Version) -> bool:
 def _is_newer(entry: Entry, target: Version) -> bool:
     if entry.type is not EntryType.NORMAL or not entry.data or v2_request(entry.data) is not None:
         return False
-    request = InternalRaftRequest.FromString(entry.data)
+    request = decode_request(entry.data)
     if request.HasField("downgrade_version_test"):  # the only kind of request that was added since 3.5
         return target < max(_NOTES_VERSION_SINCE, Version.parse(request.downgrade_version_test.ver))
     return len(UnknownFieldSet(request)) > 0

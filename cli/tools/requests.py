@@ -11,19 +11,22 @@ from typing import TYPE_CHECKING, Any
 
 from google.protobuf.message import DecodeError, Message
 
+from actcd.core.apply.foreign_entry import decode_request
 from actcd.core.apply.v2_request import v2_request
 from actcd.core.raft.messages import ConfChange, ConfChangeType, EntryType
-from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.wal.codec import decode_conf_change, decode_conf_change_v2
 
 if TYPE_CHECKING:
     from google.protobuf.descriptor import FieldDescriptor
 
     from actcd.core.raft.messages import Entry
+    from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 
 _SECRETS = frozenset({"password", "hashedPassword", "simple_token"})
 _VALUES = frozenset({"value"})
 _HIDDEN = "<hidden>"
+_DEPTH_MAX = 120
+"""Deeper messages, which only etcd proposes, are shown as dots."""
 
 
 def kind_of(entry: Entry) -> str:
@@ -71,7 +74,7 @@ def as_json(entry: Entry, *, values: bool) -> Any:
 
 def _request(data: bytes) -> InternalRaftRequest | None:
     try:
-        return InternalRaftRequest.FromString(data)
+        return decode_request(data)
     except DecodeError:
         return None
 
@@ -96,12 +99,14 @@ def _method(change: ConfChangeType) -> str:
     return "ConfChange" + "".join(part.capitalize() for part in change.name.split("_"))
 
 
-def _text(message: Message, *, values: bool) -> str:
+def _text(message: Message, *, values: bool, depth: int = 0) -> str:
+    if depth > _DEPTH_MAX:
+        return "..."
     parts: list[str] = []
     for field, value in message.ListFields():
         for each in _each(field, value):
             if field.message_type is not None:
-                parts.append(f"{field.name}:<{_text(each, values=values)}>")
+                parts.append(f"{field.name}:<{_text(each, values=values, depth=depth + 1)}>")
             else:
                 parts.append(f"{field.name}:{_plain_text(field, each, values=values)}")
     return " ".join(parts)
@@ -120,17 +125,17 @@ def _plain_text(field: FieldDescriptor, value: Any, *, values: bool) -> str:
     return f'"{value}"' if isinstance(value, str) else str(value).lower() if isinstance(value, bool) else str(value)
 
 
-def _object(message: Message, *, values: bool) -> dict[str, Any]:
+def _object(message: Message, *, values: bool, depth: int = 0) -> dict[str, Any]:
     made: dict[str, Any] = {}
     for field, value in message.ListFields():
-        found = [_member(field, each, values=values) for each in _each(field, value)]
+        found = [_member(field, each, values=values, depth=depth) for each in _each(field, value)]
         made[field.name] = found if field.is_repeated else found[0]
     return made
 
 
-def _member(field: FieldDescriptor, value: Any, *, values: bool) -> Any:
+def _member(field: FieldDescriptor, value: Any, *, values: bool, depth: int) -> Any:
     if field.message_type is not None:
-        return _object(value, values=values)
+        return _object(value, values=values, depth=depth + 1) if depth < _DEPTH_MAX else "..."
     if field.name in _SECRETS:
         return _HIDDEN
     if isinstance(value, bytes):

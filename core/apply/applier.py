@@ -12,12 +12,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from google.protobuf.message import DecodeError
+
 from actcd.core.alarms.alarm_store import Alarm, AlarmStore
 from actcd.core.apply.auth import AuthApplier
 from actcd.core.apply.cost import put_cost, surely_fits_bytes, txn_cost
 from actcd.core.apply.deletions import deletions_count, fast_txn_deletions_count
 from actcd.core.apply.effects import Effects, ScheduledCompaction
 from actcd.core.apply.fast_path import FastPathGrant, FastPathTxn, parse_entry
+from actcd.core.apply.foreign_entry import decode_like_go, flatten
 from actcd.core.apply.kv import KvExecutor
 from actcd.core.apply.membership import MembershipApplier
 from actcd.core.apply.v2_request import v2_request
@@ -292,7 +295,11 @@ class Applier:
         if not kind and (old := v2_request(data)) is not None:
             self._membership.apply_v2(old)
             return True
-        request = InternalRaftRequest.FromString(data)
+        try:
+            request = InternalRaftRequest.FromString(data)
+        except DecodeError:
+            request = decode_like_go(InternalRaftRequest, data)
+            flatten(request, self._kv.compares_hold)
         kind, request_id = kind or self._kind(request), RequestId(request.header.ID or request.ID)
         left = self._deletions_left
         if left is not None:

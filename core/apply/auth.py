@@ -11,6 +11,7 @@ import base64
 import binascii
 from typing import TYPE_CHECKING
 
+from actcd.core.apply.foreign_entry import bytes_of, decode_any, text_of
 from actcd.core.auth.auth_store import AuthBackend, AuthStore
 from actcd.core.auth.permissions import EVERYTHING, READ, WRITE, Permission
 from actcd.core.auth.rules import ROOT_ROLE, AuthInfo, Role, User
@@ -24,6 +25,7 @@ from actcd.core.errors import (
     UserEmpty,
 )
 from actcd.core.mvcc.key_encoding import Bucket
+from actcd.core.mvcc.varint import field
 from actcd.proto import auth_pb2
 from actcd.proto.rpc_pb2 import (
     AuthenticateResponse,
@@ -346,16 +348,16 @@ class _StoredAuth(AuthBackend):
         self._store = store
 
     def put_user(self, user: User, /) -> None:
-        self._store.bucket_put(Bucket.AUTH_USERS, user.name.encode(), encode_user(user))
+        self._store.bucket_put(Bucket.AUTH_USERS, bytes_of(user.name), encode_user(user))
 
     def delete_user(self, name: str, /) -> None:
-        self._store.bucket_delete(Bucket.AUTH_USERS, name.encode())
+        self._store.bucket_delete(Bucket.AUTH_USERS, bytes_of(name))
 
     def put_role(self, role: Role, /) -> None:
-        self._store.bucket_put(Bucket.AUTH_ROLES, role.name.encode(), encode_role(role))
+        self._store.bucket_put(Bucket.AUTH_ROLES, bytes_of(role.name), encode_role(role))
 
     def delete_role(self, name: str, /) -> None:
-        self._store.bucket_delete(Bucket.AUTH_ROLES, name.encode())
+        self._store.bucket_delete(Bucket.AUTH_ROLES, bytes_of(name))
 
     def put_enabled(self, enabled: bool, /) -> None:
         self._store.bucket_put(Bucket.AUTH, _ENABLED_KEY, b"\x01" if enabled else b"\x00")
@@ -366,27 +368,28 @@ class _StoredAuth(AuthBackend):
 
 def encode_user(user: User) -> bytes:
     """Return *user* as stored in bucket authUsers. Like etcd, it always includes the options, even if empty."""
-    options = auth_pb2.UserAddOptions(no_password=user.no_password)
-    stored = auth_pb2.User(name=user.name.encode(), password=user.password, roles=user.roles, options=options)
-    return stored.SerializeToString()
+    head = auth_pb2.User(name=bytes_of(user.name), password=user.password)
+    roles = [field(b"\x1a", bytes_of(role)) for role in user.roles]  # by hand: protobuf accepts only UTF-8
+    tail = auth_pb2.User(options=auth_pb2.UserAddOptions(no_password=user.no_password))
+    return b"".join([head.SerializeToString(), *roles, tail.SerializeToString()])
 
 
 def decode_user(value: bytes) -> User:
     """Decode a user from bucket authUsers."""
-    stored = auth_pb2.User.FromString(value)
-    return User(stored.name.decode(), stored.password, tuple(stored.roles), stored.options.no_password)
+    stored = decode_any(auth_pb2.User, value)
+    return User(text_of(stored.name), stored.password, tuple(stored.roles), stored.options.no_password)
 
 
 def encode_role(role: Role) -> bytes:
     """Return *role* as stored in bucket authRoles."""
     permissions = [encoded_permission(each) for each in role.permissions]
-    return auth_pb2.Role(name=role.name.encode(), keyPermission=permissions).SerializeToString()
+    return auth_pb2.Role(name=bytes_of(role.name), keyPermission=permissions).SerializeToString()
 
 
 def decode_role(value: bytes) -> Role:
     """Decode a role from bucket authRoles."""
-    stored = auth_pb2.Role.FromString(value)
-    return Role(stored.name.decode(), tuple(decoded_permission(each) for each in stored.keyPermission))
+    stored = decode_any(auth_pb2.Role, value)
+    return Role(text_of(stored.name), tuple(decoded_permission(each) for each in stored.keyPermission))
 
 
 def encoded_permission(permission: Permission) -> auth_pb2.Permission:

@@ -111,6 +111,10 @@ class KvExecutor:
         transaction = self._store.transaction(self._leases)
         return self._run(transaction, plan_fast_txn(transaction, request))
 
+    def compares_hold(self, request: TxnRequest) -> bool:
+        """Return whether a transaction would take its success branch now."""
+        return plan_txn(self._store.transaction(self._leases), request).succeeded
+
     def _run(self, transaction: WriteTxn, plan: Plan) -> bytes:
         plan.check(transaction, self._leases.exists)
         executor = _TransactionExecutor(transaction)

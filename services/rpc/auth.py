@@ -14,7 +14,7 @@ from actcd.core.errors import AuthFailed, AuthNotEnabled, EtcdError, NoPasswordU
 from actcd.core.mvcc.varint import field, varint
 from actcd.proto import rpc_pb2 as pb
 from actcd.proto.raft_internal_pb2 import InternalAuthenticateRequest
-from actcd.services.decode import decode, decode_entry
+from actcd.services.decode import decode, decode_entry, reencode
 from actcd.services.errors import status_of
 from actcd.services.interceptors.auth import CallWrapper, is_root, require
 
@@ -78,8 +78,9 @@ class AuthService:
         }
 
     def _propose(self, kind: type[Message], field_tag: bytes, call: Call, payload: bytes) -> None:
-        if decode_entry(call, kind, field_tag, payload) is not None:
-            self._node.writes.propose(call, field_tag, payload)
+        request = decode_entry(call, kind, field_tag, payload)
+        if request is not None:
+            self._node.writes.propose(call, field_tag, reencode(request))
 
     # -- passwords ---------------------------------------------------------------------------------------------------
 
@@ -93,7 +94,7 @@ class AuthService:
         elif request.options.no_password:
             request.ClearField("password")
             request.ClearField("hashedPassword")
-            self._node.writes.propose(call, USER_ADD_TAG, request.SerializeToString())
+            self._node.writes.propose(call, USER_ADD_TAG, reencode(request))
         else:
             self._propose_hashed(call, USER_ADD_TAG, request)
 
@@ -103,7 +104,7 @@ class AuthService:
             return
         if self._node.passwords.takes_empty and not (request.password or request.hashedPassword):
             # An empty hash matches no password.  As in etcd, the user is locked out instead of open to everyone.
-            self._node.writes.propose(call, USER_CHANGE_PASSWORD_TAG, request.SerializeToString())
+            self._node.writes.propose(call, USER_CHANGE_PASSWORD_TAG, reencode(request))
         else:
             self._propose_hashed(call, USER_CHANGE_PASSWORD_TAG, request)
 
@@ -113,7 +114,7 @@ class AuthService:
         """Propose *request* with a hash in place of its password.  A request that contains only a hash keeps it."""
         passwords, password = self._node.passwords, request.password
         if request.hashedPassword and not password:
-            self._node.writes.propose(call, field_tag, request.SerializeToString())
+            self._node.writes.propose(call, field_tag, reencode(request))
             return
         try:
             passwords.check_new(request.name, password)
@@ -125,7 +126,7 @@ class AuthService:
         def with_hash(hashed: object) -> None:
             assert isinstance(hashed, str), type(hashed)
             request.hashedPassword = hashed
-            self._node.writes.propose(call, field_tag, request.SerializeToString())
+            self._node.writes.propose(call, field_tag, reencode(request))
 
         self._node.hash_password(call, lambda: passwords.hash(password), with_hash)
 

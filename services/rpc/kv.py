@@ -1,8 +1,8 @@
 """The KV service.
 
-Writes are checked here, and proposed without being encoded again: the bytes of the request become a field of the log
-entry.  They are parsed once for the check, and once when the entry is applied.  Reads are answered from a view, small
-ones immediately, large ones by a worker.
+Writes are checked here, and become a field of a log entry: plain ones with the client's bytes, others encoded again.
+They are parsed once for the check, and once when the entry is applied.  Reads are answered from a view, small ones
+immediately, large ones by a worker.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from actcd.core.apply.validation import check_delete, check_put, check_range, ch
 from actcd.core.auth.permissions import READ
 from actcd.core.mvcc.read_limit import ReadLimit, ReadTooLong
 from actcd.proto.rpc_pb2 import CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest
-from actcd.services.decode import decode, decode_entry
+from actcd.services.decode import decode, decode_entry, reencode
 from actcd.services.interceptors.auth import admit_read
 
 if TYPE_CHECKING:
@@ -57,17 +57,18 @@ class KvService:
             return
         request = decode_entry(call, PutRequest, PUT_TAG, payload, check_put)
         if request is not None and self._writes.check_quota(call, put_cost(request)):
-            self._writes.propose(call, PUT_TAG, payload)
+            self._writes.propose(call, PUT_TAG, reencode(request))
 
     def delete_range(self, call: Call, payload: bytes) -> None:
         request = decode_entry(call, DeleteRangeRequest, DELETE_RANGE_TAG, payload, check_delete)
         if request is not None and self._writes.check_deletions(call, request):
-            self._writes.propose(call, DELETE_RANGE_TAG, payload)
+            self._writes.propose(call, DELETE_RANGE_TAG, reencode(request))
 
     def compact(self, call: Call, payload: bytes) -> None:
         """Compact the history.  With ``physical``, the response is sent after it has been removed."""
-        if decode_entry(call, CompactionRequest, COMPACTION_TAG, payload) is not None:
-            self._writes.propose(call, COMPACTION_TAG, payload)
+        request = decode_entry(call, CompactionRequest, COMPACTION_TAG, payload)
+        if request is not None:
+            self._writes.propose(call, COMPACTION_TAG, reencode(request))
 
     def range(self, call: Call, payload: bytes) -> None:
         """Read a key or a range."""
@@ -99,7 +100,7 @@ class KvService:
             return
         if not is_read_only(request):
             if self._writes.check_quota(call, txn_cost(request)) and self._writes.check_deletions(call, request):
-                self._writes.propose(call, TXN_TAG, payload)
+                self._writes.propose(call, TXN_TAG, reencode(request))
         elif is_serializable(request):
             self._read_only_txn(call, request)
         else:

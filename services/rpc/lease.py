@@ -29,7 +29,7 @@ from actcd.proto.rpc_pb2 import (
     LeaseTimeToLiveRequest,
     LeaseTimeToLiveResponse,
 )
-from actcd.services.decode import decode, decode_entry
+from actcd.services.decode import decode, decode_entry, reencode
 from actcd.services.errors import status_of, undecodable_message
 from actcd.services.interceptors.auth import admit, refuse
 from actcd.services.lease_lists import INLINE_ITEMS_MAX, encode_keys, encode_leases
@@ -71,13 +71,13 @@ class LeaseService:
             return
         if request.ID == 0:
             request.ID = writes.make_lease_id()
-            payload = request.SerializeToString()
-        writes.propose(call, GRANT_TAG, payload)
+        writes.propose(call, GRANT_TAG, reencode(request))
 
     def revoke(self, call: Call, payload: bytes) -> None:
         """Revoke a lease, and delete its keys."""
-        if decode_entry(call, LeaseRevokeRequest, REVOKE_TAG, payload) is not None:
-            self._node.writes.propose(call, REVOKE_TAG, payload)
+        request = decode_entry(call, LeaseRevokeRequest, REVOKE_TAG, payload)
+        if request is not None:
+            self._node.writes.propose(call, REVOKE_TAG, reencode(request))
 
     def time_to_live(self, call: Call, payload: bytes) -> None:
         """Return the remaining time of a lease and, with ``keys``, its keys."""

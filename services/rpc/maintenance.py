@@ -27,7 +27,7 @@ from actcd.proto.rpc_pb2 import (
     StatusRequest,
     StatusResponse,
 )
-from actcd.services.decode import decode, decode_entry
+from actcd.services.decode import decode, decode_entry, reencode
 from actcd.services.errors import status_of
 from actcd.services.interceptors.auth import admit, is_known, is_root
 from actcd.services.rpc.health import Health
@@ -103,7 +103,7 @@ class MaintenanceService:
                 lambda: node.reads.read(call, lambda _view: self._list_alarms(call, request.alarm)),
             )
         else:
-            admit(node, call, is_root, lambda: node.writes.propose(call, ALARM_TAG, payload))
+            admit(node, call, is_root, lambda: node.writes.propose(call, ALARM_TAG, reencode(request)))
 
     def _list_alarms(self, call: Call, wanted: int) -> None:
         def answer(alarms: Sequence[tuple[MemberId, int]]) -> None:

@@ -1,9 +1,9 @@
 """Checks that the members of one cluster, actcd and real etcds, reach the same state after the same random requests.
 
 Each round has another leader and a burst of seeded requests: by root and by users with few permissions, valid and
-invalid, one at a time or many at once.  Now and then a member is paused or killed, the version is lowered, or the whole
-cluster is restored from a snapshot with a raised revision.  After the round all members must hold the same keys,
-leases, users and roles, and none may have raised an alarm.
+invalid, one at a time or many at once, and some in unusual encodings.  Now and then a member is paused or killed, the
+version is lowered, or the whole cluster is restored from a snapshot with a raised revision.  After the round all
+members must hold the same keys, leases, users and roles, and none may have raised an alarm.
 
     python -m tests.nemesis.agreement --programs actcd,etcd-3.6,etcd-3.7 --seed 7 --rounds 100
 """
@@ -25,15 +25,18 @@ from random import Random
 from typing import TYPE_CHECKING, Any, Final
 
 import grpc
+from google.protobuf.message import DecodeError
 
+from actcd.core.apply.foreign_entry import decode_any
 from actcd.core.auth.permissions import is_valid_range
 from actcd.proto import auth_pb2
 from actcd.proto import rpc_pb2 as pb
-from tests.e2e.client import CALL_TIMEOUT_S, connect
+from tests.e2e.client import CALL_TIMEOUT_S, CHANNEL_OPTIONS, connect
 from tests.e2e.cluster import Cluster, MemberProcess
 from tests.e2e.differential import operations
 from tests.e2e.harness import ROOT, wait_for
 from tests.e2e.kv_requests import LEASE_IDS, RequestMaker
+from tests.fuzz.mutations import nested, unusual
 from tests.nemesis.__main__ import PROGRAMS
 
 if TYPE_CHECKING:
@@ -62,6 +65,9 @@ OWN_RANGE: Final = (b"k/", b"k0")
 """Each role permits it at least, so that limited users write often."""
 GRANTS_MAX: Final = 12
 """Go's sort may change the order of permissions that begin with the same key if a role has more than this many."""
+
+UNUSUAL_REQUESTS: Final = 6
+"""For each member and round."""
 
 SETTLE_S: Final = 60.0
 POLL_S: Final = 0.1
@@ -151,6 +157,7 @@ class Agreement:
                 self._signal(paused, signal.SIGSTOP)
         try:
             self._burst([member for member in self._members if member is not paused])
+            self._send_unusual([member for member in self._members if member is not paused])
             if paused is not None:
                 self._renew_leases(leader)
         finally:
@@ -189,6 +196,41 @@ class Agreement:
                 _wait(in_flight)
                 self._tokens = {owner: token for owner, token in self._tokens.items() if owner[0] != request.name}
         _wait(in_flight)
+
+    def _send_unusual(self, members: Sequence[MemberProcess]) -> None:
+        """Send each member requests that only some protobuf libraries accept.  All must apply what one has accepted."""
+        random = self._random
+        for member in members:
+            requests = [("KV/Txn", nested(random.choice((49, 50, 100)), value=self._make.value()))]
+            for _ in range(0 if self._accepts_more_than_an_etcd(member) else UNUSUAL_REQUESTS):
+                method, request = self._writing_request()
+                requests.append((method, unusual(random, request.SerializeToString(), request.DESCRIPTOR)))
+            with grpc.insecure_channel(member.endpoint, options=CHANNEL_OPTIONS) as channel:
+                for method, payload in requests:
+                    if method == "KV/Txn" and self._is_before_3_7 and _has_ranges_with_options(payload):
+                        continue
+                    call = channel.unary_unary(f"/etcdserverpb.{method}")
+                    with suppress(grpc.RpcError):
+                        call(payload, timeout=CALL_TIMEOUT_S, metadata=self._metadata(ROOT_USER, member))
+
+    def _writing_request(self) -> tuple[str, Any]:
+        put = pb.PutRequest(key=b"k/%d" % self._random.randrange(8), value=self._make.value())
+        compare = pb.Compare(key=put.key, result=pb.Compare.GREATER)
+        return self._random.choice(
+            [
+                ("KV/Put", put),
+                ("KV/DeleteRange", pb.DeleteRangeRequest(key=put.key)),
+                ("KV/Txn", pb.TxnRequest(compare=[compare], failure=[pb.RequestOp(request_put=put)])),
+                ("KV/Txn", pb.TxnRequest.FromString(nested(40, put.key))),
+                ("Lease/LeaseRevoke", pb.LeaseRevokeRequest(ID=self._make.lease_id())),
+                ("Auth/UserDelete", pb.AuthUserDeleteRequest(name="nobody")),
+            ]
+        )
+
+    def _accepts_more_than_an_etcd(self, member: MemberProcess) -> bool:
+        """Whether *member* is an etcd beside one of another release, which panics at some bytes that it accepts."""
+        names = {each.program.name for each in self._members} - {"actcd"}
+        return member.program.name in names and len(names) > 1
 
     def _renew_leases(self, member: MemberProcess) -> None:
         """Revoke leases and grant their ids again.  A paused member later applies this in one batch."""
@@ -551,6 +593,15 @@ class Agreement:
                 self._client(member).auth.Authenticate(request, timeout=CALL_TIMEOUT_S).token
             )
         return (("token", self._tokens[user, member.name]),)
+
+
+def _has_ranges_with_options(txn: bytes) -> bool:
+    """Whether an etcd up to 3.6 could reject a range in *txn* at only one member, or panic at its way of sorting."""
+    try:
+        ranges = [op.request_range for op in operations(decode_any(pb.TxnRequest, txn))]
+    except DecodeError:
+        return False
+    return any(each.revision or each.sort_order or each.sort_target for each in ranges)
 
 
 def _wait(in_flight: deque[Any], leave: int = 0) -> None:

@@ -51,15 +51,15 @@ def test_malformed_requests_get_the_error_of_grpc_go(method: str) -> None:
 
 
 @pytest.mark.parametrize("method", sorted(WRITES))
-def test_a_write_is_proposed_as_it_came(method: str) -> None:
-    """The request's bytes become a field of the entry, so unknown fields reach members that know them."""
+def test_a_write_is_proposed_without_unknown_fields(method: str) -> None:
+    """Members that know such a field would apply the entry differently."""
     node, call = FakeNode(), FakeCall()
     request, name = WRITES[method]
     payload = request.SerializeToString() + b"\xf8\x07\x01"  # a field of a later release
     getattr(KvService(node), method)(call, payload)
     [proposed] = node.proposed
     assert proposed.call is call
-    assert proposed.body == payload
+    assert proposed.body == request.SerializeToString()
     assert InternalRaftRequest.FromString(field(proposed.tag, payload)).HasField(name)
     assert not call.done
 
@@ -128,7 +128,7 @@ def test_a_request_too_deep_for_an_entry_is_rejected(method: str, payload: bytes
     getattr(KvService(node), method)(call, payload)
     assert not node.proposed
     assert call.status is not None
-    assert call.status.code is Code.INTERNAL
+    assert call.status.code is (Code.INVALID_ARGUMENT if method == "txn" else Code.INTERNAL)
 
 
 def test_without_space_only_growing_requests_are_rejected() -> None:
