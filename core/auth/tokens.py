@@ -2,7 +2,8 @@
 
 Entries of the log assign tokens. Each member keeps them only in memory, so they end with its process. A token consists
 of a random word from the proposal, a dot, and the index before that of the entry. This is etcd's format since 3.5.3,
-and it must be the same on all members.
+and it must be the same on all members. Earlier releases of etcd and of actcd hand out the entry's own index; that form
+is accepted, too.
 
 The time is passed in as monotonic seconds. Behaviour: section Auth of the etcd v3 API.
 """
@@ -48,6 +49,11 @@ def index_of(token: str) -> int | None:
     return int(digits) + 1
 
 
+def _from_older_form(token: str) -> str:
+    index = index_of(token)
+    return "" if index is None else token_of(token.partition(".")[0], index - 1)
+
+
 class SimpleTokens:
     """The valid tokens and their users. Belongs to one listener."""
 
@@ -60,6 +66,9 @@ class SimpleTokens:
 
     def __len__(self) -> int:
         return len(self._users)
+
+    def __contains__(self, token: str) -> bool:
+        return token in self._users or _from_older_form(token) in self._users
 
     def take(self, event: TokenEvent, now_s: float) -> None:
         """Apply a change from the log."""
@@ -77,6 +86,9 @@ class SimpleTokens:
     def user_of(self, token: str, now_s: float) -> str | None:
         """Return the user of *token* and extend its life, or return None if it is invalid."""
         user = self._users.get(token)
+        if user is None:
+            token = _from_older_form(token)
+            user = self._users.get(token)
         if user is None:
             return None
         if self._ends_s[token] <= now_s:

@@ -71,8 +71,8 @@ class SimpleTokenProvider(TokenProvider):
 
     @override
     def ready_at(self, token: str) -> int:
-        # A member that is behind must not reject a new token.
-        return index_of(token) or 0
+        # A member that is behind must not reject a new token.  One of the older form names a later entry than its own.
+        return 0 if token in self._tokens else index_of(token) or 0
 
     @override
     def identify(self, token: str, rules: AuthRules, now_s: float) -> AuthInfo | None:

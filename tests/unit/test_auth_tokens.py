@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+from random import Random
+
 import pytest
 
+from actcd.core.auth.rules import NO_RULES
 from actcd.core.auth.tokens import SimpleTokens, TokenAssigned, TokensDropped, index_of, token_of
+from actcd.services.tokens.provider import SimpleTokenProvider
 
 TTL_S = 10.0
 
@@ -95,3 +99,15 @@ def test_reports_of_old_use_do_not_prolong_a_token() -> None:
 def test_the_index_in_a_token(token: str, index: int | None) -> None:
     """The token names the index that a member must have applied to know it. Malformed numbers are ignored."""
     assert index_of(token) == index
+
+
+def test_the_older_form_of_a_token_is_the_same_token() -> None:
+    """It has the index of its own entry, so no later entry is awaited. Uses of either form extend the life of both."""
+    provider = SimpleTokenProvider(SimpleTokens(10.0), Random(1))
+    assert provider.ready_at("word.7") == 8
+    provider.take(TokenAssigned(token_of("word", 7), "ann"), 0.0)
+    assert provider.ready_at("word.7") == 0
+    assert provider.identify("word.7", NO_RULES, 9.0).user == provider.identify("word.6", NO_RULES, 18.0).user == "ann"
+    assert provider.identify("word.8", NO_RULES, 18.0) is provider.identify("word.5", NO_RULES, 18.0) is None
+    provider.take(TokensDropped("ann"), 18.0)
+    assert provider.identify("word.7", NO_RULES, 18.0) is None
