@@ -22,7 +22,7 @@
 #heartbeat-interval: 100
 # Time without a heartbeat before an election, in milliseconds; at least five heartbeats.
 #election-timeout: 1000
-# Accepted for compatibility with etcd; a single member starts its election immediately, others wait.
+# Shorten the first election timeout after a start, once two other members are connected.
 #initial-election-tick-advance: true
 # URLs to listen on for other members.
 #listen-peer-urls: http://localhost:2380

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
+from actcd.config.errors import message_line
+
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
@@ -28,4 +30,4 @@ class ConfigWarning(NamedTuple):
     def __str__(self) -> str:
         """Return it as one line for a terminal."""
         details = ", ".join(f"{key}={value}" for key, value in self.fields.items())
-        return f"{self.text} ({details})" if details else self.text
+        return message_line(f"{self.text} ({details})") if details else self.text

@@ -7,10 +7,20 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from actcd.core.printable import printable, shortened
+
 EXIT_REFUSED = 1
 """etcd's exit code for an invalid configuration."""
 EXIT_SYNTAX = 2
 """etcd's exit code for flags that cannot be parsed."""
+
+
+MESSAGE_LENGTH_MAX = 1000
+
+
+def message_line(text: str) -> str:
+    """Return a message that contains the user's values as one printable line of limited length."""
+    return printable(shortened(text, MESSAGE_LENGTH_MAX))
 
 
 class BadValue(ValueError):
@@ -30,9 +40,9 @@ class Fault(NamedTuple):
     def __str__(self) -> str:
         """Return one line for the user: the rule alone if it contains the key, as many of etcd's do, else both."""
         if self.key.lstrip("-") in self.rule:
-            return self.rule
+            return message_line(self.rule)
         given = "" if self.value is None else f"={self.value}"
-        return f"{self.key}{given}: {self.rule}"
+        return message_line(f"{self.key}{given}: {self.rule}")
 
 
 class ConfigError(Exception):

@@ -11,7 +11,7 @@ import dataclasses
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from actcd.config.arguments import Word, split_arguments
-from actcd.config.errors import BadValue
+from actcd.config.errors import BadValue, message_line
 from actcd.config.value_types import SWITCH, ValueType
 
 if TYPE_CHECKING:
@@ -22,6 +22,9 @@ T = TypeVar("T")
 
 class FlagError(Exception):
     """The command line is invalid; the message is for the user."""
+
+    def __init__(self, text: str) -> None:
+        super().__init__(message_line(text))
 
 
 class HelpWanted(Exception):

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import math
 import re
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import yaml
@@ -22,6 +23,11 @@ _FALSE: Final = frozenset(("n", "N", "no", "No", "NO", "false", "False", "FALSE"
 _BASE: Final = "tag:yaml.org,2002:"
 
 
+DEPTH_MAX: Final = 100
+ALIASED_SIZE_MAX: Final = 1_000_000
+"""Values and characters that aliases may add in total.  Nine lines of nested aliases can stand for a billion."""
+
+
 class Document(NamedTuple):
     """The first document of a text, which is the only one that counts."""
 
@@ -34,6 +40,7 @@ class Document(NamedTuple):
 
 def parse_yaml(text: str) -> Document:
     """Parse *text*; raise YAMLError, ValueError or RecursionError."""
+    _check_size(text)
     loader = _Loader(text)
     loader.repeated = []
     try:
@@ -47,6 +54,33 @@ def number(text: str) -> float:
     """Return the number *text*.  A whole one is an int, however it is written, as in Go's JSON."""
     value = float(text.lower().replace(".inf", "inf").replace(".nan", "nan"))
     return int(value) if math.isfinite(value) and value.is_integer() else value
+
+
+def _check_size(text: str) -> None:
+    """Raise ValueError if the data in *text* is too deep or too large.  This reads only events, and expands nothing."""
+    sizes: dict[str | None, int] = {}
+    unfinished: list[tuple[str | None, int]] = []
+    size = aliased = 0
+    with suppress(yaml.YAMLError):  # the loader reports it
+        for event in yaml.parse(text, _Loader):
+            if isinstance(event, yaml.CollectionStartEvent):
+                unfinished.append((event.anchor, size))
+                size += 1
+                if len(unfinished) > DEPTH_MAX:
+                    raise ValueError(f"exceeded max depth of {DEPTH_MAX}")
+            elif isinstance(event, yaml.CollectionEndEvent):
+                anchor, start = unfinished.pop()
+                sizes[anchor] = size - start
+            elif isinstance(event, yaml.ScalarEvent):
+                sizes[event.anchor] = 1 + len(event.value)
+                size += sizes[event.anchor]
+            elif isinstance(event, yaml.AliasEvent):
+                if any(anchor == event.anchor for anchor, _ in unfinished):
+                    raise ValueError(f"anchor '{event.anchor}' value contains itself")
+                size += sizes.get(event.anchor, 0)
+                aliased += sizes.get(event.anchor, 0)
+                if aliased > ALIASED_SIZE_MAX:
+                    raise ValueError(f"document contains excessive aliasing: more than {ALIASED_SIZE_MAX} characters")
 
 
 def _has_more(loader: _Loader) -> bool:

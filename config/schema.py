@@ -87,8 +87,7 @@ class MemberSettings(NamedTuple):
         "initial-election-tick-advance",
         SWITCH,
         True,
-        "Accepted for compatibility with etcd; a single member starts its election immediately, others wait.",
-        note="the first election is the same with either value, so it has no effect",
+        "Shorten the first election timeout after a start, once two other members are connected.",
     )
     listen_peer_urls: tuple[Url, ...] = setting(
         "listen-peer-urls",

@@ -7,7 +7,9 @@ from typing import TYPE_CHECKING
 from google.protobuf.message import DecodeError
 
 from actcd.core.apply.conf_state import decode_conf_state
+from actcd.core.apply.foreign_entry import decode_any
 from actcd.core.mvcc.record import decode_kv
+from actcd.core.printable import printable
 from actcd.proto.auth_pb2 import Permission, Role, User
 from actcd.proto.lease_pb2 import Lease
 from actcd.proto.rpc_pb2 import AlarmMember, AlarmType
@@ -27,7 +29,7 @@ def describe_item(bucket: bytes, key: bytes, value: bytes, *, values: bool) -> s
         if bucket == KEY_BUCKET:
             return _revision(key, value, values=values)
         reader = _READERS.get(bucket)
-        return reader(key, value) if reader else raw(key, value, values=values)
+        return printable(reader(key, value)) if reader else raw(key, value, values=values)
     except (DecodeError, ValueError, KeyError, IndexError):
         return raw(key, value, values=values)
 
@@ -68,7 +70,7 @@ def _auth(key: bytes, value: bytes) -> str:
 
 
 def _user(_key: bytes, value: bytes) -> str:
-    user = User.FromString(value)
+    user = decode_any(User, value)
     login = "none" if user.options.no_password else "<hidden>"
     return f"user={_quoted(user.name)} roles={','.join(user.roles)} password={login}"
 

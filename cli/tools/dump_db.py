@@ -20,6 +20,7 @@ from actcd.cli.tools.commands import Command, Word, number_option, switch, write
 from actcd.cli.tools.offline import LOCK_TIMEOUT, Kind, NotUsable, locate_store, lock_store, open_store
 from actcd.cli.tools.output import Progress, human_size, put_line, table
 from actcd.core.mvcc.key_encoding import Bucket
+from actcd.core.printable import printable
 from actcd.core.version import STORAGE_VERSION
 from actcd.storage.bbolt.export import KEY_BUCKET
 from actcd.storage.bbolt.reader import BoltFile
@@ -78,8 +79,8 @@ def _list(given: Given) -> None:
                 count += 1
                 size_bytes += len(key) + len(value)
                 if count % _TOLD_EVERY == 0:
-                    progress(f"items of {name.decode(errors='replace')}", count)
-            rows.append((name.decode(errors="backslashreplace"), count, size_bytes))
+                    progress(f"items of {printable(name.decode(errors='replace'))}", count)
+            rows.append((printable(name.decode(errors="backslashreplace")), count, size_bytes))
     match given[_WRITE_OUT]:
         case "json":
             put_line(json.dumps([{"bucket": name, "items": count, "bytes": size} for name, count, size in rows]))
@@ -97,7 +98,7 @@ def _iterate(given: Given) -> None:
     limit = given[_LIMIT] or None
     with lock_store(place, given[LOCK_TIMEOUT]), Progress() as progress, contents(place, progress) as found:
         if bucket not in found.buckets:
-            names = ", ".join(name.decode(errors="replace") for name in found.buckets)
+            names = ", ".join(printable(name.decode(errors="replace")) for name in found.buckets)
             raise NotUsable(f"{place.store} has no bucket {given.words[1]}: it has {names}")
         items = found.items(bucket)
         chosen = reversed(deque(items, maxlen=limit)) if given[_REVERSE] else islice(items, limit)

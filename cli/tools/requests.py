@@ -13,6 +13,7 @@ from google.protobuf.message import DecodeError, Message
 
 from actcd.core.apply.foreign_entry import decode_request
 from actcd.core.apply.v2_request import v2_request
+from actcd.core.printable import printable
 from actcd.core.raft.messages import ConfChange, ConfChangeType, EntryType
 from actcd.wal.codec import decode_conf_change, decode_conf_change_v2
 
@@ -48,7 +49,11 @@ def request_name(entry: Entry) -> str:
 
 
 def describe_request(entry: Entry, *, values: bool) -> str:
-    """Return a description of the request in *entry*, in one line."""
+    """Return a description of the request in *entry*, in one printable line."""
+    return printable(_description(entry, values=values))
+
+
+def _description(entry: Entry, *, values: bool) -> str:
     if entry.type is not EntryType.NORMAL:
         return _describe_change(entry)
     if not entry.data:
@@ -122,7 +127,9 @@ def _plain_text(field: FieldDescriptor, value: Any, *, values: bool) -> str:
         if field.name in _VALUES and not values:
             return f"<{len(value)} bytes>"
         return '"' + str(value)[2:-1].replace('"', '\\"') + '"'
-    return f'"{value}"' if isinstance(value, str) else str(value).lower() if isinstance(value, bool) else str(value)
+    if isinstance(value, str):
+        return '"' + value.replace("\\", "\\\\").replace('"', '\\"') + '"'
+    return str(value).lower() if isinstance(value, bool) else str(value)
 
 
 def _object(message: Message, *, values: bool, depth: int = 0) -> dict[str, Any]:

@@ -6,6 +6,7 @@ documentation; the routes are those of the HTTP options in etcd's rpc.proto.
 
 from __future__ import annotations
 
+import sys
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -18,8 +19,10 @@ from actcd.net.http1.websocket import wants_websocket
 from actcd.net.rpc import Code, RejectedCall, Status, message_too_large
 from actcd.override import override
 from actcd.proto.descriptor_pool import find
+from actcd.proto.rpc_pb2 import TxnRequest
 from actcd.services.gateway.calls import DEADLINE, GatewayCall, GatewayStream, refuse
 from actcd.services.gateway.json_codec import JsonFault, fill, values
+from actcd.services.gateway.txn_limits import check_txn_limits
 from actcd.services.gateway.websocket import GatewaySession, token_in_protocols
 from actcd.services.server import ReplyTarget
 
@@ -240,12 +243,12 @@ class Gateway:
     def decode(self, route: _Route, text: bytes, session: GatewaySession, then: Callable[[Outcome], None]) -> None:
         """Parse *text* and call *then* with its messages: immediately, or from a worker if it is large."""
         if len(text) <= INLINE_BYTES_MAX:
-            then(outcome(route, text))
+            then(outcome(route, text, self._node.limits.txn_ops_max))
             return
         found: list[Outcome] = []
 
         def job() -> bytes:
-            found.append(outcome(route, text))
+            found.append(outcome(route, text, self._node.limits.txn_ops_max))
             return b""
 
         self._node.reads.run_in_worker(_Decoded(session, lambda: then(found[0])), job)
@@ -260,12 +263,14 @@ class Gateway:
             self.refuse(route, request, responder, DEADLINE)
             return
         if len(request.body) <= INLINE_BYTES_MAX:
-            self._begin(route, request, responder, timeout_s, outcome(route, request.body))
+            self._begin(
+                route, request, responder, timeout_s, outcome(route, request.body, self._node.limits.txn_ops_max)
+            )
             return
         found: list[Outcome] = []
 
         def job() -> bytes:
-            found.append(outcome(route, request.body))
+            found.append(outcome(route, request.body, self._node.limits.txn_ops_max))
             return b""
 
         def then() -> None:
@@ -381,10 +386,10 @@ def invalid_json_status(route: _Route, fault: JsonFault) -> Status:
     return Status(Code.UNKNOWN if route.streaming else Code.INVALID_ARGUMENT, str(fault))
 
 
-def outcome(route: _Route, body: bytes) -> Outcome:
+def outcome(route: _Route, body: bytes, txn_ops_max: int) -> Outcome:
     """Return the messages of *body*, or its fault.  Can run on any thread."""
     try:
-        return decoded(route.request, body, many=route.streaming)
+        return decoded(route.request, body, many=route.streaming, txn_ops_max=txn_ops_max)
     except JsonFault as fault:
         return fault
 
@@ -392,7 +397,7 @@ def outcome(route: _Route, body: bytes) -> Outcome:
 PLAIN_HEADERS: Final = (("content-type", "text/plain; charset=utf-8"), ("x-content-type-options", "nosniff"))
 
 
-def decoded(kind: type[Message], body: bytes, *, many: bool) -> list[bytes]:
+def decoded(kind: type[Message], body: bytes, *, many: bool, txn_ops_max: int = sys.maxsize) -> list[bytes]:
     """Return the encoded messages of *body*: all its values if *many*, else the first or an empty message.
 
     Raises JsonFault.  With *many*, an invalid value after the first only ends the client's half of the stream.
@@ -400,6 +405,8 @@ def decoded(kind: type[Message], body: bytes, *, many: bool) -> list[bytes]:
     messages: list[bytes] = []
     try:
         for value in values(body):
+            if kind is TxnRequest:
+                check_txn_limits(value, txn_ops_max)
             message = kind()
             fill(message, value)
             messages.append(message.SerializeToString())

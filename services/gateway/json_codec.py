@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 from google.protobuf.descriptor import FieldDescriptor
 
+from actcd.core.printable import shortened
 from actcd.services.gateway.json_errors import explain
 
 if TYPE_CHECKING:
@@ -108,12 +109,12 @@ def fill(message: Message, value: Any) -> None:
     if not isinstance(value, dict):
         raise _mismatch(value, _OBJECT)
     twice = value.names if isinstance(value, _Repeating) else ()
-    fields: Sequence[FieldDescriptor] = message.DESCRIPTOR.fields  # type: ignore[assignment]  # two stubs of one class
-    for field in fields:
-        names = {field.name, field.json_name} & value.keys()
-        if len(names) > 1 or not names.isdisjoint(twice):
+    by_name = _fields_by_name(message.DESCRIPTOR)
+    for _, name in sorted([(by_name[name].index, name) for name in value if name in by_name]):
+        field = by_name[name]
+        if name in twice or (field.name != field.json_name and field.name in value and field.json_name in value):
             raise JsonFault(f'duplicate field "{field.name}"')
-        given = value[names.pop()] if names else None
+        given = value[name]
         if given is None:
             continue
         choice = field.containing_oneof
@@ -127,6 +128,11 @@ def fill(message: Message, value: Any) -> None:
             fill(inner, given)
         elif (scalar := _scalar(field, given)) is not None:
             setattr(message, field.name, scalar)
+
+
+@cache
+def _fields_by_name(descriptor: Descriptor) -> Mapping[str, FieldDescriptor]:
+    return {name: field for field in descriptor.fields for name in (field.name, field.json_name)}
 
 
 def encode(message: Message) -> str:
@@ -157,7 +163,9 @@ def _fill_list(message: Message, field: FieldDescriptor, given: object) -> None:
     container = getattr(message, field.name)
     for each in given:
         if field.type == FieldDescriptor.TYPE_MESSAGE:
-            fill(container.add(), each)
+            added = container.add()
+            if each != {}:  # the shortest item, of which a body can have a million
+                fill(added, each)
         elif (value := _scalar(field, each)) is not None:
             container.append(value)
 
@@ -197,6 +205,8 @@ def _integer(given: object, go_name: str, least: int, greatest: int) -> int:
         return 0
     if not isinstance(given, _Number):
         raise _mismatch(given, go_name)
+    if len(given) < DIGITS_MAX and given.isdigit() and int(given) <= greatest:
+        return int(given)
     try:
         number = Decimal(given)
     except ArithmeticError:  # an exponent that Decimal does not support
@@ -204,7 +214,7 @@ def _integer(given: object, go_name: str, least: int, greatest: int) -> int:
     # Clients in Lua, R and JavaScript often send floating-point numbers, so 100.0 and 1e3 are accepted as integers.
     if number.adjusted() < DIGITS_MAX and number == number.to_integral_value() and least <= number <= greatest:
         return int(number)
-    raise JsonFault(f"json: cannot unmarshal number {given} into Go value of type {go_name}")
+    raise JsonFault(f"json: cannot unmarshal number {shortened(given, 100)} into Go value of type {go_name}")
 
 
 def _not_quoted(given: object) -> object:

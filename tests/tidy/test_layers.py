@@ -23,7 +23,7 @@ MAY_IMPORT = {
     "client": {"core", "net", "proto"},
     "core": set(),
     "proto": set(),
-    "config": set(),
+    "config": {"core"},
     "wal": {"core", "proto"},
     "storage": {"core"},
     "net": set(),

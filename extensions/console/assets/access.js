@@ -1,7 +1,7 @@
 // Users, roles, and their permissions.
 
 import { ask } from "./api.js";
-import { after, name } from "./binary.js";
+import { after, name, visible } from "./binary.js";
 import { h, table } from "./dom.js";
 
 const MAY = { READ: "read", WRITE: "write", READWRITE: "read and write" };
@@ -33,8 +33,8 @@ export default {
       const held = await Promise.all(users.map((user) => ask("Auth/UserGet", { name: user })));
       const granted = await Promise.all(roles.map((role) => ask("Auth/RoleGet", { role })));
       main.append(
-        h("section", {}, h("h2", {}, "Users"), users.length ? table(["User", "Roles"], users.map((user, number) => [user, (held[number].roles ?? []).join(", ") || "–"])) : "There are none."),
-        h("section", {}, h("h2", {}, "Roles"), roles.length ? table(["Role", "May"], roles.map((role, number) => [role, role === "root" ? "do everything"
+        h("section", {}, h("h2", {}, "Users"), users.length ? table(["User", "Roles"], users.map((user, number) => [visible(user), (held[number].roles ?? []).map(visible).join(", ") || "–"])) : "There are none."),
+        h("section", {}, h("h2", {}, "Roles"), roles.length ? table(["Role", "May"], roles.map((role, number) => [visible(role), role === "root" ? "do everything"
           : granted[number].perm ? h("ul", {}, granted[number].perm.map(grant)) : "do nothing"])) : "There are none."));
     });
     return () => {};

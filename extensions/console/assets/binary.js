@@ -16,7 +16,7 @@ export const toBytes = (binary) => Uint8Array.from(binary, (character) => charac
 export function toText(binary) {
   if (/[\0-\x08\x0e-\x1f\x7f]/.test(binary)) return null;
   try {
-    return new TextDecoder("utf-8", { fatal: true }).decode(toBytes(binary));
+    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(toBytes(binary));
   } catch {
     return null;
   }
@@ -24,8 +24,25 @@ export function toText(binary) {
 
 const hex = (character) => character.charCodeAt(0).toString(16).padStart(2, "0");
 
-/** A key as text, with unreadable bytes escaped. */
-export const name = (binary) => toText(binary) ?? binary.replace(/[^ -~]/g, (character) => `\\x${hex(character)}`);
+/** Backslashes, invisible characters, and all white space except single spaces between other characters. */
+const AMBIGUOUS = /[\\\p{C}\p{Default_Ignorable_Code_Point}\u2800]|[^\S ]|^ | $| (?= )|(?<= ) /gu;
+
+function escaped(character) {
+  const code = character.codePointAt(0);
+  return character === "\\" ? "\\\\" : code < 0x80 ? `\\x${hex(character)}` : `\\u{${code.toString(16)}}`;
+}
+
+/** Text with escapes, so that texts that differ in spaces or invisible characters do not look alike. */
+export function visible(text) {
+  const shown = text.replace(AMBIGUOUS, escaped);
+  return shown === shown.normalize() ? shown : shown.replace(/\p{M}/gu, escaped); // é as one character, or as two
+}
+
+/** A key as text, with escapes for everything that cannot be read or seen. */
+export function name(binary) {
+  const text = toText(binary);
+  return text === null ? binary.replace(/[^!-[\]-~]/g, (character) => `\\x${hex(character)}`) : visible(text);
+}
 
 /** Encodes binary as a part of the page's address, and decodes it. */
 export const quote = (binary) => binary.replace(/[^\w.~:@-]/g, (character) => `%${hex(character)}`);

@@ -1,0 +1,22 @@
+"""Text of users, made fit for a message or a terminal."""
+
+from __future__ import annotations
+
+
+def printable(text: str) -> str:
+    """Return *text* in one line, with escapes for control characters, invisible ones, and bytes that are not UTF-8."""
+    return text if text.isprintable() else "".join([each if each.isprintable() else _escape(each) for each in text])
+
+
+def shortened(text: str, length_max: int) -> str:
+    """Return *text* without its middle if it is too long. Messages name their subject first, and their reason last."""
+    if len(text) <= length_max:
+        return text
+    half = length_max // 2
+    return f"{text[:half]}...({len(text) - 2 * half} more characters)...{text[-half:]}"
+
+
+def _escape(character: str) -> str:
+    if "\udc80" <= character <= "\udcff":
+        return f"\\x{ord(character) & 0xFF:02x}"
+    return character.encode("unicode_escape").decode()
