@@ -20,6 +20,7 @@ from actcd.actors.checking.hashes import MemberHashes
 from actcd.actors.checking.initial import CorruptionError, InitialCheck
 from actcd.actors.checking.leader import CompactionCheck, PeriodicCheck
 from actcd.actors.checking.own_store import OWN, OWN_S, OWN_STEP_S, OwnStoreCheck, run_time_slice
+from actcd.actors.checking.removed_alarms import RemovedAlarms
 from actcd.actors.messages.apply import ObserveCluster
 from actcd.actors.messages.common import MembershipUpdate, Tick
 from actcd.actors.messages.corruption import CorruptionMessage
@@ -103,6 +104,8 @@ class CorruptionActor(NodeActor[CorruptionMessage]):
         self._initial = InitialCheck(local, first_timeout_s, may_serve, replies, hashes, findings, clock, logger)
         own_first_s = clock.monotonic_s() + (0.0 if checks.initial else checks.own_s)
         self._own = OwnStoreCheck(local, checks.own_s, own_first_s, replies, checker, findings, clock)
+        self._removed_alarms = RemovedAlarms(replies, raft, self.actor_ref, logger)
+        self._has_leader = False
         self._leader_checks = (
             PeriodicCheck(local, checks.periodic_s, hashes, findings, clock, self._reads),
             CompactionCheck(local, checks.compaction_s, hashes, findings, clock, replies),
@@ -132,6 +135,7 @@ class CorruptionActor(NodeActor[CorruptionMessage]):
                 if first and self._checks.initial:
                     self._initial.start()
             case SoftState():
+                self._has_leader = bool(message.leader)
                 if not message.is_leader:
                     self._reads.take_all()
                 for check in self._leader_checks:
@@ -146,5 +150,7 @@ class CorruptionActor(NodeActor[CorruptionMessage]):
         self._findings.tick()
         self._initial.tick(now_s)
         self._own.tick(now_s)
+        if self._has_leader and self._hashes.cluster is not None and self._hashes.cluster.removed:
+            self._removed_alarms.tick(now_s)
         for check in self._leader_checks:
             check.tick(now_s)

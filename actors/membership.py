@@ -307,7 +307,8 @@ class MembershipActor(NodeActor[MembershipMessage]):
             else:
                 self._change(change)
 
-        self._replies.query_raft(self._raft, lambda node: is_ready(node, asked.member), with_readiness)
+        is_connected = asked.member in self._activity.since_s
+        self._replies.query_raft(self._raft, lambda node: is_ready(node, asked.member, is_connected), with_readiness)
 
     def _count_promotion(self, outcome: object) -> None:
         if isinstance(outcome, EtcdError):
@@ -473,8 +474,8 @@ class MembershipActor(NodeActor[MembershipMessage]):
         )
 
 
-def is_ready(node: RaftNode, learner: MemberId) -> bool:
-    """Whether *learner* has nearly all of the leader's log.
+def is_ready(node: RaftNode, learner: MemberId, is_connected: bool = True) -> bool:
+    """Whether *learner* responds, and has nearly all of the leader's log.
 
     Also True if it is not a learner, or if *node* is not leader.
 
@@ -483,4 +484,4 @@ def is_ready(node: RaftNode, learner: MemberId) -> bool:
     progress = node.progress.get(learner)
     if progress is None or learner not in node.conf_state.learners:
         return True
-    return progress.match >= node.log.last * READY_SHARE
+    return is_connected and (progress.active or progress.was_active) and progress.match >= node.log.last * READY_SHARE

@@ -14,8 +14,8 @@ import google_crc32c
 
 from actcd.actors.incoming_snapshots import IncomingSnapshots
 from actcd.actors.messages.apply import ObserveCluster
-from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate
-from actcd.actors.messages.lease import KeepAlive, TimeToLive
+from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Tick
+from actcd.actors.messages.lease import AppliedIndex, KeepAlive, TimeToLive
 from actcd.actors.messages.membership import PromoteMember
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.peer_transport import (
@@ -29,13 +29,15 @@ from actcd.actors.messages.peer_transport import (
     StepAck,
 )
 from actcd.actors.messages.raft import SetTransport, Step, Unreachable
-from actcd.actors.messages.serve import Drain, KeepAliveResults, Reply, StartServing
+from actcd.actors.messages.serve import Drain, KeepAliveResults, ReadIndexResult, Reply, StartServing
 from actcd.actors.outgoing_snapshots import OutgoingSnapshots
 from actcd.actors.pending_replies import PendingReplies
+from actcd.actors.read_index import ReadIndexQueue
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
 from actcd.actors.runtime.tasks import Tasks
 from actcd.core.errors import EtcdError, NotLeader
+from actcd.core.membership.force_new_cluster import is_removal_credible
 from actcd.core.metrics import SYNC_BOUNDS_S, TRANSFER_BOUNDS_S, Histogram, Sample, exponential
 from actcd.core.mvcc.hashing import hash_at_zero, hash_kv
 from actcd.core.raft.messages import MessageType
@@ -46,7 +48,7 @@ from actcd.override import override
 from actcd.services.http.peer import PeerHandler, PeerNode
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Collection, Mapping, Sequence
     from pathlib import Path
 
     import structlog
@@ -74,12 +76,14 @@ if TYPE_CHECKING:
     MakePeerEngine = Callable[[HttpHandler, TakeOver], Engine]
 
 ROUND_TRIP_BOUNDS_S = exponential(0.0001, 2, 16)
+READS_MAX = 64
+"""Requests of peers that wait for a leader. Older ones get no response."""
 UNTAKEN_BATCHES_MAX = 64
 """Reading from peers pauses while RaftActor has more than this many unprocessed batches of messages."""
 
 
 @final
-class PeerTransportActor(NodeActor[PeerTransportMessage], TransportHandler, PeerNode):
+class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], TransportHandler, PeerNode):
     """Carries messages between members, and serves the peer listeners. Runs on a loop.
 
     Owns: the connections, the peer listeners' engine, pending requests for pages. Tells: RaftActor, ApplyActor
@@ -109,7 +113,7 @@ class PeerTransportActor(NodeActor[PeerTransportMessage], TransportHandler, Peer
     ) -> None:
         """*known* are members that the store may not contain yet.
 
-        *removed* is called if peers report that this one was removed.
+        *removed* is called if enough peers report that this one was removed.
 
         *worker* creates snapshots, *checker* computes hashes for other members.
         """
@@ -142,6 +146,7 @@ class PeerTransportActor(NodeActor[PeerTransportMessage], TransportHandler, Peer
         self._untaken = 0
         self._paused = False
         self._replies = PendingReplies(self.actor_ref, apply)
+        self._reads: ReadIndexQueue[Callable[[], None]] = ReadIndexQueue(raft, self.actor_ref, apply)
         self._incoming = IncomingSnapshots(self._replies, raft, worker, snap_folder, fs)
         self._tasks = Tasks(partial(dispatcher.fatal, type(self).__name__))
 
@@ -168,7 +173,7 @@ class PeerTransportActor(NodeActor[PeerTransportMessage], TransportHandler, Peer
         self._apply.tell(ObserveCluster(self.actor_ref))
 
     @override
-    def handle(self, message: PeerTransportMessage) -> None:
+    def handle(self, message: PeerTransportMessage | AppliedIndex) -> None:
         match message:
             case Send():
                 self._send(message.messages)
@@ -185,6 +190,13 @@ class PeerTransportActor(NodeActor[PeerTransportMessage], TransportHandler, Peer
                 message.observer.tell(self._activity())
             case Reply():
                 self._replies.take(message.token, message.outcome)
+            case Tick():
+                self._reads.tick(message.now_s)
+            case ReadIndexResult():
+                self._reads.confirm(message, self._clock.monotonic_s())
+            case AppliedIndex():
+                for then in self._reads.take_applied(message.index):
+                    then()
             case KeepAliveResults():
                 for token, ttl_s in message.answers:
                     self._replies.take(token, ttl_s)
@@ -216,8 +228,10 @@ class PeerTransportActor(NodeActor[PeerTransportMessage], TransportHandler, Peer
         self._raft.tell(Unreachable(member))
 
     @override
-    def report_removal(self) -> None:
-        self._removed()
+    def report_removal(self, claimants: Collection[MemberId]) -> None:
+        voters = [member.id for member in self._cluster.members if not member.is_learner]
+        if is_removal_credible(voters, claimants):
+            self._removed()
 
     @override
     def activity_changed(self) -> None:
@@ -319,6 +333,11 @@ class PeerTransportActor(NodeActor[PeerTransportMessage], TransportHandler, Peer
         self._replies.query(lambda applier: applier.cluster.to_json(), then)
 
     @override
+    def catch_up(self, then: Callable[[], None]) -> None:
+        del self._reads.next[:-READS_MAX]
+        self._reads.add(then, self._clock.monotonic_s())
+
+    @override
     def promote(self, member: MemberId, then: Callable[[EtcdError | None], None]) -> None:
         if self._membership is None:
             then(NotLeader())
@@ -400,7 +419,7 @@ class PeerTransportActor(NodeActor[PeerTransportMessage], TransportHandler, Peer
             except PeerUnreachable:
                 pass  # the response is None, and the connection has logged the reason
             else:
-                answer = PeerResponse(got.status, got.body)
+                answer = PeerResponse(got.status, got.body, got.headers.get("x-etcd-cluster-id", ""))
         asked.reply_to.tell(Reply(asked.token, answer))
 
     def _handle_http(self, request: HttpRequest, responder: HttpResponder) -> None:

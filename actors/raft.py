@@ -10,7 +10,8 @@ import math
 from enum import Enum
 from typing import TYPE_CHECKING, final
 
-from actcd.actors.messages.apply import ApplyEntries, InstallSnapshot
+from actcd.actors.history_check import HistoryCheck
+from actcd.actors.messages.apply import ApplyEntries, InstallSnapshot, LocalQuery
 from actcd.actors.messages.common import Tick
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.peer_transport import Send
@@ -35,13 +36,15 @@ from actcd.actors.messages.raft import (
     TransferLeader,
     Unreachable,
 )
-from actcd.actors.messages.serve import ProposalsDropped, ReadIndexResult
+from actcd.actors.messages.serve import ProposalsDropped, ReadIndexResult, Reply
 from actcd.actors.messages.wal import Append, ObserveStalls, SaveSnapshot
+from actcd.actors.pending_replies import PendingReplies
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
 from actcd.core.errors import EtcdError, NoSpace, ProposalDropped
+from actcd.core.membership.lost_data import rolled_back
 from actcd.core.metrics import Sample
-from actcd.core.raft.events import ConfChanged
+from actcd.core.raft.events import CommitBeyondLog, ConfChanged
 from actcd.core.raft.messages import ConfState, MessageType
 from actcd.core.raft.role import ProposeResult, Role
 from actcd.core.raft.tracker import ProgressState
@@ -95,11 +98,12 @@ TICK_S = 0.1
 
 
 @final
-class RaftActor(NodeActor[RaftMessage | _Drain]):
+class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
     """Runs the raft core.
 
     Owns: the core with the log in memory; proposals that wait for a leader; pending ReadIndex rounds; observers of the
-    leader. Tells: WalActor, ApplyActor, the senders of requests. Fails when: the core detects an inconsistency.
+    leader. Tells: WalActor, ApplyActor, the senders of requests. Fails when: the core detects an inconsistency,
+    or this member or its peers have lost data (DataLost).
     """
 
     def __init__(
@@ -107,16 +111,19 @@ class RaftActor(NodeActor[RaftMessage | _Drain]):
         dispatcher: Dispatcher,
         node: RaftNode,
         wal: Address[WalMessage],
-        apply: Address[ApplyEntries | InstallSnapshot],
+        apply: Address[ApplyEntries | InstallSnapshot | LocalQuery],
         catch_up_entries: int,
         first_read_context: int,
         logger: structlog.stdlib.BoundLogger,
         tick_s: float = TICK_S,
         held_s_max: float = HELD_S_MAX,
+        cluster_id: int = 0,
+        is_new: bool = False,
     ) -> None:
         """*first_read_context* is random, so that a response from before a restart cannot match a new read.
 
         *tick_s* is the expected interval between ticks. A proposal waits up to *held_s_max* for a leader.
+        With a *cluster_id*, peers have to pass the HistoryCheck; *is_new* means that there is only a founding log.
         """
         super().__init__(dispatcher)
         self._node = node
@@ -134,6 +141,10 @@ class RaftActor(NodeActor[RaftMessage | _Drain]):
         self._reads: dict[int, ReadIndex] = {}
         self._read_context = first_read_context
         self._transport: Address[Send] | None = None
+        self._cluster_id = cluster_id
+        self._is_new = is_new
+        self._replies = PendingReplies(self.actor_ref, apply)
+        self._history: HistoryCheck | None = None
         self._taken: list[AnyDelivery] = []
         self._observers: list[Address[SoftState]] = []
         self._last_leader = MemberId(0)
@@ -154,7 +165,7 @@ class RaftActor(NodeActor[RaftMessage | _Drain]):
         self._schedule_drain()
 
     @override
-    def handle(self, message: RaftMessage | _Drain) -> None:
+    def handle(self, message: RaftMessage | Reply | _Drain) -> None:
         match message:
             case Propose():
                 if not self._gather(message):
@@ -164,9 +175,13 @@ class RaftActor(NodeActor[RaftMessage | _Drain]):
                 self._drain()
                 return
             case Step():
-                step = self._node.step
-                for stepped in message.messages:
-                    step(stepped)
+                history = self._history
+                if history is not None and history.is_active:
+                    history.step(message.messages)
+                else:
+                    step = self._node.step
+                    for stepped in message.messages:
+                        step(stepped)
                 if message.after is not None:
                     self._taken.append(message.after)
             case Stable():
@@ -185,6 +200,10 @@ class RaftActor(NodeActor[RaftMessage | _Drain]):
                 if self._held:
                     self._refuse_overdue()
                 self._node.tick()
+                if self._history is not None:
+                    self._history.tick()
+            case Reply():
+                self._replies.take(message.token, message.outcome)
             case ProposeConfChange():
                 if not self._node.propose_conf_change(message.data).accepted:
                     message.refuse_to.tell(ProposalsDropped((message.request_id,), ProposalDropped()))
@@ -208,6 +227,16 @@ class RaftActor(NodeActor[RaftMessage | _Drain]):
                         self._node.tick()
             case SetTransport():
                 self._transport = message.transport
+                if self._cluster_id:
+                    self._history = HistoryCheck(
+                        self._node,
+                        self._cluster_id,
+                        message.transport,
+                        self._replies,
+                        self.actor_ref,
+                        self._logger,
+                        is_new=self._is_new,
+                    )
                 return
             case Collect():
                 message.reply_to.tell(Collected(message.round, self._samples()))
@@ -264,7 +293,9 @@ class RaftActor(NodeActor[RaftMessage | _Drain]):
         if led_term is not None and (self._node.role is not Role.LEADER or self._node.term != led_term):
             refuse(message)
             return
-        result = self._node.propose([data for _, data in message.proposals])
+        result = (
+            ProposeResult.NO_LEADER if self._is_new else self._node.propose([data for _, data in message.proposals])
+        )
         if result.accepted:
             return
         count = self._held_count + len(message.proposals)
@@ -326,7 +357,12 @@ class RaftActor(NodeActor[RaftMessage | _Drain]):
             node.campaign()
 
     def _drain(self) -> None:
-        node = self._node
+        node, history = self._node, self._history
+        if history is not None and history.is_active:
+            history.follow_raft()
+            if self._is_new and not history.is_new:
+                self._is_new = False
+                self._release_held()
         if self._gathered and not self._may_gather():
             self._release_gathered()
         while node.has_ready():
@@ -341,6 +377,8 @@ class RaftActor(NodeActor[RaftMessage | _Drain]):
         if ready.events:
             for event in ready.events:
                 self._log_event(event)
+                if isinstance(event, CommitBeyondLog):
+                    raise rolled_back(node.id, event.commit_index, event.last_index)
             if any(isinstance(event, ConfChanged) for event in ready.events):
                 self._update_wal()
         self._notice_role()
@@ -410,10 +448,13 @@ class RaftActor(NodeActor[RaftMessage | _Drain]):
         for observer in self._observers:
             observer.tell(role)
         if role.leader and self._held:
-            held, self._held = self._held, []
-            self._held_count = self._held_bytes = 0
-            for _, message in held:
-                self._propose(message)
+            self._release_held()
+
+    def _release_held(self) -> None:
+        held, self._held = self._held, []
+        self._held_count = self._held_bytes = 0
+        for _, message in held:
+            self._propose(message)
 
 
 def only_last_acknowledgement(messages: Sequence[Message]) -> Sequence[Message]:

@@ -257,7 +257,8 @@ def launch(
         if is_new:
             config = discover_by_token(config, StopToken(given_up), logger)
         files = PosixFileSystem() if durable else UnsyncedFileSystem()
-        env = BootstrapEnv(files, partial(open_leveldb, durable=durable), Random(), found=found)
+        fetch = partial(fetch_remote_cluster, tls=transport.dialling, local_address=local_address(config))
+        env = BootstrapEnv(files, partial(open_leveldb, durable=durable), Random(), found=found, fetch_cluster=fetch)
         booted = bootstrap_storage(config, directory, env if injector is None else injector.bootstrap_env(env), logger)
         resources.callback(booted.applier.close)
         log_bootstrap_result(booted, logger)

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.actors.checking.hashes import HASH_TIMEOUT_S
 from actcd.core.alarms.corruption import compare
+from actcd.core.membership.lost_data import RECOVERING
 
 if TYPE_CHECKING:
     from concurrent.futures import Future
@@ -112,8 +113,9 @@ class InitialCheck:
             reasons = "; ".join(f"{member:x}: {reason}" for member, reason in found.alarms)
             self._may_serve.set_exception(
                 CorruptionError(
-                    f"{self._local:x} found data inconsistency with peers ({reasons}). If this member is the corrupt "
-                    "one, remove it from the cluster, and add it again with an empty data directory"
+                    f"{self._local:x} found data inconsistency with peers ({reasons}). If the other members "
+                    f"were emptied or restored, they are younger than this one. {RECOVERING}. Only if they have the "
+                    "right data, remove this member from the cluster, and add it again with an empty data directory"
                 )
             )
             return

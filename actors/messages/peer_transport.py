@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate
+from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Tick
 from actcd.actors.messages.metrics import Collect
-from actcd.actors.messages.serve import Drain, KeepAliveResults, Reply, StartServing
+from actcd.actors.messages.serve import Drain, KeepAliveResults, ReadIndexResult, Reply, StartServing
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -54,6 +54,8 @@ class PeerResponse(NamedTuple):
 
     status: int
     body: bytes
+    cluster_id: str = ""
+    """In hexadecimal, if the response names one."""
 
 
 class SetPromotionHandler(NamedTuple):
@@ -76,6 +78,8 @@ PeerTransportMessage = (
     | PeerRequest
     | MembershipUpdate
     | Reply
+    | ReadIndexResult
+    | Tick
     | KeepAliveResults
     | SetPromotionHandler
     | Collect

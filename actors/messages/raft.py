@@ -10,7 +10,7 @@ from actcd.actors.messages.metrics import Collect
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from actcd.actors.messages.peer_transport import Send
+    from actcd.actors.messages.peer_transport import PeerRequest, Send
     from actcd.actors.messages.serve import ProposalsDropped, ReadIndexResult
     from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.raft.messages import ConfChange, ConfChangeV2, Message
@@ -77,7 +77,7 @@ class SnapshotInstalled(NamedTuple):
 class SetTransport(NamedTuple):
     """Send messages to other members through *transport*."""
 
-    transport: Address[Send]
+    transport: Address[Send | PeerRequest]
 
 
 class AdvanceTicks(NamedTuple):

@@ -13,12 +13,13 @@ from actcd.core.errors import EtcdError
 from actcd.core.membership.change import add_member_change, promote_member_change, remove_member_change
 from actcd.core.membership.cluster import Cluster
 from actcd.core.membership.member import MalformedMember, Member
+from actcd.core.membership.strict_reconfig import quorum
 from actcd.core.raft.confchange import InvalidConfChangeError, apply_change, members, simplified
 from actcd.core.raft.messages import ConfChange, ConfChangeV2, ConfState, Entry, EntryType, HardState
 from actcd.core.types import Index, MemberId, Term
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Collection, Sequence
 
 
 class ForceNewClusterError(Exception):
@@ -118,3 +119,11 @@ def _joining(conf_state: ConfState, local: MemberId, peer_urls: tuple[str, ...])
 
 def _leaving(conf_state: ConfState, local: MemberId) -> tuple[ConfChange, ...]:
     return tuple(remove_member_change(member) for member in members(conf_state) if member != local)
+
+
+def is_removal_credible(voters: Collection[MemberId], claimants: Collection[MemberId]) -> bool:
+    """Return whether a member may stop because *claimants* say that it was removed.
+
+    A forced member says so of all others. They believe it only if the remaining *voters* cannot form a majority.
+    """
+    return len(set(voters) - set(claimants)) < quorum(len(voters))

@@ -49,7 +49,7 @@ class Replication:
         """Return whether a quorum was active since the last call."""
         active = {member: progress.active or member == self._node.id for member, progress in self.progress.items()}
         for progress in self.progress.values():
-            progress.active = False
+            progress.was_active, progress.active = progress.active, False
         return quorum.vote_result(self._node.conf_state, active) is quorum.VoteResult.WON
 
     def flush(self, heartbeat_context: bytes) -> None:

@@ -24,11 +24,21 @@ class Progress:
     """The replication state of one member.
 
     *match*: the last index that is known to match. *next*: the next index to send. *paused*: wait for a response before
-    sending more. *active*: the member has responded since the last quorum check. *commit_sent*: the highest commit
-    index that was sent to it.
+    sending more. *active*: the member has responded since the last quorum check; *was_active*: in the period
+    before that. *commit_sent*: the highest commit index that was sent to it.
     """
 
-    __slots__ = ("active", "commit_sent", "in_flight", "match", "next", "paused", "snapshot_index", "state")
+    __slots__ = (
+        "active",
+        "commit_sent",
+        "in_flight",
+        "match",
+        "next",
+        "paused",
+        "snapshot_index",
+        "state",
+        "was_active",
+    )
 
     def __init__(self, next_index: int, match: int = 0, *, active: bool = False) -> None:
         self.state = ProgressState.PROBE
@@ -36,6 +46,7 @@ class Progress:
         self.next = Index(next_index)
         self.paused = False
         self.active = active
+        self.was_active = False
         self.snapshot_index = Index(0)
         self.commit_sent = Index(0)
         self.in_flight: deque[Index] = deque()

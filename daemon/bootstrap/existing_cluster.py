@@ -1,4 +1,4 @@
-"""Queries the members of an existing cluster before this member has any data.
+"""Queries the members of an existing cluster before this member has any data, or forces a new cluster.
 
 A member that joins takes its id from the cluster.  A member of a new cluster makes sure that it has not run before.
 Runs once, in the main thread, before any actor starts.  Behaviour: etcd's bootstrap of a new or an existing cluster.
@@ -10,10 +10,12 @@ import asyncio
 import http
 import json
 from concurrent.futures import ThreadPoolExecutor
+from itertools import compress
 from typing import TYPE_CHECKING, NamedTuple
 from urllib.parse import urlsplit
 
 from actcd.core.membership.member import MalformedMember, Member, member_from_fields
+from actcd.core.membership.strict_reconfig import quorum
 from actcd.core.membership.version import MalformedVersion, Version
 from actcd.core.version import MIN_CLUSTER_VERSION, SERVER_VERSION
 from actcd.net.rafthttp.client import PeerClient, PeerUnreachable
@@ -194,6 +196,31 @@ def expect_new(own: Member, found: RemoteCluster | None) -> None:
     for member in found.members:
         if member.id == own.id:
             _expect_never_started(member)
+
+
+def expect_no_majority(
+    cluster_id: int, own: Member, voters: Sequence[Member], fetch: Callable[[Sequence[str]], RemoteCluster | None]
+) -> None:
+    """Raise JoinError if a majority of the *voters* runs without *own*, which is about to force a new cluster.
+
+    A copy of a member's data at another address may be forced: the others never hear of it.
+    """
+    others = [member for member in voters if member.id != own.id]
+    if len(others) < quorum(len(voters)):
+        return
+
+    def runs_with_own(member: Member) -> bool:
+        found = fetch(member.peer_urls)
+        listed = found.members if found is not None and found.id == cluster_id else ()
+        return any(each.id == own.id and set(each.peer_urls) & set(own.peer_urls) for each in listed)
+
+    with ThreadPoolExecutor(len(others)) as threads:
+        running = list(compress(others, threads.map(runs_with_own, others)))
+    if len(running) >= quorum(len(voters)):
+        raise JoinError(
+            f"cannot force a new cluster: a majority of this one is running ({_shown(running)}), and may have newer "
+            "data. Start without --force-new-cluster; to abandon their data, stop them first"
+        )
 
 
 def _expect_never_started(member: Member) -> None:

@@ -33,7 +33,7 @@ from actcd.core.raft.messages import NO_NODE, ConfChange, ConfChangeType, ConfSt
 from actcd.core.raft.node import RaftConfig, RaftNode
 from actcd.core.types import Index, MemberId, Term
 from actcd.core.version import RELEASES
-from actcd.daemon.bootstrap.existing_cluster import expect_new, match_member_id
+from actcd.daemon.bootstrap.existing_cluster import expect_new, expect_no_majority, match_member_id
 from actcd.daemon.process.system import resolve
 from actcd.storage.ballast import BallastFile
 from actcd.storage.bbolt.pages import BoltError
@@ -83,6 +83,8 @@ class BootstrapEnv(NamedTuple):
     segment_size_bytes: int = SEGMENT_SIZE_BYTES
     found: RemoteCluster | None = None
     """The cluster that other members described; None if none was asked or none responded."""
+    fetch_cluster: Callable[[Sequence[str]], RemoteCluster | None] = lambda _urls: None
+    """Asks the member at these peer URLs for its cluster."""
 
 
 class BootstrappedServer(NamedTuple):
@@ -199,6 +201,8 @@ def _stand_up(
     applier.allocated_bytes = store.backend.size_bytes()
     _check_cluster(applier.cluster, RELEASES[config.own.emulated_version])
     if restarted and config.unsafe.force_new_cluster:
+        own = Member(metadata.node_id, tuple(str(url) for url in config.clustering.initial_advertise_peer_urls))
+        expect_no_majority(metadata.cluster_id, own, applier.cluster.voters, env.fetch_cluster)
         recovered = _forced(config, recovered, applier, logger)
     raft = RaftNode(
         RaftConfig(member_id=MemberId(metadata.node_id), election_ticks=ticks, pre_vote=config.clustering.pre_vote),

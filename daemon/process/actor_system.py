@@ -19,6 +19,7 @@ from actcd.actors.runtime.actor import NodeActor, StartupProbe
 from actcd.actors.runtime.actor_report import ActorReport, report_actors
 from actcd.actors.runtime.loop_dispatcher import LoopDispatcher
 from actcd.actors.runtime.thread_dispatcher import ThreadDispatcher
+from actcd.core.membership.lost_data import DataLost
 from actcd.core.metrics import Sample
 from actcd.daemon.process.system import SYSTEM_CLOCK
 
@@ -183,12 +184,15 @@ class ThreadActorSystem:
         if self._crash is None:
             return
         actor, error = self._crash
-        self._logger.critical(
-            "an actor crashed; the process ends, and recovers from disk when it is started again",
-            actor=actor,
-            error=repr(error),
-            stacktrace="".join(traceback.format_exception(error)),
-        )
+        if isinstance(error, DataLost):
+            self._logger.critical("this member stops, because it or its peers have lost data", error=str(error))
+        else:
+            self._logger.critical(
+                "an actor crashed; the process ends, and recovers from disk when it is started again",
+                actor=actor,
+                error=repr(error),
+                stacktrace="".join(traceback.format_exception(error)),
+            )
         self._leave(EXIT_CRASHED)
 
     def _probe(self, ref: pykka.ActorRef[Any]) -> None:

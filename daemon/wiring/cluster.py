@@ -20,6 +20,7 @@ from actcd.config.compaction import parse_auto_compaction
 from actcd.config.feature_gates import is_on
 from actcd.core.lease.lessor import Lessor
 from actcd.core.mvcc.auto_compaction import PeriodicSchedule, RevisionSchedule
+from actcd.core.raft.bootstrap import BOOTSTRAP_TERM
 from actcd.core.version import MIN_CLUSTER_VERSION, RELEASES
 from actcd.daemon.listeners.engines import GRPC_OVERHEAD_BYTES, make_peer_engine
 from actcd.daemon.listeners.peer_dialer import peer_client
@@ -106,6 +107,8 @@ def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
         env.log_of("raft"),
         tick_s=config.member.heartbeat_interval_ms / 1000.0,
         held_s_max=wiring.request_timeout_s,
+        cluster_id=booted.metadata.cluster_id,
+        is_new=booted.raft.log.last_term <= BOOTSTRAP_TERM and len(booted.known) != 1,  # nobody knows a sole founder
     )
     watch = wiring.spawn(
         WatchActor,

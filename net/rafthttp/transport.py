@@ -45,8 +45,8 @@ class TransportHandler(Protocol):
     def unreachable(self, member: MemberId) -> None:
         """Handle the loss of a message to *member*."""
 
-    def report_removal(self) -> None:
-        """Handle a peer's statement that this member was removed from the cluster."""
+    def report_removal(self, claimants: Collection[MemberId]) -> None:
+        """Handle that one more peer says that this member was removed from the cluster.  *claimants* are all so far."""
 
     def activity_changed(self) -> None:
         """Handle a peer's change between active and inactive."""
@@ -86,7 +86,7 @@ class RaftTransport:
         self._peers: dict[MemberId, Peer] = {}
         self._unknown: dict[MemberId, Peer] = {}
         self._removed: frozenset[MemberId] = frozenset()
-        self._removal_reported = False
+        self._claimants: set[MemberId] = set()
         self._refused: set[tuple[str, str]] = set()
 
     # -- members -------------------------------------------------------------------------------------------------------
@@ -148,14 +148,15 @@ class RaftTransport:
         self._listener.unreachable(member)
 
     def report_removal(self, member: MemberId) -> None:
-        """Report, once, that *member* says that this member was removed from the cluster."""
-        if not self._removal_reported:
-            self._removal_reported = True
+        """Report that *member* says that this member was removed from the cluster, once until it connects again."""
+        if member not in self._claimants:
+            self._claimants.add(member)
             self.log.warning("a peer says that this member was removed", peer_id=f"{member:x}")
-            self._listener.report_removal()
+            self._listener.report_removal(frozenset(self._claimants))
 
     def activity_changed(self) -> None:
         """Report that a peer became active or inactive."""
+        self._claimants -= {member for member, peer in self._peers.items() if peer.active_since_s is not None}
         self._listener.activity_changed()
 
     def measured(self, member: MemberId, round_trip_s: float) -> None:

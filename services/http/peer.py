@@ -18,7 +18,15 @@ from actcd.core.mvcc.varint import field
 from actcd.core.types import LeaseId, MemberId
 from actcd.proto.lease_pb2 import LeaseInternalRequest
 from actcd.proto.rpc_pb2 import LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveResponse
-from actcd.services.http.peer_requests import HASH_PATH, PROMOTE_PATH, RENEW_PATH, TIMES_PATH, promote_refusal
+from actcd.services.http.peer_requests import (
+    CONFIRMED_MEMBERS_PATH,
+    HASH_PATH,
+    MEMBERS_PATH,
+    PROMOTE_PATH,
+    RENEW_PATH,
+    TIMES_PATH,
+    promote_refusal,
+)
 from actcd.services.http.status import JSON, NO_SNIFF, PLAIN, version_body
 from actcd.services.lease_lists import INLINE_ITEMS_MAX, encode_keys
 
@@ -67,6 +75,9 @@ class PeerNode(Protocol):
     def members_json(self, then: Callable[[bytes], None]) -> None:
         """Call *then* with the members as JSON."""
 
+    def catch_up(self, then: Callable[[], None]) -> None:
+        """Call *then* when this member has applied all that is committed now, as for a linearizable read."""
+
     def promote(self, member: MemberId, then: Callable[[EtcdError | None], None]) -> None:
         """Promote the learner *member* to a voter; only the leader can."""
 
@@ -94,7 +105,8 @@ class PeerHandler:
         self._cluster_id = ("x-etcd-cluster-id", f"{node.cluster_id:x}")
         self._pages: dict[str, tuple[str, Page]] = {
             "/version": ("GET", self._version),
-            "/members": ("GET", self._members),
+            MEMBERS_PATH: ("GET", self._members),
+            CONFIRMED_MEMBERS_PATH: ("GET", self._confirmed_members),
             HASH_PATH: ("GET", self._hash_kv),
             "/downgrade/enabled": ("GET", self._downgrade_enabled),
             RENEW_PATH: ("POST", self._renew),
@@ -119,6 +131,9 @@ class PeerHandler:
 
     def _members(self, _request: HttpRequest, responder: HttpResponder) -> None:
         self._node.members_json(lambda body: responder.reply(200, [JSON, self._cluster_id], body))
+
+    def _confirmed_members(self, request: HttpRequest, responder: HttpResponder) -> None:
+        self._node.catch_up(partial(self._members, request, responder))
 
     def _downgrade_enabled(self, _request: HttpRequest, responder: HttpResponder) -> None:
         enabled = b"true" if self._node.is_downgrading else b"false"

@@ -37,6 +37,9 @@ if TYPE_CHECKING:
 PROMOTE_PATH = "/members/promote/"
 RENEW_PATH = "/leases"
 TIMES_PATH = "/leases/internal"
+MEMBERS_PATH = "/members"
+CONFIRMED_MEMBERS_PATH = "/actcd/members"
+"""The same after a linearizable read. etcd does not have it."""
 HASH_PATH = "/members/hashkv"
 
 _MEMBERS_TAG = b"\x12"

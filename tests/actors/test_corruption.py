@@ -24,6 +24,8 @@ from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse
 from actcd.actors.messages.raft import Propose, ReadIndex, SoftState
 from actcd.actors.messages.serve import ReadIndexResult, Reply
 from actcd.actors.messages.worker import Work
+from actcd.core.alarms.alarm_store import Alarm
+from actcd.core.membership.cluster import Cluster
 from actcd.core.membership.member import Member
 from actcd.core.mvcc.hashing import HashKv, hash_kv
 from actcd.core.mvcc.key_encoding import CURRENT
@@ -403,3 +405,15 @@ def test_a_member_checks_its_own_data_periodically() -> None:
     idle = Member1()
     idle.pass_time(10 * OWN_S)
     assert idle.dispatcher.logged("corruption check passed") == []
+
+
+def test_only_the_corrupt_alarm_of_a_removed_member_is_disarmed() -> None:
+    member = Member1()
+    member.applier.cluster = Cluster(CLUSTER.members[:2], [C])
+    for holder, alarm in ((B, Alarm.CORRUPT), (C, Alarm.CORRUPT), (C, Alarm.NOSPACE), (0, Alarm.CORRUPT)):
+        member.applier.alarms.activate(holder, alarm)
+    member.tell(CLUSTER._replace(removed=(C,)), FOLLOWS)
+    for _ in range(2):  # the first proposal is lost
+        member.pass_time(2.0)
+    proposed = [InternalRaftRequest.FromString(each.proposals[0][1]).alarm for each in member.raft.of(Propose)]
+    assert proposed == [AlarmRequest(action=AlarmRequest.DEACTIVATE, memberID=C, alarm=AlarmType.CORRUPT)] * 2

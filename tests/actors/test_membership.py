@@ -31,6 +31,7 @@ from actcd.core.membership.change import add_member_change, remove_member_change
 from actcd.core.membership.cluster import Cluster
 from actcd.core.membership.downgrade import Downgrade
 from actcd.core.membership.member import Member
+from actcd.core.raft.tracker import Progress
 from actcd.core.request_id import RequestIds
 from actcd.core.types import MemberId, Term
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
@@ -73,7 +74,7 @@ class FakeNode:
     """The part of a raft node that MembershipActor queries. The learner has this many of ten entries."""
 
     def __init__(self, learner_match: int) -> None:
-        match = type("Progress", (), {"match": learner_match})()
+        match = Progress(11, learner_match, active=True)
         self.progress: Mapping[MemberId, Any] = {LEARNER: match}
         self.conf_state = type("ConfState", (), {"learners": (LEARNER,)})()
         self.log = type("Log", (), {"last": 10})()
@@ -196,6 +197,7 @@ def test_a_dropped_proposal_is_checked_again() -> None:
 def test_the_leader_promotes_a_learner_that_has_caught_up() -> None:
     """The quorum will depend on it immediately."""
     membership = Membership(learner_match=9)
+    membership.tell(PeerActivityUpdate({LEARNER: 0.0}))
     membership.tell(PromoteMember(1, LEARNER, membership.asker))
     assert len(membership.proposals()) == 1
 
@@ -203,9 +205,18 @@ def test_the_leader_promotes_a_learner_that_has_caught_up() -> None:
 def test_the_leader_does_not_promote_a_learner_that_lags() -> None:
     """Otherwise the cluster might stand still until the learner has caught up."""
     membership = Membership(learner_match=8)
+    membership.tell(PeerActivityUpdate({LEARNER: 0.0}))
     membership.tell(PromoteMember(1, LEARNER, membership.asker))
     assert [type(outcome) for outcome in membership.outcomes()] == [LearnerNotReady]
     assert membership.proposals() == []
+
+
+@pytest.mark.parametrize(("connected", "responds"), [({}, True), ({LEARNER: 0.0}, False)])
+def test_the_leader_does_not_promote_a_learner_that_is_gone_or_silent(connected, responds) -> None:
+    membership = Membership()
+    membership.node.progress[LEARNER].active = responds
+    membership.tell(PeerActivityUpdate(connected), PromoteMember(1, LEARNER, membership.asker))
+    assert [type(outcome) for outcome in membership.outcomes()] == [LearnerNotReady]
 
 
 def test_a_follower_asks_the_leader_to_promote() -> None:

@@ -86,7 +86,6 @@ def test_malformed_messages_are_rejected_and_logged(cluster: Cluster) -> None:
     assert ask(victim, "POST", "/raft", headers, encode_message(refused, EntryEncoder()))[0] == 400
     for message in (
         Message(MessageType.APPEND, to, of, term, term, Index(before.raftIndex), gap, Index(1 << 50)),
-        Message(MessageType.HEARTBEAT, to, of, term, commit=Index(1 << 50)),
         Message(MessageType.HEARTBEAT_RESPONSE, to, of, term, context=b"x"),
         Message(MessageType.APPEND_RESPONSE, to, of, term, index=Index(1 << 50)),
         Message(MessageType.READ_INDEX_RESPONSE, to, of, term, index=Index(1 << 50)),

@@ -7,12 +7,13 @@ from typing import TYPE_CHECKING, Any
 
 from actcd.actors.messages.apply import LocalQuery, ObserveCluster
 from actcd.actors.messages.common import MembershipUpdate
-from actcd.actors.messages.lease import KeepAlive, TimeToLive
+from actcd.actors.messages.lease import AppliedIndex, KeepAlive, TimeToLive
 from actcd.actors.messages.membership import PromoteMember
 from actcd.actors.messages.peer_transport import PeerResponse, SetPeerClient
-from actcd.actors.messages.serve import KeepAliveResults, Reply
+from actcd.actors.messages.serve import KeepAliveResults, ReadIndexResult, Reply
 from actcd.actors.messages.worker import Work
 from actcd.actors.peer_transport import hash_at_revision
+from actcd.actors.read_index import ReadIndexQueue
 from actcd.core.errors import EtcdError, NotLeader
 from actcd.net.rpc import HttpRequest
 from actcd.services.http.peer import PeerHandler
@@ -41,9 +42,9 @@ class Responder:
         self.done = False
         self._answered = answered
 
-    def reply(self, status: int, _headers: Sequence[tuple[str, str]], body: bytes) -> None:
+    def reply(self, status: int, headers: Sequence[tuple[str, str]], body: bytes) -> None:
         self.done = True
-        self._answered(PeerResponse(status, body))
+        self._answered(PeerResponse(status, body, dict(headers).get("x-etcd-cluster-id", "")))
 
     def follow(self, on_drained: Callable[[], None], on_closed: Callable[[], None]) -> None:
         """Do nothing: all data is sent immediately, and the caller stays."""
@@ -76,6 +77,8 @@ class SimPages:
         self._checker: Address[Work] = given["checker"]
         self._answers: dict[int, Callable[..., None]] = {}
         self._last_token = 0
+        self._clock = given["clock"]
+        self._reads = ReadIndexQueue(given["raft"], self, self._apply)
         self._pages = PeerHandler(self)
         self._lease.tell(SetPeerClient(peers, given["timeout_s"]))
         self._apply.tell(ObserveCluster(self))
@@ -93,6 +96,11 @@ class SimPages:
             case KeepAliveResults():
                 for token, ttl_s in message.answers:
                     self._answers.pop(token)(ttl_s)
+            case ReadIndexResult():
+                self._reads.confirm(message, self._clock.monotonic_s())
+            case AppliedIndex():
+                for then in self._reads.take_applied(message.index):
+                    then()
             case MembershipUpdate():
                 self._peers.follow(message)
             case _:
@@ -112,6 +120,10 @@ class SimPages:
 
     def members_json(self, then: Callable[[bytes], None]) -> None:
         self._inspect(then, lambda applier: applier.cluster.to_json())
+
+    def catch_up(self, then: Callable[[], None]) -> None:
+        self._reads.add(then, self._clock.monotonic_s())
+        self._reads.tick(self._clock.monotonic_s())
 
     def promote(self, member: MemberId, then: Callable[[EtcdError | None], None]) -> None:
         if self.judge is None:

@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING
+
+import pytest
 
 from actcd.core.raft.role import Role
+from actcd.testing.history.revisions import Failure
 from tests.sim.cluster import Cluster
+from tests.sim.member import SimMember
 from tests.sim.schedule import Trace
 from tests.sim.settings import from_seed
-
-if TYPE_CHECKING:
-    import pytest
-
-    from tests.sim.member import SimMember
 
 PATIENCE_S = 60.0
 
@@ -78,3 +76,22 @@ def test_a_member_without_its_disk_is_replaced(monkeypatch: pytest.MonkeyPatch) 
     )
     assert operator.changed
     assert all(member.running for member in cluster.members)
+
+
+def test_an_emptied_member_that_starts_first_stops_before_it_votes(monkeypatch: pytest.MonkeyPatch) -> None:
+    """With its vote, the member that was down would lead without committed entries, which the checks would report."""
+    cluster = cluster_of(monkeypatch, Trace(0))
+    schedule = cluster.schedule
+    follower_of(cluster)
+    schedule.run_until(schedule.now_s + 2.0)
+    away = follower_of(cluster)
+    away.end(power=False)
+    schedule.run_until(schedule.now_s + 1.0)
+    lost, kept = (member for member in cluster.members if member is not away)
+    for member in (lost, kept):
+        member.end(power=False)
+    emptied = cluster.members[cluster.members.index(lost)] = SimMember(lost.number, cluster)
+    assert emptied.start()
+    assert away.start()
+    with pytest.raises(Failure, match=f"of {emptied.name} crashed: DataLost.*knows it from an earlier start"):
+        schedule.run_until(schedule.now_s + PATIENCE_S)

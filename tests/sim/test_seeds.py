@@ -23,14 +23,14 @@ PLANTED_SEEDS_MAX = 50
 yet that another one was elected."""
 CAUGHT_BY = {
     "acknowledge-before-sync": 1,
-    "cache-is-durable": 29,
+    "cache-is-durable": 5,
     "checkpoint-before-commit": 9,
-    "entries-behind-snapshot": 8,
+    "entries-behind-snapshot": 4,
     "hang-at-second-snapshot": 11,
-    "header-of-the-newest": 1,
+    "header-of-the-newest": 3,
     "keep-received-snapshots": 1,
     "live-keys-last": 21,
-    "read-without-quorum": 11,
+    "read-without-quorum": 1,
     "refuse-nothing": 2,
     "revive-deleted-keys": 5,
 }

@@ -20,7 +20,12 @@ from tests.fakes import FakeClock
 
 @pytest.mark.parametrize(
     ("actor", "expected"),
-    [(ServeActor, {Tick, Collect}), (PublishActor, {Tick}), (PeerTransportActor, {Collect}), (WorkerActor, set())],
+    [
+        (ServeActor, {Tick, Collect}),
+        (PublishActor, {Tick}),
+        (PeerTransportActor, {Tick, Collect}),
+        (WorkerActor, set()),
+    ],
 )
 def test_declared_message_types(actor: object, expected: set[type]) -> None:
     """An actor without ticks would never time out, which would go unnoticed until something hangs."""
