@@ -1,8 +1,8 @@
 """The log, with lines in etcd's format, from structlog and the standard library's loggers.
 
-Each line has the keys ``level ts caller msg``, then the fields, as JSON or (for a terminal) separated by tabs.  Fields
-named password, token or value are redacted.  The events are literals at their call sites, and are listed in
-docs/log-events.md.  Logging at a disabled level costs one call of an empty method.
+Each line has the keys ``level ts caller msg``, for warnings and errors ``event``, then the fields, as JSON or (for a
+terminal) separated by tabs.  Fields named password, token or value are redacted.  The messages are literals at their
+call sites, and are listed in docs/log-events.md.  A disabled level costs one call of an empty method.
 """
 
 from __future__ import annotations
@@ -25,6 +25,8 @@ import structlog
 
 from actcd.config.effective import changed_settings
 from actcd.config.rotation import parse_rotation
+from actcd.core.printable import printable, shortened
+from actcd.daemon.logging.event_ids import EVENTS, LIBRARY
 from actcd.daemon.logging.journal import JournalStream
 from actcd.daemon.logging.rotation import RotatingFile
 from actcd.daemon.logging.text_stream import bytes_stream
@@ -39,6 +41,8 @@ if TYPE_CHECKING:
 Fields = Mapping[str, Any]
 
 NEWEST_MAX = 500
+FIELD_LENGTH_MAX = 4000
+"""Longer texts lose their middle: a client chooses some of them."""
 
 _REDACTED = "<redacted>"
 _SECRET_NAMES = ("password", "token", "value", "passwords", "tokens", "values")
@@ -178,6 +182,8 @@ class _Shape:
             "caller": event.pop("_caller", None) or _caller(),
             "msg": str(event.pop("event", "")),
         }
+        if line["level"] not in {"debug", "info"}:
+            line["event"] = EVENTS.get(line["msg"], LIBRARY)
         failure = event.pop("exc_info", None)
         event.pop("stack_info", None)
         for key, value in event.items():
@@ -208,12 +214,12 @@ def _render_json(_logger: object, _method: str, line: Fields) -> str:
 
 def _render_console(_logger: object, _method: str, line: Fields) -> str:
     fields = {key: value for key, value in line.items() if key not in {"level", "ts", "caller", "msg", "stacktrace"}}
-    columns = [line["ts"], line["level"], line["caller"], line["msg"].replace("\n", "\\n")]
+    columns = [line["ts"], line["level"], line["caller"], printable(line["msg"])]
     if isinstance(settings := fields.get("settings"), dict):  # all of them would fill the terminal
         shown = {key: value for key, value in settings.items() if value != _REDACTED}
         fields["settings"] = changed_settings(shown)
     if fields:
-        columns.append(json.dumps(fields, ensure_ascii=False))
+        columns.append(printable(json.dumps(fields, ensure_ascii=False)))
     stacktrace = f"\n{line['stacktrace']}" if "stacktrace" in line else ""
     return "\t".join(columns) + stacktrace + "\n"
 
@@ -239,12 +245,14 @@ def _plain(key: str, value: Any) -> Any:
     if key.lower().endswith(_SECRET_NAMES) and value is not None:
         return _REDACTED
     match value:
-        case None | bool() | int() | str():
+        case None | bool() | int():
             return value
+        case str():
+            return value if key == "stacktrace" else shortened(value, FIELD_LENGTH_MAX)
         case float():
             return value if math.isfinite(value) else str(value)
         case bytes():
-            return value.decode("utf-8", "backslashreplace")
+            return shortened(value.decode("utf-8", "backslashreplace"), FIELD_LENGTH_MAX)
         case BaseException():
             return _describe(value)
         case Mapping():

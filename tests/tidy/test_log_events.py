@@ -4,15 +4,19 @@ from __future__ import annotations
 
 import ast
 import re
+from functools import cache
 from typing import TYPE_CHECKING
 
 from actcd.config.schema import DECLARED
+from actcd.daemon.logging.event_ids import LIBRARY, MESSAGES
 from tests.tidy.test_layers import MAY_IMPORT, ROOT, modules, parsed
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
 DOCUMENT = ROOT / "docs" / "log-events.md"
+FROZEN = ROOT / "tests" / "tidy" / "event_ids.txt"
+"""Every event id that was ever given. Lines are only added."""
 LEVELS = {
     "debug": "debug",
     "info": "info",
@@ -29,6 +33,7 @@ Event = tuple[str, str]
 """Message and level."""
 
 
+@cache
 def logged() -> set[Event]:
     """Return every message in the code, with its level."""
     events = {(each.setting.note, "warn") for each in DECLARED if each.setting.note is not None}
@@ -80,7 +85,9 @@ def _texts(message: ast.expr, tree: ast.Module, place: str) -> Iterator[str]:
 
 def documented() -> list[Event]:
     """Return message and level of every row in the document."""
-    rows = re.findall(r"^\| (.+?) \| (debug|info|warn|error|fatal) \|", DOCUMENT.read_text(), re.MULTILINE)
+    rows = re.findall(
+        r"^\| (.+?) \| (debug|info|warn|error|fatal) (?:`[a-z0-9-]+` )?\|", DOCUMENT.read_text(), re.MULTILINE
+    )
     return [(message, level) for message, level in rows if message not in LEVELS.values()]
 
 
@@ -95,3 +102,24 @@ def test_no_event_is_documented_twice() -> None:
     """Each line has a single description."""
     rows = documented()
     assert sorted(row for row in set(rows) if rows.count(row) > 1) == []
+
+
+def test_every_warning_and_error_has_an_event_id() -> None:
+    serious = {message for message, level in logged() if level not in {"debug", "info"}}
+    assert sorted(serious - set(MESSAGES.values())) == [], (
+        "A new message needs an id in daemon/logging/event_ids.py, in tests/tidy/event_ids.txt, and after its level in "
+        "docs/log-events.md: | warn `the-id` |. A reworded one keeps its id: change its text in event_ids.py"
+    )
+    assert sorted(MESSAGES.values()) == sorted(serious), "event_ids.py has a message twice, or one that is not logged"
+    rows = re.findall(r"^\| (.+?) \| (?:warn|error|fatal) `([a-z0-9-]+)` \|", DOCUMENT.read_text(), re.MULTILINE)
+    assert {event: message for message, event in rows} == MESSAGES, "in the document, write: | warn `the-id` |"
+
+
+def test_event_ids_never_change() -> None:
+    """An alert on an id that was renamed would fall silent."""
+    frozen = FROZEN.read_text().splitlines()
+    assert sorted({*MESSAGES, LIBRARY} - set(frozen)) == [], f"add each new id to {FROZEN.name}"
+    gone = [each for each in frozen if each not in {*MESSAGES, LIBRARY} and not each.endswith(" retired")]
+    assert gone == [], f"keep these ids; if the condition cannot occur any more, append ' retired' in {FROZEN.name}"
+    names = [each.split()[0] for each in frozen]
+    assert len(names) == len(set(names)), "an id is never given again"

@@ -271,3 +271,21 @@ def test_warnings_of_the_configuration_are_logged() -> None:
         ("info", "a", None),
         ("warn", "b", "c"),
     ]
+
+
+def test_warnings_and_errors_have_an_event_id() -> None:
+    stream = io.BytesIO()
+    log = logger_on(stream)
+    log.warning("slow fdatasync", took_s=2)
+    log.critical("cannot start")
+    log.error("a message of a library")
+    assert [line["event"] for line in lines_of(stream)] == ["wal-slow-sync", "start-refused", "library"]
+    assert list(lines_of(stream)[0]) == ["level", "ts", "caller", "msg", "event", "took_s"]
+
+
+def test_a_terminal_gets_no_control_characters_and_no_endless_fields() -> None:
+    stream = Terminal()
+    logger_on(stream).warning("x", user="\x9b2J\N{RIGHT-TO-LEFT OVERRIDE}" + "a" * 100_000)
+    line = stream.getvalue().decode()
+    assert line.replace("\t", "").removesuffix("\n").isprintable()
+    assert len(line) < 5000

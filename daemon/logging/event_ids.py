@@ -1,0 +1,156 @@
+"""The `event` of each warning and error in the log. Operators alert on these ids, so none is ever changed.
+
+A message may be reworded: change it here, at its call, and in docs/log-events.md. tests/tidy/test_log_events.py checks
+all three.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+LIBRARY: Final = "library"
+"""The event of all other messages: those of libraries and of users' extensions."""
+
+MESSAGES: Final = {
+    "actor-crashed": ("an actor crashed; the process ends, and recovers from disk when it is started again"),
+    "apply-slow": "apply request took too long",
+    "archive-clock-changed": "the clock was changed, so recorded times are inexact",
+    "archive-gap": "changes were compacted before they could be archived",
+    "archive-interrupted": "the archive is interrupted",
+    "archive-other-history": "the store's history is not that of the archive",
+    "archive-segment-damaged": "a segment is damaged, so a new base follows",
+    "archive-taken-over": "another writer has taken over the archive",
+    "archive-unwritable": "the archive cannot be written",
+    "audit-calls-missing": "calls are missing in the audit log",
+    "auto-compaction-failed": "failed auto compaction; it is tried again at the next interval",
+    "backup-failed": "a backup failed",
+    "certificate-expired": ("the generated certificate has expired; remove it and its key to generate a new one"),
+    "certificate-generated": "automatically generate certificates",
+    "certificate-not-yet-valid": (
+        "the generated certificate is not valid yet, because the clock was set back; remove it and its key to "
+        "generate a new one"
+    ),
+    "cluster-forced": "forcing restart member",
+    "compiled-modules-unusable": "compiled modules cannot be loaded",
+    "config-allow-list-ignored": (
+        "allowed names and revocation lists have no effect, because no client certificate is required"
+    ),
+    "config-auto-tls-ignored": "a certificate is configured, so none is generated",
+    "config-bbolt-setting": ("tunes etcd's bbolt; LevelDB needs no such setting, so it has no effect"),
+    "config-bcrypt-cost": ("the cost of hashing passwords is not from 4 to 31; the default is used"),
+    "config-checkpoints-not-persisted": (
+        "LeaseCheckpoint without LeaseCheckpointPersist loses checkpoints at a restart"
+    ),
+    "config-clients-without-tls": (
+        "clients are served without TLS on a network address: anyone on the network can read and write"
+    ),
+    "config-compaction-mode": ("mode revision needs a number of revisions; a duration compacts nothing"),
+    "config-default-data-dir": "data-dir was empty, so the default is used",
+    "config-default-name": ("the member has the default name; members of one cluster need different names"),
+    "config-flag-only-key": "ignored a key that only flags and environment variables can set",
+    "config-gateway-certificate": (
+        "the gateway calls the server within the process and shows no certificate, so it has no effect"
+    ),
+    "config-interval-raised": "the interval is raised to the shortest one that is allowed",
+    "config-large-quota": "the quota exceeds what is recommended",
+    "config-large-requests": "the largest request exceeds what is recommended",
+    "config-max-snapshots": ("--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8."),
+    "config-no-fsync": ("a power failure can lose acknowledged writes, and the member may then have to be replaced"),
+    "config-peers-without-tls": (
+        "peers are served without TLS on a network address: anyone on the network can pose as a member"
+    ),
+    "config-repeated-key": (
+        "a key is given twice in the file; the last one counts, but one in lower case before all others"
+    ),
+    "config-retired-name": "a retired name is used",
+    "config-retired-name-ignored": "a retired name is ignored, because its successor is also set",
+    "config-second-document": "only the part of the file before its second --- counts",
+    "config-special-variable": "cannot set special environment variable",
+    "config-token-option": "ignored an unknown option of auth-token",
+    "config-unknown-key": "ignored an unknown key in the file",
+    "config-unknown-variable": "unrecognized environment variable",
+    "config-url-without-tls": ("a URL without TLS does not use the configured certificate and client authentication"),
+    "config-v2-deprecation": (
+        "--v2-deprecation is deprecated and scheduled for removal in v3.8. The default value is enforced, "
+        "ignoring user input."
+    ),
+    "corruption-check-incomplete": ("could not compare this member with another; the comparison will be repeated"),
+    "corruption-found": "corruption was found",
+    "data-dir-mode": "directory does not have the recommended mode",
+    "data-dir-unknown-file": "found invalid file under data directory",
+    "discovery-ignored": ("discovery token is ignored since cluster already initialized; valid logs are found"),
+    "discovery-retrying": "retry connecting to discovery service",
+    "disk-full": "the disk is full; no writes are accepted until there is space",
+    "disk-full-for-log": "the disk is too full for the log",
+    "disk-nearly-full": "the disk is nearly full; only requests that free space are accepted",
+    "disk-recovered": "the disk responds again",
+    "disk-stalled": "the disk does not respond",
+    "extension-abandoned": "an extension did not stop in time and is abandoned",
+    "extension-crashed": "an extension crashed",
+    "extension-renamed": "an extension was renamed",
+    "extension-restarting": "an extension will be restarted",
+    "extension-slow-start": "an extension has not started yet",
+    "failpoints-enabled": "this process has failpoints: every client of their address can end it",
+    "gateway-accept-failed": "cannot accept a connection; trying again",
+    "gateway-ca-ignored": ("trusted-ca-file has no effect without discovery-srv: clients check the members themselves"),
+    "gateway-endpoint-down": "deactivated endpoint",
+    "gateway-endpoint-still-down": "failed to activate endpoint (stay inactive for another interval)",
+    "gateway-endpoints-invalid": "failed to validate discovered endpoints",
+    "gateway-listener-failed": "the gateway's listener failed",
+    "health-status-changed": "grpc service status changed",
+    "join-peer-unreachable": "failed to get cluster response",
+    "member-data-lost": "this member stops, because it or its peers have lost data",
+    "member-removed": (
+        "this member was removed from the cluster and stops; to join again, remove its data directory and add it "
+        "as a new member"
+    ),
+    "open-files-low": "the limit of open files is low, so few clients can connect",
+    "peer-claims-removal": "a peer says that this member was removed",
+    "peer-cluster-id-mismatch": "request sent was ignored by remote peer due to cluster ID mismatch",
+    "peer-inactive": "peer became inactive (message send to peer failed)",
+    "peer-local-address-missing": ("unable to set a member local address due to lack of suitable local addresses"),
+    "peer-message-refused": "refused a message",
+    "peer-request-refused": "refused a request of a peer",
+    "peer-stream-lost": "lost TCP streaming connection with remote peer",
+    "peer-trouble": "trouble with a peer",
+    "peer-unchecked": "ignoring a peer until it returns its list of members",
+    "process-crashed": "crashed",
+    "proxy-crl-ignored": "clients are served without TLS, so --client-crl-file has no effect",
+    "proxy-endpoint-unreachable": "cannot connect to an endpoint",
+    "proxy-leasing-lost": "lost the lease of the leasing keys",
+    "proxy-members-unknown": "no peer has returned the client URLs of the members; retrying",
+    "proxy-ordering-failed": "ordering recovery failed, retrying in 1s",
+    "proxy-registration-expired": "this proxy's lease has expired; registering again",
+    "proxy-registration-failed": "cannot register this proxy; retrying",
+    "proxy-registration-invalid": "ignoring an invalid proxy registration",
+    "proxy-tls-unverified": (
+        "--insecure-skip-tls-verify was given, this grpc proxy process skips authentication of etcd server TLS "
+        "certificates. This option should be enabled only for testing purposes."
+    ),
+    "proxy-v2-replaced": (
+        "etcd's v2 proxy is gone: the gRPC proxy runs in its place, and serves API 3; see actcd grpc-proxy --help"
+    ),
+    "proxy-watch-failed": "cannot watch the other proxies; retrying",
+    "request-slow": "request stats",
+    "requests-slow": "more slow requests",
+    "snapshot-export-failed": "failed to send database snapshot to client",
+    "snapshot-rejected": "rejected a snapshot",
+    "snapshot-send-failed": "could not send a snapshot",
+    "start-refused": "cannot start",
+    "store-rebuilding": "rebuilding the derived data of the store from its records",
+    "store-rows-revived": "removed deleted rows that had reappeared in LevelDB",
+    "store-view-old": ("an old view of the store is still in use, and prevents its space from being freed"),
+    "systemd-ready-failed": "failed to notify systemd for readiness",
+    "systemd-stop-failed": "failed to notify systemd of the stop",
+    "tls-client-rejected": "rejected connection on client endpoint",
+    "tls-peer-rejected": "rejected connection on peer endpoint",
+    "tls-reload-failed": "could not reload TLS files; the previous ones stay in use",
+    "token-keys-invalid": "the new token keys are invalid; the old ones remain in use",
+    "user-password-empty": "a user has an empty password: anyone who knows the name can log in",
+    "wal-entries-discarded": "discarding uncommitted WAL entries",
+    "wal-kernel-sync-refused": "the kernel rejects syncs; a thread makes them from now on",
+    "wal-slow-sync": "slow fdatasync",
+    "wal-tail-repaired": "repaired the write-ahead log: cut off a torn tail",
+}
+
+EVENTS: Final = {message: event for event, message in MESSAGES.items()}
