@@ -120,8 +120,8 @@ class Interception(FailpointInjector):
             return ClosedStreamHandler()
         return method(stream) if self.recorder is None else self.recorder.open(path, method, stream)
 
-    def _lose(self, send: Send) -> Send:
-        if not self.lost_share:
+    def _lose(self, send: object) -> object:
+        if not self.lost_share or not isinstance(send, Send):
             return send
         # Snapshots are not dropped: they are separate transfers, which raft repeats until they succeed.
         return Send(

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, TypeVar
 
 from actcd.actors.apply import ApplyActor
 from actcd.actors.messages.apply import ApplyEntries
+from actcd.actors.messages.peer_transport import Send
 from actcd.actors.messages.raft import SetTransport
 from actcd.actors.messages.wal import Append, ObserveStalls, SaveSnapshot
 from actcd.actors.raft import RaftActor
@@ -24,7 +25,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
     from pathlib import Path
 
-    from actcd.actors.messages.peer_transport import Send
     from actcd.actors.runtime.actor import Dispatcher, NodeActor
     from actcd.actors.runtime.address import Address
     from actcd.core.mvcc.backend import Backend, Batch
@@ -262,10 +262,11 @@ def intercept_transport(points: Failpoints, message: object) -> object:
     return message
 
 
-def intercept_send(points: Failpoints, send: Send) -> Send:
+def intercept_send(points: Failpoints, send: object) -> object:
     """Pass the failpoint of a leader or of a follower, depending on the messages."""
-    leads = any(message.type in LEADERS_MESSAGES for message in send.messages)
-    points.hit("raftBeforeLeaderSend" if leads else "raftBeforeFollowerSend")
+    if isinstance(send, Send):
+        leads = any(message.type in LEADERS_MESSAGES for message in send.messages)
+        points.hit("raftBeforeLeaderSend" if leads else "raftBeforeFollowerSend")
     return send
 
 
