@@ -1,13 +1,14 @@
 """Generate the Python modules and stubs of proto/*.proto, or check that they are current.
 
 The modules register in a descriptor pool of the package, because another etcd client in the same process may have the
-same messages.
+same messages.  They do not check protobuf's version, because actcd-client works with all from 3.20 on.
 
 ``python tools/genproto.py`` writes the files; ``--check`` exits with 1 if they differ.
 """
 
 from __future__ import annotations
 
+import re
 import sys
 import tempfile
 from pathlib import Path
@@ -21,6 +22,10 @@ OWN_POOL = {
     "from google.protobuf.internal import builder": "from actcd.proto.descriptor_pool import builder",
 }
 """Imports of generated modules, and their replacements."""
+
+VERSION_CHECK = re.compile(
+    r"^from google.protobuf import runtime_version.*?\n|^_runtime_version\..*?^\)\n", re.DOTALL | re.MULTILINE
+)
 
 STUBS = f"protoc-gen-mypy_grpc={Path(sys.executable).with_name('protoc-gen-mypy_grpc')}"
 """Plugin that generates the types of the services' clients."""
@@ -38,7 +43,7 @@ def generate(out: Path) -> None:
         if code != 0:
             sys.exit(f"protoc failed on {source.name}")
     for made in (out / "actcd" / "proto").glob("*_pb2.py"):
-        text = made.read_text()
+        text = VERSION_CHECK.sub("", made.read_text())
         for shared, own in OWN_POOL.items():
             text = text.replace(shared, own)
         made.write_text(text)
