@@ -22,11 +22,16 @@ __all__ = ["AsyncClient", "Client", "Cluster", "ConfigError", "Node", "NodeError
 
 sys.meta_path.insert(0, MovedModules)
 
+if not TYPE_CHECKING:  # type checkers would accept any name
 
-def __getattr__(name: str) -> object:
-    """Import public names on first use: clients do not need the server, and the command does not need embedding."""
-    if name in {"AsyncClient", "Client"}:
-        return getattr(import_module("actcd.client"), name)
-    if name in __all__:
-        return getattr(import_module("actcd.daemon.embed"), name)
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    def __getattr__(name: str) -> object:
+        """Import public names on first use: clients do not need the server, and the command does not need embedding."""
+        if name in {"AsyncClient", "Client"}:
+            return getattr(import_module("actcd.client"), name)
+        if name in __all__:
+            from importlib.util import find_spec
+
+            if find_spec("actcd.daemon") is None:
+                raise ImportError(f"{name} needs the package actcd; only actcd-client is installed")
+            return getattr(import_module("actcd.daemon.embed"), name)
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

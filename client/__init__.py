@@ -30,10 +30,11 @@ from actcd.client.errors import (
     Unauthenticated,
     Unavailable,
 )
-from actcd.client.items import Event, Item, Reload
-from actcd.client.members import MemberStatus
+from actcd.client.items import Event, Item, LeaseInfo, PutResult, Reload
+from actcd.client.members import Alarm, Member, MemberStatus, Permission, Snapshot
 
 if TYPE_CHECKING:
+    from actcd.client.aio.admin import AsyncAdmin
     from actcd.client.aio.barrier import AsyncBarrier, AsyncDoubleBarrier
     from actcd.client.aio.cache import AsyncCache
     from actcd.client.aio.client import AsyncClient
@@ -41,8 +42,11 @@ if TYPE_CHECKING:
     from actcd.client.aio.lease import AsyncLease
     from actcd.client.aio.lock import AsyncLock
     from actcd.client.aio.queue import AsyncPriorityQueue, AsyncQueue
+    from actcd.client.aio.ranges import AsyncRange
+    from actcd.client.aio.stream import AsyncStream
     from actcd.client.aio.transaction import AsyncTransaction
     from actcd.client.aio.watch import AsyncWatch
+    from actcd.client.blocking.admin import Admin
     from actcd.client.blocking.barrier import Barrier, DoubleBarrier
     from actcd.client.blocking.cache import Cache
     from actcd.client.blocking.client import Client
@@ -50,11 +54,18 @@ if TYPE_CHECKING:
     from actcd.client.blocking.lease import Lease
     from actcd.client.blocking.lock import Lock
     from actcd.client.blocking.queue import PriorityQueue, Queue
+    from actcd.client.blocking.ranges import Range
+    from actcd.client.blocking.stream import Stream
     from actcd.client.blocking.transaction import Transaction
     from actcd.client.blocking.watch import Watch
-    from actcd.client.operations import Delete, Get, Key, Put, Txn, TxnResult
+    from actcd.client.conditions import Condition, Key
+    from actcd.client.operations import Delete, Get, Put, Txn, TxnResult
+    from actcd.client.settings import CallInfo
 
 __all__ = [
+    "Admin",
+    "Alarm",
+    "AsyncAdmin",
     "AsyncBarrier",
     "AsyncCache",
     "AsyncClient",
@@ -64,13 +75,17 @@ __all__ = [
     "AsyncLock",
     "AsyncPriorityQueue",
     "AsyncQueue",
+    "AsyncRange",
+    "AsyncStream",
     "AsyncTransaction",
     "AsyncWatch",
     "Barrier",
     "Cache",
+    "CallInfo",
     "Client",
     "Closed",
     "Compacted",
+    "Condition",
     "Conflict",
     "Delete",
     "DoubleBarrier",
@@ -84,20 +99,27 @@ __all__ = [
     "Item",
     "Key",
     "Lease",
+    "LeaseInfo",
     "LeaseLost",
     "LeaseNotFound",
     "Lock",
+    "Member",
     "MemberStatus",
     "NoSpace",
     "NotHeld",
     "NotSupported",
     "OutcomeUnknown",
+    "Permission",
     "PermissionDenied",
     "PriorityQueue",
     "Put",
+    "PutResult",
     "Queue",
+    "Range",
     "Reload",
     "RequestTooLarge",
+    "Snapshot",
+    "Stream",
     "TimedOut",
     "TooManyRequests",
     "Transaction",
@@ -109,6 +131,8 @@ __all__ = [
 ]
 
 _LATER: Final = {
+    "Admin": "blocking.admin",
+    "AsyncAdmin": "aio.admin",
     "AsyncBarrier": "aio.barrier",
     "AsyncCache": "aio.cache",
     "AsyncClient": "aio.client",
@@ -118,30 +142,37 @@ _LATER: Final = {
     "AsyncLock": "aio.lock",
     "AsyncPriorityQueue": "aio.queue",
     "AsyncQueue": "aio.queue",
+    "AsyncRange": "aio.ranges",
+    "AsyncStream": "aio.stream",
     "AsyncTransaction": "aio.transaction",
     "AsyncWatch": "aio.watch",
     "Barrier": "blocking.barrier",
     "Cache": "blocking.cache",
+    "CallInfo": "settings",
     "Client": "blocking.client",
+    "Condition": "conditions",
     "Delete": "operations",
     "DoubleBarrier": "blocking.barrier",
     "Election": "blocking.election",
     "Get": "operations",
-    "Key": "operations",
+    "Key": "conditions",
     "Lease": "blocking.lease",
     "Lock": "blocking.lock",
     "PriorityQueue": "blocking.queue",
     "Put": "operations",
     "Queue": "blocking.queue",
+    "Range": "blocking.ranges",
+    "Stream": "blocking.stream",
     "Transaction": "blocking.transaction",
     "Txn": "operations",
     "TxnResult": "operations",
     "Watch": "blocking.watch",
 }
 
+if not TYPE_CHECKING:  # type checkers would accept any name
 
-def __getattr__(name: str) -> object:
-    """Import names on first use, so that neither form of the client loads the other."""
-    if name in _LATER:
-        return getattr(import_module(f"actcd.client.{_LATER[name]}"), name)
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    def __getattr__(name: str) -> object:
+        """Import names on first use, so that neither form of the client loads the other."""
+        if name in _LATER:
+            return getattr(import_module(f"actcd.client.{_LATER[name]}"), name)
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

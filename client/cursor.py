@@ -28,6 +28,7 @@ class Watched(NamedTuple):
     with_previous: bool = False
     without_puts: bool = False
     without_deletes: bool = False
+    in_fragments: bool = False
 
 
 class Cursor:
@@ -50,6 +51,7 @@ class Cursor:
             prev_kv=watched.with_previous,
             # Progress notifications advance an idle watch, so that it survives compactions.
             progress_notify=True,
+            fragment=watched.in_fragments,
         )
         if watched.without_puts:
             create.filters.append(rpc.WatchCreateRequest.NOPUT)
@@ -80,7 +82,9 @@ class Cursor:
             )
             error.compact_revision = response.compact_revision
             raise error
-        self.seen_revision = max(self.seen_revision, response.header.revision)
+        # etcd's gRPC proxy confirms a watch with its start revision, which may not exist yet.
+        if not response.created or response.header.revision != self.next_revision:
+            self.seen_revision = max(self.seen_revision, response.header.revision)
         position = WatchPosition(self.next_revision)
         position.take(response)
         self.next_revision = position.next_revision
@@ -99,4 +103,6 @@ def ended(response: rpc.WatchResponse) -> Outcome:
     code, separator, text = reason.removeprefix("rpc error: code = ").partition(" desc = ")
     if separator:
         return Outcome(_CODES.get(code, 2), text)
+    if "range is empty" in reason:
+        return Outcome(3, reason)
     return Outcome(7 if "permission denied" in reason else 14, reason or "the server has ended the watch")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Callable, Iterable, Mapping
 
 PORT: Final = 2379
 DEFAULT: Final = f"127.0.0.1:{PORT}"
@@ -78,13 +78,19 @@ class Candidates:
     """The endpoints in the order in which they are tried: the one that served last comes first."""
 
     def __init__(self, endpoints: list[Endpoint]) -> None:
+        self.listed = endpoints
+        """In the order of the program, of DNS or of the cluster."""
         self.all = endpoints
         """In the order in which they are tried.  The list is replaced, never changed, so threads need no lock."""
 
-    def replace(self, endpoints: list[Endpoint]) -> None:
+    def replace(self, endpoints: list[Endpoint], shuffle: Callable[[list[Endpoint]], None] | None = None) -> None:
         """Replace the endpoints.  The current one stays first if it is among them."""
-        present, self.all = self.all[0], endpoints
-        self.prefer(present)
+        present, order = self.all[:1], list(endpoints)
+        if shuffle is not None:
+            shuffle(order)
+        self.listed, self.all = endpoints, order
+        for endpoint in present:
+            self.prefer(endpoint)
 
     def in_order(self) -> list[Endpoint]:
         """Return all, the next one first."""

@@ -2,12 +2,36 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+import re
+from typing import TYPE_CHECKING, Final
 
 from actcd.client.outcome import UNAVAILABLE, UNKNOWN, Outcome, WireError
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Mapping
+
+FIELDS_BYTES_MAX: Final = 15_000
+"""Total size of a program's headers.  With the client's own, they fit into one frame."""
+_RESERVED: Final = frozenset(("connection", "content-length", "content-type", "hasleader", "host", "te", "user-agent"))
+_BY_HTTP_STATUS: Final = {"400": 13, "401": 16, "403": 7, "404": 12} | dict.fromkeys(
+    ("429", "502", "503", "504"), UNAVAILABLE
+)
+"""gRPC's codes for responses of proxies."""
+
+
+def checked_fields(headers: Mapping[str, str]) -> list[tuple[str, str]]:
+    """Return a program's *headers* as HTTP/2 requires them; raises ValueError, which never quotes a value."""
+    fields = [(name.strip().lower(), str(value).strip()) for name, value in headers.items()]
+    for name, value in fields:
+        if not re.fullmatch(r"[0-9a-z_.-]+", name):
+            raise ValueError(f"the name of a header consists of letters, digits and _.-, unlike {name!r}")
+        if name in _RESERVED:
+            raise ValueError(f"the header {name} is reserved for the client")
+        if not (value.isascii() and value.isprintable()):
+            raise ValueError(f"the value of the header {name} must be printable ASCII")
+    if sum(len(name) + len(value) + 8 for name, value in fields) > FIELDS_BYTES_MAX:
+        raise ValueError(f"the headers have more than {FIELDS_BYTES_MAX} bytes")
+    return fields
 
 
 def request_block(
@@ -62,5 +86,5 @@ def _outcome(fields: dict[bytes, bytes]) -> Outcome:
             message = unquote(message)
         return Outcome(int(status), message)
     http_status = fields.get(b":status", b"?").decode(errors="replace")
-    code = UNAVAILABLE if http_status in {"429", "502", "503", "504"} else UNKNOWN
+    code = _BY_HTTP_STATUS.get(http_status, UNKNOWN)
     return Outcome(code, f"the server answered with HTTP status {http_status}, not with gRPC")

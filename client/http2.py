@@ -11,6 +11,7 @@ from collections import deque
 from struct import Struct
 from typing import Final, NamedTuple
 
+from actcd.client.call import CALL_WINDOW_BYTES, PREFIX, Call, Inbox, TooLargeError
 from actcd.client.headers import read_block
 from actcd.client.outcome import (
     CANCELLED,
@@ -39,7 +40,6 @@ INITIAL_WINDOW_SIZE: Final = 4
 MAX_FRAME_SIZE: Final = 5
 
 NO_ERROR: Final = 0
-REFUSED_STREAM: Final = 7
 CANCEL: Final = 8
 
 FRAME_BYTES_MAX: Final = 16_384
@@ -48,18 +48,13 @@ WINDOW_BYTES_DEFAULT: Final = 65_535
 WINDOW_BYTES_MAX: Final = 0x7FFF_FFFF
 BLOCKS_MAX: Final = 256
 """Maximum number of decoded header blocks that a connection caches."""
-CALL_WINDOW_BYTES: Final = 4 << 20
-"""Unread bytes per call before the server has to wait: the buffer of a watch."""
 
 _HEAD: Final = Struct(">IBI")
 """Length (24 bits) and type of a frame, flags, stream id."""
-_PREFIX: Final = Struct(">BI")
-"""Compressed flag and length before each gRPC message."""
 _HEAD_AND_PREFIX: Final = Struct(">IBIBI")
 _SETTING: Final = Struct(">HI")
 _UINT32: Final = Struct(">I")
 _RESET: Final = Struct(">IBII")
-_GZIP_WINDOW: Final = 16 + zlib.MAX_WBITS
 
 
 class Limits(NamedTuple):
@@ -78,121 +73,14 @@ class Limits(NamedTuple):
 LIMITS: Final = Limits()
 
 
-class TooLargeError(Exception):
-    """A message is longer than the limit."""
-
-
-class Call:
-    """One gRPC call: the messages that have arrived, and its outcome once it is over."""
-
-    __slots__ = (
-        "_block",
-        "_connection",
-        "_is_compressed",
-        "_missing_bytes",
-        "_pieces",
-        "held_bytes",
-        "id",
-        "is_abandoned",
-        "is_partial",
-        "messages",
-        "outcome",
-        "owed_bytes",
-        "send_window",
-        "unsent",
-        "unsent_end",
-    )
-
-    def __init__(self, connection: Connection, block: bytes) -> None:
-        self._connection = connection
-        self._block = block
-        self.is_partial = False
-        """Whether a message has begun to arrive."""
-        self._pieces: list[memoryview] = []
-        """The received part of a prefix or message.  It is copied only once, when it is complete."""
-        self._missing_bytes = _PREFIX.size
-        self._is_compressed: bool | None = None
-        """None until the prefix of the message has arrived."""
-        self.id = 0
-        """Zero until the server's limit of concurrent calls allows the call to begin."""
-        self.messages: deque[bytes] = deque()
-        self.outcome: Outcome | None = None
-        self.is_abandoned = False
-        """Whether the reader is gone.  The next message then ends the call.  Any thread may set it."""
-        self.held_bytes = 0
-        self.owed_bytes = 0
-        self.send_window = 0
-        self.unsent = bytearray()
-        self.unsent_end = False
-
-    @property
-    def is_ready(self) -> bool:
-        """Whether there is a message or an outcome to take."""
-        return bool(self.messages) or self.outcome is not None
-
-    def take(self) -> bytes | None:
-        """Return the next message; None after the last one, when `outcome` is set, and while there is none yet."""
-        if not self.messages:
-            return None
-        message = self.messages.popleft()
-        self.held_bytes -= len(message)
-        if self.owed_bytes >= CALL_WINDOW_BYTES // 4:
-            self._connection.grant(self)
-        return message
-
-    def begin(self, stream_id: int, window_bytes: int) -> bytes:
-        """Assign the call's stream id; return its HEADERS frame."""
-        self.id = stream_id
-        self.send_window = window_bytes
-        block, self._block = self._block, b""
-        return _HEAD.pack(len(block) << 8 | HEADERS, END_HEADERS, stream_id) + block
-
-    def feed(self, payload: memoryview) -> None:
-        """Cut messages out of DATA; raises TooLargeError and zlib.error."""
-        bytes_max = self._connection.limits.message_bytes_max
-        if not self.is_partial and len(payload) >= 5:
-            compressed, size = _PREFIX.unpack_from(payload)
-            # One message in one frame, which is nearly always so.
-            if size == len(payload) - 5 and not compressed and size <= bytes_max:
-                self.held_bytes += size
-                self.messages.append(payload[5:].tobytes())
-                return
-        while len(payload) >= self._missing_bytes:
-            whole = b"".join([*self._pieces, payload[: self._missing_bytes]])
-            self._pieces, payload = [], payload[self._missing_bytes :]
-            if self._is_compressed is None:
-                self._take_prefix(whole, bytes_max)
-            else:
-                self._take_message(whole, bytes_max)
-        if payload:
-            self._pieces.append(payload)
-            self._missing_bytes -= len(payload)
-        self.is_partial = bool(self._pieces) or self._is_compressed is not None
-
-    def _take_prefix(self, prefix: bytes, bytes_max: int) -> None:
-        compressed, size = _PREFIX.unpack(prefix)
-        if size > bytes_max:
-            raise TooLargeError(f"received message larger than max ({size} vs. {bytes_max})")
-        self._is_compressed, self._missing_bytes = bool(compressed), size
-
-    def _take_message(self, message: bytes, bytes_max: int) -> None:
-        if self._is_compressed:
-            message = zlib.decompressobj(_GZIP_WINDOW).decompress(message, bytes_max + 1)
-            if len(message) > bytes_max:
-                raise TooLargeError(f"received message larger than max ({bytes_max})")
-        self.messages.append(message)
-        self.held_bytes += len(message)
-        self._is_compressed, self._missing_bytes = None, _PREFIX.size
-
-
 class Connection:
     """One HTTP/2 connection.  Belongs to one thread at a time; take_output() is to be sent after each method."""
 
     def __init__(self, limits: Limits = LIMITS) -> None:
         self.limits = limits
         self.calls: dict[int, Call] = {}
-        self.progressed: list[Call] = []
-        """Calls that have progressed since the driver cleared the list."""
+        self.progressed: list[Inbox] = []
+        """Calls and watchers that have progressed since the driver cleared the list."""
         self.is_ready = False
         """Whether the server's SETTINGS have arrived."""
         self.is_open = True
@@ -241,21 +129,23 @@ class Connection:
             self._send_window -= size
             call.send_window -= size
             head = _HEAD.pack(size << 8 | DATA, END_STREAM if last else 0, call.id)
-            self.output.append(head + _PREFIX.pack(0, len(message)) + message)
+            self.output.append(head + PREFIX.pack(0, len(message)) + message)
         else:
             self.send(call, message, last=last)
         return call
 
     def send(self, call: Call, message: bytes, *, last: bool = False) -> None:
         """Send a further message, as far as the server's windows allow; the rest follows."""
-        call.unsent += _PREFIX.pack(0, len(message)) + message
-        call.unsent_end = last
-        self._send_data(call)
+        if call.outcome is None:
+            call.unsent += PREFIX.pack(0, len(message)) + message
+            call.unsent_end = last
+            self._send_data(call)
 
     def finish(self, call: Call) -> None:
         """End the requests of *call*; responses may still arrive."""
-        call.unsent_end = True
-        self._send_data(call)
+        if call.outcome is None:
+            call.unsent_end = True
+            self._send_data(call)
 
     def cancel(self, call: Call) -> None:
         """End *call* in any state; its outcome is CANCELLED unless it has one."""
@@ -265,8 +155,8 @@ class Connection:
             self._end(call, CANCELLED)
 
     def grant(self, call: Call) -> None:
-        """Extend the flow control window by the received bytes."""
-        if call.outcome is None and call.held_bytes < CALL_WINDOW_BYTES // 2:
+        """Extend the flow control window by the received bytes, if they are many and the reader keeps up."""
+        if call.owed_bytes >= CALL_WINDOW_BYTES // 4 and call.outcome is None and not call.is_backlogged:
             self.output.append(_RESET.pack(4 << 8 | WINDOW_UPDATE, 0, call.id, call.owed_bytes))
             call.owed_bytes = 0
 
@@ -279,10 +169,13 @@ class Connection:
     def close(self, reason: str) -> None:
         """End all calls, as lost: the connection is closed."""
         self.closed = self.closed or reason
-        self.is_open = False
-        for call in [*self.calls.values(), *self._waiting]:
-            self._end(call, Outcome(UNAVAILABLE, self.closed, refused=not call.id, lost=True))
-        self._waiting.clear()
+        self._refuse_waiting(self.closed)
+        for call in list(self.calls.values()):
+            self._end(call, Outcome(UNAVAILABLE, self.closed, lost=True))
+
+    def retire(self) -> None:
+        """Begin no further calls.  Those that have begun continue."""
+        self._refuse_waiting("the connection is no longer used")
 
     def keep_alive(self, now_s: float) -> float:
         """Send a PING if the server is silent, and return the seconds until the next check; raises WireError."""
@@ -345,7 +238,6 @@ class Connection:
         if (
             call is None
             or call.is_partial
-            or call.is_abandoned
             or size > self.limits.message_bytes_max
             or call.owed_bytes >= CALL_WINDOW_BYTES // 4
             or self._received_bytes >= WINDOW_BYTES_MAX // 4
@@ -355,13 +247,10 @@ class Connection:
         call.owed_bytes += size + 5
         call.held_bytes += size
         call.messages.append(data[14:])
-        self.progressed.append(call)
+        call.deliver()
         return True
 
     def _data(self, call: Call, flags: int, payload: memoryview) -> None:
-        if call.is_abandoned:
-            self.cancel(call)
-            return
         call.owed_bytes += len(payload)
         if flags & PADDED and payload:
             payload = payload[1 : len(payload) - payload[0]]
@@ -374,7 +263,7 @@ class Connection:
             self._end(call, Outcome(RESOURCE_EXHAUSTED, str(error)))
             return
         if call.messages:
-            self.progressed.append(call)
+            call.deliver()
         if flags & END_STREAM:
             self._end(call, Outcome(INTERNAL, "the server ended the call without a status"))
         elif call.owed_bytes >= CALL_WINDOW_BYTES // 4:
@@ -423,7 +312,8 @@ class Connection:
         elif kind == RST_STREAM and (call := self.calls.get(stream_id)) is not None:
             code = _UINT32.unpack(payload)[0]
             text = f"the server reset the call (HTTP/2 error {code})"
-            self._end(call, Outcome(UNAVAILABLE, text, refused=code == REFUSED_STREAM, lost=True))
+            # REFUSED_STREAM proves nothing: HAProxy sends it for requests that it has already forwarded.
+            self._end(call, Outcome(UNAVAILABLE, text, lost=True))
         elif kind == GOAWAY:
             self._go_away(payload)
 
@@ -444,11 +334,14 @@ class Connection:
     def _go_away(self, payload: bytes) -> None:
         last_id = _UINT32.unpack_from(payload)[0] & 0x7FFF_FFFF
         text = payload[8:].decode(errors="replace") or "the server is shutting down"
+        self._refuse_waiting(text)
+        for call in [call for call in self.calls.values() if call.id > last_id]:
+            self._end(call, Outcome(UNAVAILABLE, text, refused=True, lost=True))
+
+    def _refuse_waiting(self, reason: str) -> None:
         self.is_open = False
-        refused = Outcome(UNAVAILABLE, text, refused=True, lost=True)
-        for call in [*(call for call in self.calls.values() if call.id > last_id), *self._waiting]:
-            self._end(call, refused)
-        self._waiting.clear()
+        while self._waiting:
+            self._end(self._waiting.popleft(), Outcome(UNAVAILABLE, reason, refused=True, lost=True))
 
     def _widen(self, stream_id: int, increment: int) -> None:
         if not stream_id:
@@ -481,7 +374,8 @@ class Connection:
         self._next_id += 2
         self.is_open = stream_id < 0x7FFF_FFFD
         self.calls[stream_id] = call
-        self.output.append(call.begin(stream_id, self._call_window_bytes))
+        call.id, call.send_window = stream_id, self._call_window_bytes
+        self.output.append(_HEAD.pack(len(call.block) << 8 | HEADERS, END_HEADERS, stream_id) + call.block)
 
     def _begin_waiting(self) -> None:
         while self._waiting and self.is_open and len(self.calls) < self._calls_max:
@@ -495,6 +389,6 @@ class Connection:
         call.unsent.clear()
         call.unsent_end = False
         self.calls.pop(call.id, None)
-        self.progressed.append(call)
+        call.deliver()
         if self._waiting:
             self._begin_waiting()

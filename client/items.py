@@ -78,6 +78,26 @@ class Reload(NamedTuple):
     revision: int
 
 
+class PutResult(NamedTuple):
+    """The result of a put that asks for the previous value."""
+
+    revision: int
+    """The store's new revision."""
+    previous: Item | None
+    """None if the key did not exist."""
+
+
+class LeaseInfo(NamedTuple):
+    """The state of a lease at the server."""
+
+    id: int
+    ttl: int
+    """The seconds that it was granted."""
+    remaining: int
+    """Whole seconds until it expires."""
+    keys: list[str]
+
+
 def encode(text: Value) -> bytes:
     """Encode a key or value as bytes."""
     if isinstance(text, str):
@@ -87,6 +107,11 @@ def encode(text: Value) -> bytes:
     if isinstance(text, int) and not isinstance(text, bool):
         return b"%d" % text
     raise TypeError(f"etcd keeps str, bytes and int, not {type(text).__name__}: {text!r}")
+
+
+def decode(key: bytes) -> str:
+    """Return *key* as programs see it."""
+    return key.decode("utf-8", "surrogateescape")
 
 
 def item_of(kv: KeyValue) -> Item:

@@ -1,4 +1,4 @@
-"""Members of a cluster as programs see them.  Pure."""
+"""Members, alarms and permissions as programs see them.  Pure."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:
     from actcd.client.errors import EtcdError
+    from actcd.proto.rpc_pb2 import Member as WireMember
     from actcd.proto.rpc_pb2 import StatusResponse
 
 
@@ -23,9 +24,51 @@ class MemberStatus(NamedTuple):
     data_bytes: int = 0
     """The size of the store on the disk."""
     alarms: tuple[str, ...] = ()
+    member_id: int = 0
+    leader_id: int = 0
 
     def __bool__(self) -> bool:
         return self.error is None and self.has_leader and not self.alarms
+
+
+class Member(NamedTuple):
+    """A member of the cluster.  One that was added but has not started has no name and no client URLs."""
+
+    id: int
+    name: str
+    peer_urls: tuple[str, ...]
+    client_urls: tuple[str, ...]
+    is_learner: bool
+
+
+class Alarm(NamedTuple):
+    """An active alarm."""
+
+    member_id: int
+    kind: str
+    """NOSPACE or CORRUPT."""
+
+
+class Permission(NamedTuple):
+    """The access of a role to a key, or to the keys from *key* to before *end*."""
+
+    access: str
+    """read, write or readwrite."""
+    key: str
+    end: str
+
+
+class Snapshot(NamedTuple):
+    """A saved snapshot."""
+
+    size_bytes: int
+    version: str
+    """The storage version; empty before etcd 3.6."""
+
+
+def member_of(member: WireMember) -> Member:
+    """Convert the message of a member."""
+    return Member(member.ID, member.name, tuple(member.peerURLs), tuple(member.clientURLs), member.isLearner)
 
 
 def status_of(endpoint: str, answer: StatusResponse) -> MemberStatus:
@@ -40,4 +83,6 @@ def status_of(endpoint: str, answer: StatusResponse) -> MemberStatus:
         answer.isLearner,
         answer.dbSize,
         tuple(answer.errors),
+        answer.header.member_id,
+        answer.leader,
     )

@@ -1,4 +1,4 @@
-"""The methods of etcd's API that the client calls, and which of them may be called again without harm."""
+"""The methods of etcd's API, and which of them may be called again without harm."""
 
 from __future__ import annotations
 
@@ -21,27 +21,62 @@ class Method(NamedTuple):
     """Whether a second call changes nothing more than the first."""
     needs_leader: bool = True
     """Whether a member that knows no leader should refuse it at once."""
+    has_request_stream: bool = False
+    """Whether further requests may follow the first one."""
 
 
-RANGE: Final = Method("/etcdserverpb.KV/Range", "get", rpc.RangeResponse, repeatable=True)
+_REPEATABLE: Final = frozenset(
+    (
+        *("Range", "RangeStream", "Watch", "LeaseKeepAlive", "LeaseTimeToLive", "LeaseLeases", "MemberList"),
+        *("Status", "Hash", "HashKV", "Snapshot"),
+        *("AuthStatus", "Authenticate", "UserGet", "UserList", "RoleGet", "RoleList"),
+    )
+)
+_LOCAL: Final = frozenset(("Status", "Defragment", "Hash", "HashKV", "Snapshot"))
+"""Methods that a member answers by itself."""
+
+METHODS: Final = {
+    each.name: Method(
+        f"/{service.full_name}/{each.name}",
+        each.name,
+        getattr(rpc, each.output_type.name),
+        each.name in _REPEATABLE,
+        each.name not in _LOCAL,
+        each.name in {"Watch", "LeaseKeepAlive"},
+    )
+    for service in rpc.DESCRIPTOR.services_by_name.values()
+    for each in service.methods
+}
+"""All methods of rpc.proto, by name."""
+
+RANGE: Final = METHODS["Range"]._replace(verb="get")
 LOCAL_RANGE: Final = RANGE._replace(needs_leader=False)
 """A serializable read, which each member answers by itself."""
-PUT: Final = Method("/etcdserverpb.KV/Put", "put", rpc.PutResponse)
-DELETE: Final = Method("/etcdserverpb.KV/DeleteRange", "delete", rpc.DeleteRangeResponse)
-TXN: Final = Method("/etcdserverpb.KV/Txn", "txn on", rpc.TxnResponse)
-COMPACT: Final = Method("/etcdserverpb.KV/Compact", "compact", rpc.CompactionResponse)
-WATCH: Final = Method("/etcdserverpb.Watch/Watch", "watch", rpc.WatchResponse, repeatable=True)
-GRANT: Final = Method("/etcdserverpb.Lease/LeaseGrant", "grant lease", rpc.LeaseGrantResponse, repeatable=True)
+PUT: Final = METHODS["Put"]._replace(verb="put")
+DELETE: Final = METHODS["DeleteRange"]._replace(verb="delete")
+TXN: Final = METHODS["Txn"]._replace(verb="txn")
+REPEATABLE_TXN: Final = TXN._replace(repeatable=True)
+COMPACT: Final = METHODS["Compact"]._replace(verb="compact")
+WATCH: Final = METHODS["Watch"]._replace(verb="watch")
+GRANT: Final = METHODS["LeaseGrant"]._replace(verb="grant lease", repeatable=True)
 """A lease whose id was lost with the answer has no keys, and ends by itself."""
-REVOKE: Final = Method("/etcdserverpb.Lease/LeaseRevoke", "revoke lease", rpc.LeaseRevokeResponse, repeatable=True)
-KEEP_ALIVE: Final = Method("/etcdserverpb.Lease/LeaseKeepAlive", "renew", rpc.LeaseKeepAliveResponse, repeatable=True)
-TIME_TO_LIVE: Final = Method(
-    "/etcdserverpb.Lease/LeaseTimeToLive", "time to live of lease", rpc.LeaseTimeToLiveResponse, repeatable=True
-)
-MEMBERS: Final = Method("/etcdserverpb.Cluster/MemberList", "list members", rpc.MemberListResponse, repeatable=True)
-STATUS: Final = Method(
-    "/etcdserverpb.Maintenance/Status", "status", rpc.StatusResponse, repeatable=True, needs_leader=False
-)
-AUTHENTICATE: Final = Method(
-    "/etcdserverpb.Auth/Authenticate", "log in as", rpc.AuthenticateResponse, repeatable=True, needs_leader=False
-)
+REVOKE: Final = METHODS["LeaseRevoke"]._replace(verb="revoke lease", repeatable=True)
+KEEP_ALIVE: Final = METHODS["LeaseKeepAlive"]._replace(verb="renew lease")
+TIME_TO_LIVE: Final = METHODS["LeaseTimeToLive"]._replace(verb="time to live of lease")
+MEMBERS: Final = METHODS["MemberList"]._replace(verb="list members")
+STATUS: Final = METHODS["Status"]._replace(verb="status")
+AUTHENTICATE: Final = METHODS["Authenticate"]._replace(verb="log in as")
+
+
+def find_method(name: str, response: type[Message] | None, repeatable: bool | None) -> Method:
+    """Return one of etcd's methods by its name or path, or any other by its path and *response*; raises ValueError."""
+    name = name.strip()
+    path = f"/{name.removeprefix('/')}"
+    method = METHODS.get(name.rpartition("/")[2])
+    if method is None or ("/" in name and path != method.path):
+        if response is None or path.count("/") != 2 or not (path.isascii() and path.isprintable()):
+            raise ValueError(f"{name!r} is no method of etcd; others need a path /SERVICE/METHOD and response=TYPE")
+        method = Method(path, path, response, needs_leader=False)
+    return method._replace(
+        response=response or method.response, repeatable=method.repeatable if repeatable is None else repeatable
+    )

@@ -1,4 +1,4 @@
-"""Conditions and operations of transactions.  Pure.
+"""Operations of transactions, their requests and their results.  Pure.
 
 client.txn(when=[Key("/a").version == 0], then=[Put("/a", "1")], otherwise=[Get("/a")])
 """
@@ -6,151 +6,120 @@ client.txn(when=[Key("/a").version == 0], then=[Put("/a", "1")], otherwise=[Get(
 from __future__ import annotations
 
 from operator import index
-from typing import TYPE_CHECKING, NamedTuple, SupportsIndex, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple, SupportsIndex, TypeAlias, TypeVar
 
-from actcd.client.items import Text, Value, encode, interval, item_of
+from actcd.client.conditions import Condition, Key, compare_of
+from actcd.client.items import Item, Text, Value, encode, interval, item_of
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-Condition: TypeAlias = rpc.Compare
+__all__ = ["Condition", "Delete", "Get", "Key", "Operation", "Put", "Sort", "Txn", "TxnResult"]
 
+T = TypeVar("T")
 
-class _Number:
-    """A numeric field of a key, for comparisons; 0 if the key does not exist."""
-
-    __hash__ = None  # type: ignore[assignment]  # == makes a condition
-
-    def __init__(self, key: bytes, end: bytes, target: rpc.Compare.CompareTarget, field: str) -> None:
-        self._key, self._end, self._target, self._field = key, end, target, field
-
-    def _compare(self, result: rpc.Compare.CompareResult, number: int) -> rpc.Compare:
-        compare = rpc.Compare(key=self._key, range_end=self._end, target=self._target, result=result)
-        setattr(compare, self._field, int(number))
-        return compare
-
-    def __eq__(self, other: int) -> rpc.Compare:  # type: ignore[override]
-        return self._compare(rpc.Compare.EQUAL, other)
-
-    def __ne__(self, other: int) -> rpc.Compare:  # type: ignore[override]
-        return self._compare(rpc.Compare.NOT_EQUAL, other)
-
-    def __lt__(self, other: int) -> rpc.Compare:
-        return self._compare(rpc.Compare.LESS, other)
-
-    def __gt__(self, other: int) -> rpc.Compare:
-        return self._compare(rpc.Compare.GREATER, other)
-
-
-class _Content:
-    """The value of a key, which can be compared byte by byte.  No condition on it holds for a key that is not there."""
-
-    __hash__ = None  # type: ignore[assignment]
-
-    def __init__(self, key: bytes, end: bytes) -> None:
-        self._key, self._end = key, end
-
-    def _compare(self, result: rpc.Compare.CompareResult, value: Value) -> rpc.Compare:
-        target = rpc.Compare.VALUE
-        return rpc.Compare(key=self._key, range_end=self._end, target=target, result=result, value=encode(value))
-
-    def __eq__(self, other: Value) -> rpc.Compare:  # type: ignore[override]
-        return self._compare(rpc.Compare.EQUAL, other)
-
-    def __ne__(self, other: Value) -> rpc.Compare:  # type: ignore[override]
-        return self._compare(rpc.Compare.NOT_EQUAL, other)
-
-    def __lt__(self, other: Value) -> rpc.Compare:
-        return self._compare(rpc.Compare.LESS, other)
-
-    def __gt__(self, other: Value) -> rpc.Compare:
-        return self._compare(rpc.Compare.GREATER, other)
-
-
-class Key:
-    """A key in a condition.  For a *prefix*, the condition must hold for each existing key."""
-
-    def __init__(self, key: Text | None = None, *, prefix: Text | None = None) -> None:
-        self._key, self._end = interval(key, prefix)
-
-    @property
-    def value(self) -> _Content:
-        """The value."""
-        return _Content(self._key, self._end)
-
-    @property
-    def version(self) -> _Number:
-        """The number of puts since the key's creation."""
-        return _Number(self._key, self._end, rpc.Compare.VERSION, "version")
-
-    @property
-    def mod_revision(self) -> _Number:
-        """The revision when it was put last."""
-        return _Number(self._key, self._end, rpc.Compare.MOD, "mod_revision")
-
-    @property
-    def create_revision(self) -> _Number:
-        """The revision when it was created."""
-        return _Number(self._key, self._end, rpc.Compare.CREATE, "create_revision")
-
-    @property
-    def lease(self) -> _Number:
-        """The id of the key's lease."""
-        return _Number(self._key, self._end, rpc.Compare.LEASE, "lease")
-
-    @property
-    def exists(self) -> rpc.Compare:
-        """The condition that the key exists."""
-        return self.create_revision > 0
-
-    @property
-    def is_missing(self) -> rpc.Compare:
-        """The condition that the key does not exist."""
-        return self.create_revision == 0
+Sort: TypeAlias = Literal["key", "value", "version", "create_revision", "mod_revision"]
+_SORT_TARGETS: Final = {
+    "key": rpc.RangeRequest.KEY,
+    "value": rpc.RangeRequest.VALUE,
+    "version": rpc.RangeRequest.VERSION,
+    "create_revision": rpc.RangeRequest.CREATE,
+    "mod_revision": rpc.RangeRequest.MOD,
+}
 
 
 class Put(NamedTuple):
-    """Put a value; its result is None."""
+    """Put a value.  The result is None; with *previous*, the former Item if there was one."""
 
     key: Text
     value: Value = b""
     lease: SupportsIndex = 0
+    previous: bool = False
+    keep_lease: bool = False
+    keep_value: bool = False
+
+    def request(self) -> rpc.PutRequest:
+        """Return the request; raises ValueError."""
+        request = rpc.PutRequest(key=encode(self.key), value=encode(self.value), lease=index(self.lease))
+        if self.previous or self.keep_lease or self.keep_value:
+            if (self.keep_lease and request.lease) or (self.keep_value and request.value):
+                raise ValueError("a put with keep_lease has no lease or ttl, and one with keep_value has no value")
+            request.prev_kv, request.ignore_lease = self.previous, self.keep_lease
+            request.ignore_value = self.keep_value
+        return request
 
     def encoded(self) -> rpc.RequestOp:
         """Return the operation as a RequestOp."""
-        put = rpc.PutRequest(key=encode(self.key), value=encode(self.value), lease=index(self.lease))
-        return rpc.RequestOp(request_put=put)
+        return rpc.RequestOp(request_put=self.request())
 
 
 class Get(NamedTuple):
-    """Read a key, whose result is an Item or None; or all of a prefix, whose result is a list of Items."""
+    """Read a key, whose result is an Item or None; or a prefix or a range, whose result is a list of Items."""
 
     key: Text | None = None
     prefix: Text | None = None
+    end: Text | None = None
+    revision: int = 0
+    limit: int | None = None
+    sort: Sort = "key"
+    descending: bool = False
+    keys_only: bool = False
+    min_mod_revision: int = 0
+    max_mod_revision: int = 0
+    min_create_revision: int = 0
+    max_create_revision: int = 0
+
+    def request(self) -> rpc.RangeRequest:
+        """Return the request; raises ValueError."""
+        start, stop = interval(self.key, self.prefix, self.end)
+        if self.sort not in _SORT_TARGETS:
+            raise ValueError(f"sort must be one of {', '.join(_SORT_TARGETS)}, not {self.sort!r}")
+        if self.limit is not None and self.limit < 1:
+            raise ValueError(f"limit must be at least 1, or None for all keys, not {self.limit}")
+        request = rpc.RangeRequest(
+            key=start,
+            range_end=stop,
+            revision=self.revision,
+            limit=self.limit,
+            keys_only=self.keys_only,
+            min_mod_revision=self.min_mod_revision,
+            max_mod_revision=self.max_mod_revision,
+            min_create_revision=self.min_create_revision,
+            max_create_revision=self.max_create_revision,
+        )
+        if self.descending or self.sort != "key":
+            request.sort_target = _SORT_TARGETS[self.sort]
+            request.sort_order = rpc.RangeRequest.DESCEND if self.descending else rpc.RangeRequest.ASCEND
+        return request
 
     def encoded(self) -> rpc.RequestOp:
         """Return the operation as a RequestOp."""
-        start, end = interval(self.key, self.prefix)
-        return rpc.RequestOp(request_range=rpc.RangeRequest(key=start, range_end=end))
+        return rpc.RequestOp(request_range=self.request())
 
 
 class Delete(NamedTuple):
-    """Delete a key or a prefix; the result is the number of deleted keys."""
+    """Delete a key, a prefix or a range.  The result is the number of deleted keys; with *previous*, their Items."""
 
     key: Text | None = None
     prefix: Text | None = None
+    end: Text | None = None
+    previous: bool = False
+
+    def request(self) -> rpc.DeleteRangeRequest:
+        """Return the request."""
+        start, stop = interval(self.key, self.prefix, self.end)
+        return rpc.DeleteRangeRequest(key=start, range_end=stop, prev_kv=self.previous)
 
     def encoded(self) -> rpc.RequestOp:
         """Return the operation as a RequestOp."""
-        start, end = interval(self.key, self.prefix)
-        return rpc.RequestOp(request_delete_range=rpc.DeleteRangeRequest(key=start, range_end=end))
+        return rpc.RequestOp(request_delete_range=self.request())
 
 
 class Txn(NamedTuple):
     """A transaction within another one; the result is a TxnResult."""
 
-    when: Iterable[rpc.Compare] = ()
+    when: Iterable[Condition | rpc.Compare] = ()
     then: Iterable[Operation] = ()
     otherwise: Iterable[Operation] = ()
 
@@ -163,44 +132,92 @@ Operation: TypeAlias = Put | Get | Delete | Txn
 
 
 class TxnResult(NamedTuple):
-    """The result of a transaction.  It is true if the conditions held."""
+    """The result of a transaction.  It is true if the conditions held.
+
+    The methods return the result of one operation with its type, and raise TypeError if it has another.
+    """
 
     succeeded: bool
     revision: int
     """The store's revision after it."""
-    results: list[object]
+    results: list[Any]
     """The results of the executed operations, in order."""
 
     def __bool__(self) -> bool:
         return self.succeeded
 
+    def item(self, position: int) -> Item | None:
+        """Return the result of a Get of one key, or of a Put."""
+        return None if self.results[position] is None else self._typed(position, Item)
+
+    def items(self, position: int) -> list[Item]:
+        """Return the result of a Get of a prefix or a range, or of a Delete with previous values."""
+        return self._typed(position, list)
+
+    def deleted(self, position: int) -> int:
+        """Return the result of a Delete."""
+        return self._typed(position, int)
+
+    def nested(self, position: int) -> TxnResult:
+        """Return the result of a Txn."""
+        return self._typed(position, TxnResult)
+
+    def _typed(self, position: int, kind: type[T]) -> T:
+        result = self.results[position]
+        if not isinstance(result, kind):
+            raise TypeError(f"the result of operation {position} is {type(result).__name__}, not {kind.__name__}")
+        return result
+
+
+def collected(txn: Txn) -> Txn:
+    """Return *txn* with tuples in place of all its iterables, which the request and the result both read."""
+    then, otherwise = (
+        tuple(collected(each) if isinstance(each, Txn) else each for each in _operations(operations))
+        for operations in (txn.then, txn.otherwise)
+    )
+    return Txn(tuple(txn.when), then, otherwise)
+
+
+def _operations(given: Iterable[Operation]) -> list[Operation]:
+    operations: list[Any] = list(given)
+    if not all(hasattr(each, "encoded") for each in operations):
+        raise TypeError("then and otherwise are lists of Put, Get, Delete and Txn")
+    return operations
+
 
 def request_of(txn: Txn) -> rpc.TxnRequest:
     """Convert *txn* to a TxnRequest."""
     return rpc.TxnRequest(
-        compare=list(txn.when),
+        compare=[compare_of(condition) for condition in txn.when],
         success=[operation.encoded() for operation in txn.then],
         failure=[operation.encoded() for operation in txn.otherwise],
     )
 
 
-def result_of(txn: Txn, response: rpc.TxnResponse) -> TxnResult:
-    """Convert the *response* to *txn* to its result."""
-    done = list(txn.then if response.succeeded else txn.otherwise)
-    results = [_result(operation, answer) for operation, answer in zip(done, response.responses, strict=True)]
-    return TxnResult(response.succeeded, response.header.revision, results)
+def result_of(txn: Txn, response: rpc.TxnResponse, revision: int = 0) -> TxnResult:
+    """Convert the *response* to *txn* to its result.  A nested one has the *revision* of the outer one."""
+    done, revision = txn.then if response.succeeded else txn.otherwise, revision or response.header.revision
+    results = [_result(operation, answer, revision) for operation, answer in zip(done, response.responses, strict=True)]
+    return TxnResult(response.succeeded, revision, results)
 
 
-def _result(operation: Operation, answer: rpc.ResponseOp) -> object:
+def previous_of(answer: rpc.PutResponse) -> Item | None:
+    """Return the item that a put has replaced."""
+    return item_of(answer.prev_kv) if answer.HasField("prev_kv") else None
+
+
+def _result(operation: Operation, answer: rpc.ResponseOp, revision: int) -> object:
     match operation:
-        case Get(key=None):
-            return [item_of(kv) for kv in answer.response_range.kvs]
-        case Get():
+        case Get(prefix=None, end=None):
             kvs = answer.response_range.kvs
             return item_of(kvs[0]) if kvs else None
+        case Get():
+            return [item_of(kv) for kv in answer.response_range.kvs]
+        case Delete(previous=True):
+            return [item_of(kv) for kv in answer.response_delete_range.prev_kvs]
         case Delete():
             return int(answer.response_delete_range.deleted)
         case Txn():
-            return result_of(operation, answer.response_txn)
+            return result_of(operation, answer.response_txn, revision)
         case _:
-            return None
+            return previous_of(answer.response_put)

@@ -22,6 +22,11 @@ class Queueing(NamedTuple):
     places_count: int = 1
     """Maximum number of concurrent holders."""
 
+    @property
+    def is_exclusive(self) -> bool:
+        """Whether a holder blocks all others of its kind."""
+        return self.places_count == 1 and self.own.startswith(self.rivals)
+
     def key(self, lease_id: int) -> bytes:
         """Return the key of the holder or waiter with this lease."""
         return self.own + b"%x" % lease_id
@@ -121,6 +126,14 @@ def claim(key: bytes, mod_revision: int) -> rpc.TxnRequest:
     unchanged = rpc.Compare(key=key, target=rpc.Compare.MOD, result=rpc.Compare.EQUAL, mod_revision=mod_revision)
     delete = rpc.DeleteRangeRequest(key=key)
     return rpc.TxnRequest(compare=[unchanged], success=[rpc.RequestOp(request_delete_range=delete)])
+
+
+def end_round(ready: bytes, ready_revision: int, last: bytes) -> rpc.TxnRequest:
+    """Return the transaction that deletes the *last* key of a double barrier's round, and its key *ready* with it."""
+    request = claim(ready, ready_revision)
+    for operations in (request.success, request.failure):
+        operations.add(request_delete_range=rpc.DeleteRangeRequest(key=last))
+    return request
 
 
 def last_key(prefix: bytes) -> rpc.RangeRequest:

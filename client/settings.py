@@ -2,20 +2,40 @@
 
 from __future__ import annotations
 
+import math
 import os
-from typing import TYPE_CHECKING, Final, NamedTuple
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
 from actcd.client.endpoints import Endpoint, read_endpoints
+from actcd.client.headers import checked_fields
 from actcd.client.http2 import LIMITS, Limits
 
 if TYPE_CHECKING:
     import ssl
-    from collections.abc import Iterable
-    from os import PathLike
+    from collections.abc import Iterable, Mapping
 
 TIMEOUT_S: Final = 10.0
 CONNECT_TIMEOUT_S: Final = 3.0
 USER_AGENT: Final = "actcd-python"
+
+
+class CallInfo(NamedTuple):
+    """One attempt at a call, for the hook ``trace``."""
+
+    method: str
+    """The gRPC path, such as ``/etcdserverpb.KV/Put``."""
+    endpoint: str
+    headers: dict[str, str]
+    """Further headers of this attempt.  The hook may add some."""
+
+
+Pem: TypeAlias = str | bytes | os.PathLike[str]
+"""The path of a PEM file, or its content."""
+Secret: TypeAlias = str | Callable[[], object]
+"""A password or token, or a function that returns the current one."""
+Trace: TypeAlias = Callable[[CallInfo], AbstractContextManager[object]]
 
 
 class Settings(NamedTuple):
@@ -23,20 +43,37 @@ class Settings(NamedTuple):
 
     endpoints: list[Endpoint]
     user: str
-    password: str
+    password: Secret
     timeout_s: float
     """Default timeout of calls."""
     connect_timeout_s: float
     """Timeout for connecting to one endpoint, before the next is tried."""
-    ca: str | PathLike[str] | None
-    cert: str | PathLike[str] | None
-    key: str | PathLike[str] | None
+    ca: Pem | None
+    cert: Pem | None
+    key: Pem | None
     verify: bool
     server_name: str
     wants_tls: bool
     """For endpoints without a scheme."""
     user_agent: str = USER_AGENT
     limits: Limits = LIMITS
+    token: Secret = ""
+    headers: tuple[tuple[str, str], ...] = ()
+    trace: Trace | None = None
+    is_ordered: bool = True
+    """Whether the endpoints are tried in their order, and not in a random one."""
+    srv_domain: str = ""
+    srv_name: str = ""
+    sync_interval_s: float = 0.0
+
+    def __repr__(self) -> str:
+        """Omit passwords, keys, tokens and headers."""
+        return f"Settings(endpoints={[str(each) for each in self.endpoints]}, user={self.user!r}, ...)"
+
+    @property
+    def logs_in(self) -> bool:
+        """Whether the client can get a new token."""
+        return bool(self.user) or callable(self.token)
 
     def context(self, endpoint: Endpoint) -> ssl.SSLContext | None:
         """Return the TLS context for the next connection to *endpoint*, from the current files."""
@@ -54,41 +91,84 @@ class Settings(NamedTuple):
 def read_settings(
     endpoints: str | Iterable[str] | None,
     user: str | None,
-    password: str | None,
-    timeout_s: float,
-    connect_timeout_s: float,
-    ca: str | PathLike[str] | None,
-    cert: str | PathLike[str] | None,
-    key: str | PathLike[str] | None,
+    password: Secret | None,
+    timeout_s: float | None,
+    connect_timeout_s: float | None,
+    ca: Pem | None,
+    cert: Pem | None,
+    key: Pem | None,
     server_name: str,
     *,
     verify: bool,
+    token: Secret = "",
+    headers: Mapping[str, str] | None = None,
+    trace: Trace | None = None,
+    ordered: bool = True,
+    srv_domain: str = "",
+    srv_name: str = "",
+    sync_interval_s: float | None = None,
+    keepalive_time_s: float | None = None,
+    keepalive_timeout_s: float | None = None,
 ) -> Settings:
     """Validate the arguments of a client; raises ValueError."""
     wants_tls = ca is not None or cert is not None or not verify
-    found = read_endpoints(endpoints, os.environ, tls=wants_tls, server_name=server_name)
+    srv_domain = srv_domain.strip()
+    if (srv_domain and endpoints is not None) or (srv_name and not srv_domain):
+        raise ValueError("discovery_srv replaces the endpoints, and discovery_srv_name belongs to it")
+    found = [] if srv_domain else read_endpoints(endpoints, os.environ, tls=wants_tls, server_name=server_name)
     if user and password is None:
         user, colon, password = user.partition(":")
         if not colon:
             raise ValueError("a user has a password: password=..., or user='NAME:PASSWORD'")
     if (password and not user) or (key is not None and cert is None):
         raise ValueError("a password belongs to a user, and a key to a certificate")
+    if token and user:
+        raise ValueError("a client has either a user or a token")
     if cert is not None and key is None:
         key = cert
+    limits = LIMITS
+    if keepalive_time_s is not None:
+        after_s = _seconds("keepalive_time", keepalive_time_s)
+        limits = limits._replace(ping_after_s=after_s, ping_interval_s=max(after_s, limits.ping_interval_s))
+    if keepalive_timeout_s is not None:
+        limits = limits._replace(ping_timeout_s=_seconds("keepalive_timeout", keepalive_timeout_s))
     settings = Settings(
         endpoints=found,
         user=user or "",
         password=password or "",
-        timeout_s=timeout_s,
-        connect_timeout_s=connect_timeout_s,
+        timeout_s=_seconds("timeout", timeout_s, may_be_zero=True),
+        connect_timeout_s=_seconds("connect_timeout", connect_timeout_s, may_be_zero=True),
         ca=ca,
         cert=cert,
         key=key,
         verify=verify,
         server_name=server_name,
         wants_tls=wants_tls,
-        limits=LIMITS,
+        limits=limits,
+        token=token if callable(token) else checked_token(token or ""),
+        headers=tuple(checked_fields(headers or {})),
+        trace=trace,
+        is_ordered=ordered,
+        srv_domain=srv_domain,
+        srv_name=srv_name.strip(),
+        sync_interval_s=_seconds("sync_interval", sync_interval_s) if sync_interval_s else 0.0,
     )
-    if any(endpoint.tls for endpoint in found):
-        settings.context(next(endpoint for endpoint in found if endpoint.tls))  # raises ValueError for unreadable files
+    if any(endpoint.tls for endpoint in found) or (srv_domain and wants_tls):
+        settings.context(Endpoint("", 0, tls=True))  # raises ValueError for unreadable files
     return settings
+
+
+def checked_token(token: str) -> str:
+    """Return *token* without surrounding blanks, such as the line end of its file; raises ValueError."""
+    return checked_fields({"token": token})[0][1]
+
+
+def _seconds(name: str, given: float | None, *, may_be_zero: bool = False) -> float:
+    """Return a duration, which may be a text from the environment; None means no limit."""
+    try:
+        seconds = math.inf if given is None else float(given)
+    except (TypeError, ValueError):
+        seconds = math.nan
+    if not (seconds > 0 or (may_be_zero and seconds == 0)):
+        raise ValueError(f"{name} must be a positive number of seconds, not {given!r}")
+    return seconds

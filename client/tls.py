@@ -1,27 +1,30 @@
 """TLS contexts that follow the rules of Go's client.
 
-Each connection reads the files again, so replaced certificates take effect without a restart.
+Each connection reads the files again, so replaced certificates take effect without a restart.  Without the package
+cryptography, which actcd-client does not require, OpenSSL's stricter rules apply.
 """
 
 from __future__ import annotations
 
 import ssl
+import sys
+from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.net.tls.pem import Pair
+from actcd.net.tls.pem import CERTIFICATE, Pair, blocks
 from actcd.net.tls.session import Session, allow_short_keys
 
 if TYPE_CHECKING:
-    from os import PathLike
+    from actcd.client.settings import Pem
 
 
 class TlsFiles(NamedTuple):
-    """A client's TLS files: trusted authorities, and its own certificate and key."""
+    """A client's TLS files, or their contents: trusted authorities, and its own certificate and key."""
 
-    ca: str | PathLike[str] | None = None
-    cert: str | PathLike[str] | None = None
-    key: str | PathLike[str] | None = None
+    ca: Pem | None = None
+    cert: Pem | None = None
+    key: Pem | None = None
     verify: bool = True
 
 
@@ -33,17 +36,60 @@ def make_context(files: TlsFiles) -> ssl.SSLContext:
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE
         return context
-    from actcd.net.tls.chains import Rejected  # loads a large library, which only verification needs
-    from actcd.net.tls.decision import Decision, read_authorities
+    if sys.platform == "win32" or find_spec("cryptography") is None:
+        return _verified_by_openssl(context, files.ca)
+    from actcd.net.tls.chains import Authorities, Certificate, Rejected  # loads a large library
+    from actcd.net.tls.decision import Decision
 
     authorities = None
     if files.ca is not None:
         try:
-            authorities = read_authorities(Path(files.ca))
+            authorities = Authorities([Certificate(der).der for der in _certificates(files.ca)])
         except (OSError, ValueError, Rejected) as error:
-            raise ValueError(f"cannot read the certificates of authorities in {files.ca}: {error}") from error
+            raise _unreadable(files.ca, error) from error
     Decision(authorities, "server", lambda: _context(pair, files)).apply_to(context)
     return context
+
+
+def _verified_by_openssl(context: ssl.SSLContext, ca: Pem | None) -> ssl.SSLContext:
+    context.hostname_checks_common_name = False
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+    if ca is None:
+        context.load_default_certs()
+        return context
+    try:
+        context.load_verify_locations(cadata=b"".join(_certificates(ca)))
+    except (OSError, ValueError) as error:
+        raise _unreadable(ca, error) from error
+    return context
+
+
+def _certificates(ca: Pem) -> list[bytes]:
+    found = blocks(_read(ca), CERTIFICATE)
+    if not found:
+        raise ValueError("the file has no certificate in PEM form")
+    return found
+
+
+def _content(source: Pem | None) -> bytes | None:
+    """Return *source* if it is PEM itself; None if it is a path."""
+    if isinstance(source, str) and ("-----BEGIN " in source or "\n" in source.strip()):
+        return source.encode()
+    return source if isinstance(source, bytes) else None
+
+
+def _read(source: Pem) -> bytes:
+    content = _content(source)
+    return Path(source).read_bytes() if content is None else content  # type: ignore[arg-type]  # bytes are content
+
+
+def _name(source: Pem | None) -> str:
+    """Name *source* in messages, which must not contain a key."""
+    return str(source) if _content(source) is None else "(PEM in memory)"
+
+
+def _unreadable(ca: Pem, error: Exception) -> ValueError:
+    return ValueError(f"cannot read the certificates of authorities in {_name(ca)}: {error}")
 
 
 class _Context(ssl.SSLContext):
@@ -66,15 +112,14 @@ def _context(pair: Pair | None, files: TlsFiles) -> ssl.SSLContext:
 def _read_pair(files: TlsFiles) -> Pair | None:
     if files.cert is None:
         return None
-    certificate = Path(files.cert)
     try:
-        return Pair(certificate.read_bytes(), Path(files.key or files.cert).read_bytes())
+        return Pair(_read(files.cert), _read(files.key or files.cert))
     except OSError as error:
         raise _unusable(files, error) from error
 
 
 def _unusable(files: TlsFiles, error: Exception) -> ValueError:
-    return ValueError(f"cannot use the certificate {files.cert} with the key {files.key}: {error}")
+    return ValueError(f"cannot use the certificate {_name(files.cert)} with the key {_name(files.key)}: {error}")
 
 
 def settled_context() -> ssl.SSLContext:

@@ -51,7 +51,7 @@ class ClientAddress(NamedTuple):
 
     def connect(self) -> Client:
         """Return an actcd.Client whose calls are recorded under this client's name.  The test has to close it."""
-        return Client(self.urls)
+        return Client(self.urls, ordered=True)
 
 
 class RecordedClient(Client, ClientAddress):
@@ -63,7 +63,7 @@ class RecordedClient(Client, ClientAddress):
 
     def __init__(self, address: ClientAddress, node: Node) -> None:
         """Use the certificate authority and the user of *node*."""
-        super().__init__(address.urls, ca=node.cacert, user=node.user or None)
+        super().__init__(address.urls, ca=node.cacert, user=node.user or None, ordered=True)
 
     def __reduce__(self) -> tuple[type[ClientAddress], tuple[list[str]]]:
         """Pass only the addresses to other processes."""

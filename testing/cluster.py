@@ -112,7 +112,7 @@ class Cluster(ManagedServer):
     def client(self) -> Client:
         """A client of all members.  It is closed with the cluster; if it was closed earlier, this is a new one."""
         if self._client is None or self._client.is_closed:
-            self._client = Client(self.endpoints)
+            self._client = Client(self.endpoints, ordered=True)
         return self._client
 
     @property

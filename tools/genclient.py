@@ -24,14 +24,15 @@ RULES: Final = [
         (r"\bactcd\.client\.aio\b", "actcd.client.blocking"),
         (r"\bactcd\.client\.drivers\.aio\b", "actcd.client.drivers.blocking"),
         (r"\bawait ", ""),
+        (r"\basynccontextmanager\b", "contextmanager"),
+        (r"\ba(?=(next|closing)\b)", ""),
         (r"\basync (?=def |with |for )", ""),
         (r"``async with``", "``with``"),
         (r"\b__a(enter|exit|iter|next)__\b", r"__\1__"),
         (r"\bStopAsyncIteration\b", "StopIteration"),
         (r"\bAwaitable\[((?:[^\[\]]|\[[^\[\]]*\])*)\]", r"\1"),
         (r"\bAsync(?=[A-Z])", ""),
-        (r"\ba task\b", "a thread"),
-        (r"\btasks\b", "threads"),
+        (r"\btask(?=s?\b)", "thread"),
     )
 ]
 """In this order."""

@@ -7,13 +7,15 @@ import sys
 from typing import TYPE_CHECKING, Any, Final
 
 from actcd.cli.client.calls import calling
-from actcd.cli.client.connection import Method, ask_password
-from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CallError, CommandError
+from actcd.cli.client.connection import ask_password, named
+from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
 from actcd.cli.client.kv import FROM_KEY, FROM_KEY_ON, PREFIX, key_range
 from actcd.cli.client.options import GLOBAL, client_of, print_options
 from actcd.cli.client.printing import print_response
 from actcd.cli.tools.commands import Command, Word, switch, text_option
 from actcd.cli.tools.output import put_line
+from actcd.client.blocking.admin import Admin
+from actcd.client.items import prefix_end
 from actcd.proto import rpc_pb2
 from actcd.proto.auth_pb2 import Permission, UserAddOptions
 
@@ -24,7 +26,6 @@ if TYPE_CHECKING:
     from actcd.cli.tools.commands import Given
 
 _ROOT: Final = "root"
-_NO_ROOT_ROLE: Final = "etcdserver: root user does not have root role"
 _PERMISSIONS: Final = ("READ", "WRITE", "READWRITE")
 _EVERYTHING: Final = Permission(permType=Permission.READWRITE, range_end=FROM_KEY)
 
@@ -43,11 +44,6 @@ _NO_PASSWORD = switch("no-password", "Create a user that authenticates only with
 _DETAIL = switch("detail", "Print the permissions of the user's roles")
 
 
-def _method(name: str) -> Method:
-    response = getattr(rpc_pb2, f"Auth{name.removeprefix('Auth')}Response")
-    return Method(f"/etcdserverpb.Auth/{name}", response, reads=name.endswith(("Get", "List", "Status")))
-
-
 def _command(
     name: str,
     meaning: str,
@@ -62,7 +58,7 @@ def _command(
     def request(given: Given) -> Any:
         return kind(**dict(zip(words, given.words, strict=True)))
 
-    run = calling(_method(method), request, said)
+    run = calling(named(method), request, said)
     return Command(name, meaning, run, tuple(words.values()), examples=(f"actcd {example}",), shared=GLOBAL)
 
 
@@ -93,7 +89,7 @@ def _new_password(given: Given) -> str:
 def _get_user(given: Given) -> None:
     options, name = print_options(given), given.word(0)
     with client_of(given) as client:
-        user = client.call(_method("UserGet"), rpc_pb2.AuthUserGetRequest(name=name))
+        user = client.call(named("UserGet"), rpc_pb2.AuthUserGetRequest(name=name))
         if not given[_DETAIL]:
             print_response(user, options._replace(said=(f"User: {name}", " ".join(("Roles:", *user.roles)))))
             return
@@ -101,7 +97,7 @@ def _get_user(given: Given) -> None:
         for each in user.roles:
             put_line("")
             request = rpc_pb2.AuthRoleGetRequest(role=each)
-            role = client.call(_method("RoleGet"), request)
+            role = client.call(named("RoleGet"), request)
             print_response(role, options._replace(said=tuple(_role(request, role))))
 
 
@@ -115,8 +111,6 @@ def _role(request: rpc_pb2.AuthRoleGetRequest, answer: rpc_pb2.AuthRoleGetRespon
 
 
 def _range(permission: Permission) -> str:
-    from actcd.proxy.grpcproxy.namespace import prefix_end  # few commands need it
-
     key, end = permission.key, permission.range_end
     prefix = f" (prefix {os.fsdecode(key)})" if key and prefix_end(key) == end else ""
     return _interval(os.fsdecode(key), end) + prefix
@@ -148,21 +142,13 @@ def _revoked(request: rpc_pb2.AuthRoleRevokePermissionRequest, _answer: object) 
 
 def _enable(given: Given) -> None:
     with client_of(given) as client:
-        enable, request = _method("AuthEnable"), rpc_pb2.AuthEnableRequest()
-        try:
-            client.call(enable, request)
-        except CallError as error:
-            if str(error) != _NO_ROOT_ROLE:
-                raise
-            client.call(_method("RoleAdd"), rpc_pb2.AuthRoleAddRequest(name=_ROOT))
-            client.call(_method("UserGrantRole"), rpc_pb2.AuthUserGrantRoleRequest(user=_ROOT, role=_ROOT))
-            client.call(enable, request)
+        client.administer(Admin.enable_auth)
     put_line("Authentication Enabled")
 
 
 def _disable(given: Given) -> None:
     with client_of(given) as client:
-        client.call(_method("AuthDisable"), rpc_pb2.AuthDisableRequest())
+        client.administer(Admin.disable_auth)
     put_line("Authentication Disabled")
 
 
@@ -178,7 +164,7 @@ USER = Command(
         Command(
             "add",
             "Create a user.",
-            calling(_method("UserAdd"), _add_user, "User {request.name} created"),
+            calling(named("UserAdd"), _add_user, "User {request.name} created"),
             (Word("USER[:PASSWORD]", "The user's name; asks for the password if it is missing"),),
             (_INTERACTIVE, _NEW_PASSWORD, _NO_PASSWORD),
             examples=("actcd user add ann", "actcd user add infra1.example.org --no-password"),
@@ -201,7 +187,7 @@ USER = Command(
             "passwd",
             "Change a user's password.",
             calling(
-                _method("UserChangePassword"),
+                named("UserChangePassword"),
                 lambda given: rpc_pb2.AuthUserChangePasswordRequest(name=given.word(0), password=_new_password(given)),
                 "Password updated",
             ),
@@ -246,7 +232,7 @@ ROLE = Command(
         Command(
             "grant-permission",
             "Grant a role access to a key or a range.",
-            calling(_method("RoleGrantPermission"), _grant, "Role {request.name} updated"),
+            calling(named("RoleGrantPermission"), _grant, "Role {request.name} updated"),
             (_ROLE, Word("TYPE", "read, write or readwrite"), *_RANGE),
             (PREFIX, FROM_KEY_ON),
             examples=("actcd role grant-permission reader read --prefix users/",),
@@ -255,7 +241,7 @@ ROLE = Command(
         Command(
             "revoke-permission",
             "Revoke a permission that was granted for the same key or range.",
-            calling(_method("RoleRevokePermission"), _revoke, _revoked),
+            calling(named("RoleRevokePermission"), _revoke, _revoked),
             (_ROLE, *_RANGE),
             (PREFIX, FROM_KEY_ON),
             examples=("actcd role revoke-permission reader --prefix users/",),

@@ -10,23 +10,25 @@ import warnings
 from contextlib import suppress
 from getpass import GetPassWarning, getpass
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self, TypeVar
 
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, EXIT_BAD_CONNECTION, CallError, CommandError
 from actcd.client import methods
+from actcd.client.blocking.admin import Admin
 from actcd.client.blocking.caller import Caller, Exchange, Login
 from actcd.client.drivers.blocking import now
 from actcd.client.endpoints import read_endpoints
 from actcd.client.errors import EtcdError, Unavailable, error_of
 from actcd.client.settings import USER_AGENT
 from actcd.client.settings import Settings as ClientSettings
-from actcd.proto import rpc_pb2
 
 if TYPE_CHECKING:
-    from collections.abc import Generator
+    from collections.abc import Callable, Generator
     from types import TracebackType
 
     from google.protobuf.message import Message
+
+T = TypeVar("T")
 
 RETRY_S: Final = 0.1
 _SERVERS_OWN: Final = "etcdserver: "
@@ -47,24 +49,31 @@ class Method(NamedTuple):
     @property
     def known(self) -> methods.Method:
         """The method in the client library's type."""
-        return methods.Method(self.path, self.path, self.response, repeatable=self.reads, needs_leader=False)
+        is_stream = self.path in {methods.WATCH.path, methods.KEEP_ALIVE.path}  # as with etcdctl, they need a leader
+        return methods.Method(self.path, self.path, self.response, self.reads, is_stream, is_stream)
 
 
-RANGE: Final = Method("/etcdserverpb.KV/Range", rpc_pb2.RangeResponse, reads=True)
-PUT: Final = Method("/etcdserverpb.KV/Put", rpc_pb2.PutResponse)
-DELETE_RANGE: Final = Method("/etcdserverpb.KV/DeleteRange", rpc_pb2.DeleteRangeResponse)
-TXN: Final = Method("/etcdserverpb.KV/Txn", rpc_pb2.TxnResponse)
-COMPACT: Final = Method("/etcdserverpb.KV/Compact", rpc_pb2.CompactionResponse)
-WATCH: Final = Method("/etcdserverpb.Watch/Watch", rpc_pb2.WatchResponse)
-LEASE_GRANT: Final = Method("/etcdserverpb.Lease/LeaseGrant", rpc_pb2.LeaseGrantResponse)
-LEASE_REVOKE: Final = Method("/etcdserverpb.Lease/LeaseRevoke", rpc_pb2.LeaseRevokeResponse)
-LEASE_KEEP_ALIVE: Final = Method("/etcdserverpb.Lease/LeaseKeepAlive", rpc_pb2.LeaseKeepAliveResponse)
-LEASE_TIME_TO_LIVE: Final = Method("/etcdserverpb.Lease/LeaseTimeToLive", rpc_pb2.LeaseTimeToLiveResponse, reads=True)
-LEASE_LEASES: Final = Method("/etcdserverpb.Lease/LeaseLeases", rpc_pb2.LeaseLeasesResponse, reads=True)
-MEMBER_LIST: Final = Method("/etcdserverpb.Cluster/MemberList", rpc_pb2.MemberListResponse, reads=True)
-STATUS: Final = Method("/etcdserverpb.Maintenance/Status", rpc_pb2.StatusResponse, reads=True)
-ALARM: Final = Method("/etcdserverpb.Maintenance/Alarm", rpc_pb2.AlarmResponse)
-SNAPSHOT: Final = Method("/etcdserverpb.Maintenance/Snapshot", rpc_pb2.SnapshotResponse, reads=True)
+def named(name: str) -> Method:
+    """Return a method of the client's table, such as MemberAdd."""
+    known = methods.METHODS[name]
+    return Method(known.path, known.response, known.repeatable)
+
+
+RANGE: Final = named("Range")
+PUT: Final = named("Put")
+DELETE_RANGE: Final = named("DeleteRange")
+TXN: Final = named("Txn")
+COMPACT: Final = named("Compact")
+WATCH: Final = named("Watch")
+LEASE_GRANT: Final = named("LeaseGrant")
+LEASE_REVOKE: Final = named("LeaseRevoke")
+LEASE_KEEP_ALIVE: Final = named("LeaseKeepAlive")
+LEASE_TIME_TO_LIVE: Final = named("LeaseTimeToLive")
+LEASE_LEASES: Final = named("LeaseLeases")
+MEMBER_LIST: Final = named("MemberList")
+STATUS: Final = named("Status")
+ALARM: Final = named("Alarm")
+SNAPSHOT: Final = named("Snapshot")
 
 
 class Settings(NamedTuple):
@@ -82,6 +91,10 @@ class Settings(NamedTuple):
     dial_timeout_s: float = 2.0
     command_timeout_s: float = 5.0
     user_agent: str = ""
+
+    def __repr__(self) -> str:
+        """Omit the password."""
+        return f"Settings(endpoints={self.endpoints}, user={self.user.partition(':')[0]!r}, ...)"
 
 
 class CommandClient:
@@ -110,6 +123,14 @@ class CommandClient:
         caller = self._connected()
         try:
             return caller.call(method.known, request)
+        except EtcdError as error:
+            raise _failure(error) from error
+
+    def administer(self, task: Callable[[Admin], T]) -> T:
+        """Return the result of *task*, which uses the client's administration.  Raises CallError."""
+        caller = self._connected()
+        try:
+            return task(Admin(caller))
         except EtcdError as error:
             raise _failure(error) from error
 
@@ -207,7 +228,7 @@ def _check_files(settings: ClientSettings) -> None:
     """Raise CommandError for unusable TLS files.  Otherwise they would be reported only after the timeout."""
     try:
         for path in (settings.ca, settings.cert, settings.key):
-            if path is not None:
+            if isinstance(path, str):
                 Path(path).open("rb").close()
         settings.context(settings.endpoints[0])
     except OSError as error:

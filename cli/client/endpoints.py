@@ -6,25 +6,23 @@ import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from actcd.cli.client import connection
 from actcd.cli.client.calls import calling
-from actcd.cli.client.connection import CommandClient, Method
+from actcd.cli.client.connection import CommandClient, Method, named
 from actcd.cli.client.errors import CallError, CommandError
 from actcd.cli.client.options import GLOBAL, client_of, print_options, settings_of
 from actcd.cli.client.printing import EndpointHash, EndpointHealth, EndpointStatus, print_response
 from actcd.cli.tools.commands import Command, number_option, switch
 from actcd.cli.tools.output import put_line
+from actcd.client.blocking.admin import Admin
 from actcd.config.durations import format_duration
 from actcd.proto.rpc_pb2 import (
     AlarmRequest,
     AlarmResponse,
-    AlarmType,
-    DefragmentRequest,
-    DefragmentResponse,
     HashKVRequest,
-    HashKVResponse,
     MemberListRequest,
     RangeRequest,
     StatusRequest,
@@ -38,8 +36,6 @@ if TYPE_CHECKING:
 
 _WHOLE_CLUSTER = switch("cluster", "Use all members of the cluster, not only --endpoints")
 _REVISION = number_option("rev", "Revision of the hash; the latest if not given")
-_HASH_KV: Final = Method("/etcdserverpb.Maintenance/HashKV", HashKVResponse, reads=True)
-_DEFRAGMENT: Final = Method("/etcdserverpb.Maintenance/Defragment", DefragmentResponse)
 _DENIED: Final = "etcdserver: permission denied"
 
 
@@ -59,7 +55,7 @@ def _status(given: Given) -> None:
 
 
 def _hash(given: Given) -> None:
-    _ask_each(given, _HASH_KV, HashKVRequest(revision=given[_REVISION]), EndpointHash, "hash")
+    _ask_each(given, named("HashKV"), HashKVRequest(revision=given[_REVISION]), EndpointHash, "hash")
 
 
 def _ask_each(
@@ -104,9 +100,9 @@ def health_of(settings: Settings) -> EndpointHealth:
             except CallError as failed:
                 if str(failed) != _DENIED:  # this error requires a quorum, too
                     raise
-            alarms = client.call(connection.ALARM, AlarmRequest(action=AlarmRequest.GET)).alarms
+            alarms = client.administer(Admin.alarms)
             if alarms:
-                error = "Active Alarm(s): " + " ".join(AlarmType.Name(alarm.alarm) for alarm in alarms)
+                error = "Active Alarm(s): " + " ".join(alarm.kind for alarm in alarms)
     except CommandError as failed:
         error = str(failed)
     return EndpointHealth(settings.endpoints[0], format_duration(time.monotonic() - began_s), error)
@@ -118,7 +114,7 @@ def _defragment(given: Given) -> None:
         member, began_s = f"etcd member[{settings.endpoints[0]}]", time.monotonic()
         try:
             with CommandClient(settings) as client:
-                client.call(_DEFRAGMENT, DefragmentRequest())
+                client.administer(partial(Admin.defragment, timeout=settings.command_timeout_s))
         except CallError as error:
             took = format_duration(time.monotonic() - began_s)
             sys.stderr.write(f"Failed to defragment {member}. took {took}. ({error})\n")
@@ -132,9 +128,8 @@ def _defragment(given: Given) -> None:
 def _disarm(given: Given) -> None:
     options, ended = print_options(given), AlarmResponse()
     with client_of(given) as client:
-        for alarm in client.call(connection.ALARM, AlarmRequest(action=AlarmRequest.GET)).alarms:
-            request = AlarmRequest(action=AlarmRequest.DEACTIVATE, memberID=alarm.memberID, alarm=alarm.alarm)
-            ended.alarms.extend(client.call(connection.ALARM, request).alarms)
+        for alarm in client.administer(Admin.disarm):
+            ended.alarms.add(memberID=alarm.member_id, alarm=alarm.kind)
     print_response(ended, options)
 
 

@@ -16,6 +16,7 @@ from actcd.cli.client.options import GLOBAL, client_of, print_options
 from actcd.cli.client.printing import print_response
 from actcd.cli.tools.commands import Command, Word, choice_option, number_option, switch, text_option
 from actcd.cli.tools.output import put_line
+from actcd.client.items import prefix_end
 from actcd.proto.rpc_pb2 import CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest
 
 if TYPE_CHECKING:
@@ -82,8 +83,6 @@ def key_range(given: Given, at: int = 0) -> tuple[bytes, bytes]:
         )
     if given[FROM_KEY_ON] or not key:
         return key or b"\0", FROM_KEY
-    from actcd.proxy.grpcproxy.namespace import prefix_end  # few commands need it
-
     return key, prefix_end(key)
 
 

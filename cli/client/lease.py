@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import time
-from contextlib import closing
 from typing import TYPE_CHECKING, Final
 
 from actcd.cli.client import connection
@@ -87,11 +86,8 @@ def _keep_alive(given: Given) -> None:
 
 def _renew(client: CommandClient, lease_id: int) -> LeaseKeepAliveResponse:
     """Renew the lease.  The TTL of the response is 0 if the lease does not exist.  Raises CallError."""
-    with closing(client.stream(connection.LEASE_KEEP_ALIVE, LeaseKeepAliveRequest(ID=lease_id))) as answers:
-        for answer in answers:
-            renewed: LeaseKeepAliveResponse = answer
-            return renewed
-    raise CallError("the member has closed the stream without a response", may_pass=True)
+    renewed: LeaseKeepAliveResponse = client.call(connection.LEASE_KEEP_ALIVE, LeaseKeepAliveRequest(ID=lease_id))
+    return renewed
 
 
 def renew_patiently(client: CommandClient, lease_id: int, left_s: float) -> LeaseKeepAliveResponse:

@@ -7,32 +7,26 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.cli.client import connection
 from actcd.cli.client.calls import calling
-from actcd.cli.client.connection import CommandClient, Method
-from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
+from actcd.cli.client.connection import named
+from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CallError, CommandError
 from actcd.cli.client.kv import CONSISTENCY, hexadecimal
 from actcd.cli.client.options import GLOBAL, client_of, print_options, settings_of
 from actcd.cli.client.printing import print_response
 from actcd.cli.client.quoting import quote
 from actcd.cli.tools.commands import Command, Word, switch, text_option
+from actcd.client.blocking.admin import NO_LEADER_ENDPOINT
 from actcd.proto import rpc_pb2
 from actcd.proto.rpc_pb2 import (
     DowngradeRequest,
     MemberAddRequest,
     MemberListRequest,
     MemberUpdateRequest,
-    MoveLeaderRequest,
-    StatusRequest,
 )
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from actcd.cli.tools.commands import Given
-
-_ADD: Final = Method("/etcdserverpb.Cluster/MemberAdd", rpc_pb2.MemberAddResponse)
-_UPDATE: Final = Method("/etcdserverpb.Cluster/MemberUpdate", rpc_pb2.MemberUpdateResponse)
-_MOVE_LEADER: Final = Method("/etcdserverpb.Maintenance/MoveLeader", rpc_pb2.MoveLeaderResponse)
-_DOWNGRADE: Final = Method("/etcdserverpb.Maintenance/Downgrade", rpc_pb2.DowngradeResponse)
 
 _MEMBER: Final = (Word("MEMBER_ID", "Member id in hexadecimal, from 'actcd member list'"),)
 _VERSION: Final = (Word("VERSION", "Target release, one below the cluster's, such as 3.6"),)
@@ -47,9 +41,9 @@ def _member_id(given: Given) -> int:
 def _by_id(name: str, meaning: str, done: str) -> Command:
     """Return a command whose only argument is a member id."""
     method = f"Member{name.capitalize()}"
-    request, response = getattr(rpc_pb2, f"{method}Request"), getattr(rpc_pb2, f"{method}Response")
+    request = getattr(rpc_pb2, f"{method}Request")
     run = calling(
-        Method(f"/etcdserverpb.Cluster/{method}", response),
+        named(method),
         lambda given: request(ID=_member_id(given)),
         f"Member {{request.ID:16x}} {done} cluster {{answer.header.cluster_id:16x}}",
     )
@@ -59,7 +53,7 @@ def _by_id(name: str, meaning: str, done: str) -> Command:
 def _add(given: Given) -> None:
     options, urls = print_options(given), given[_PEER_URLS]
     with client_of(given) as client:
-        answer = client.call(_ADD, MemberAddRequest(peerURLs=urls.split(","), isLearner=given[_LEARNER]))
+        answer = client.call(named("MemberAdd"), MemberAddRequest(peerURLs=urls.split(","), isLearner=given[_LEARNER]))
     print_response(answer, options._replace(said=tuple(_added(answer, given.word(0), urls))))
 
 
@@ -81,15 +75,15 @@ def _added(answer: rpc_pb2.MemberAddResponse, name: str, urls: str) -> Iterator[
 
 def _move_leader(given: Given) -> None:
     options, settings, target = print_options(given), settings_of(given), _member_id(given)
-    for endpoint in settings.endpoints:
-        with CommandClient(settings._replace(endpoints=(endpoint,))) as client:
-            status = client.call(connection.STATUS, StatusRequest())
-            if status.leader == status.header.member_id:
-                answer = client.call(_MOVE_LEADER, MoveLeaderRequest(targetID=target))
-                said = f"Leadership transferred from {status.leader:x} to {target:x}"
-                print_response(answer, options._replace(said=(said,)))
-                return
-    raise CommandError(f"no leader endpoint given at [{' '.join(settings.endpoints)}]", EXIT_BAD_ARGUMENTS)
+    try:
+        with client_of(given) as client:
+            former = client.administer(lambda admin: admin.move_leader(target))
+    except CallError as error:
+        if not str(error).startswith(NO_LEADER_ENDPOINT):
+            raise
+        raise CommandError(f"{NO_LEADER_ENDPOINT} at [{' '.join(settings.endpoints)}]", EXIT_BAD_ARGUMENTS) from error
+    said = f"Leadership transferred from {former:x} to {target:x}"
+    print_response(rpc_pb2.MoveLeaderResponse(), options._replace(said=(said,)))
 
 
 def _downgrade(name: str, meaning: str, words: tuple[Word, ...] = _VERSION) -> Command:
@@ -98,7 +92,7 @@ def _downgrade(name: str, meaning: str, words: tuple[Word, ...] = _VERSION) -> C
 
     said = f"Downgrade {name} success, cluster version {{answer.version}}"
     example = f"actcd downgrade {name}{' 3.6' if words else ''}"
-    return Command(name, meaning, calling(_DOWNGRADE, request, said), words, examples=(example,), shared=GLOBAL)
+    return Command(name, meaning, calling(named("Downgrade"), request, said), words, examples=(example,), shared=GLOBAL)
 
 
 MEMBER = Command(
@@ -128,7 +122,7 @@ MEMBER = Command(
             "update",
             "Change the peer URLs of a member.",
             calling(
-                _UPDATE,
+                named("MemberUpdate"),
                 lambda given: MemberUpdateRequest(ID=_member_id(given), peerURLs=given[_PEER_URLS].split(",")),
                 "Member {request.ID:16x} updated in cluster {answer.header.cluster_id:16x}",
             ),

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Self
+from typing import TYPE_CHECKING, NamedTuple, Self
 
 from actcd.client.cursor import Watched
-from actcd.client.drivers.aio import now
-from actcd.client.errors import Compacted, Conflict
+from actcd.client.errors import Compacted, Conflict, LeaseLost
 from actcd.client.items import encode, name_of, prefix_end
 from actcd.client.methods import DELETE, PUT
-from actcd.client.recipes import create
+from actcd.client.recipes import create, end_round
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
@@ -18,7 +17,6 @@ if TYPE_CHECKING:
     from actcd.client.aio.connections import Connections
     from actcd.client.aio.lease import AsyncLease
     from actcd.client.items import Text
-    from actcd.proto.kv_pb2 import KeyValue
 
 DELETE_REPEATABLY = DELETE._replace(repeatable=True)
 
@@ -38,57 +36,66 @@ class AsyncBarrier:
     async def release(self) -> None:
         """Open the barrier."""
         # Not repeatable: another client may have closed it again.
-        await self._connections.calls.call(DELETE, rpc.DeleteRangeRequest(key=self._key), self._key)
+        await self._connections.call(DELETE, rpc.DeleteRangeRequest(key=self._key), self._key)
 
     async def wait(self, timeout: float | None = None) -> bool:
         """Wait until the barrier is open; return False if it is closed for *timeout* seconds."""
-        return await wait_for(self._connections, self._key, exists=False, timeout_s=timeout)
+        return await wait_for_deletion(self._connections.within(timeout), self._key)
+
+
+class _Entry(NamedTuple):
+    """One client within a double barrier."""
+
+    lease: AsyncLease
+    ready_revision: int
+    """When its round was complete.  Newer keys belong to the next round."""
 
 
 class AsyncDoubleBarrier:
-    """A barrier that *count* clients enter together, and leave together; a ``with`` block does both."""
+    """A barrier that *count* clients enter together, and leave together; a ``with`` block does both.
+
+    It can be used for one round after another, and several tasks can share the object.
+    """
 
     def __init__(self, connections: Connections, name: Text, count: int, ttl: float) -> None:
+        if count < 1:
+            raise ValueError(f"a double barrier needs a count of at least 1, not {count}")
         self._connections = connections
         self._waiters = encode(name) + b"/waiters/"
         self._ready = encode(name) + b"/ready"
         self._count = count
         self._ttl = ttl
-        self._lease: AsyncLease | None = None
+        self._entries: list[_Entry] = []
 
-    async def enter(self) -> None:
-        """Wait until *count* clients have entered; raises Conflict if they have without this one."""
-        lease = self._lease = self._connections.lease(self._ttl)
+    async def enter(self, timeout: float | None = None) -> bool:
+        """Wait until *count* clients have entered; return False after *timeout* seconds.
+
+        Raises Conflict if they have entered without this one.
+        """
+        connections = self._connections.within(timeout)
+        lease, ready_revision = connections.lease(self._ttl), 0
         try:
             await lease.start()
-            await self._connections.txn(create(self._waiters + b"%x" % lease.id, b"", lease.id), repeatable=True)
-            if await self._place(self._waiters + b"%x" % lease.id) == self._count:
-                await self._connections.calls.call(PUT, rpc.PutRequest(key=self._ready), self._ready)
-            else:
-                await wait_for(self._connections, self._ready, exists=True, timeout_s=None)
-        except BaseException:
-            await lease.close()
-            raise
-
-    async def leave(self) -> None:
-        """Wait until all clients leave."""
-        lease, self._lease = self._lease, None
-        if lease is None:
-            return
-        try:
-            await self._leave(self._waiters + b"%x" % lease.id)
+            mine = self._waiters + b"%x" % lease.id
+            await connections.txn(create(mine, b"", lease.id), repeatable=True)
+            ready_revision = await self._wait_for_round(connections, mine)
         finally:
-            await lease.close()
+            if ready_revision:
+                self._entries.append(_Entry(lease, ready_revision))
+            else:
+                await lease.close()
+        return ready_revision > 0
 
-    async def _leave(self, mine: bytes) -> None:
-        while entered := await self._entered():
-            oldest, youngest = entered[0].key, entered[-1].key
-            if [oldest] == [mine] == [kv.key for kv in entered]:
-                await delete(self._connections, self._ready)
-                break
-            if oldest != mine:
-                await delete(self._connections, mine)
-            await wait_for(self._connections, youngest if oldest == mine else oldest, exists=False, timeout_s=None)
+    async def leave(self, timeout: float | None = None) -> bool:
+        """Wait until all clients of this round leave; return False if this one left alone, after *timeout* seconds."""
+        try:
+            entry = self._entries.pop(0)
+        except IndexError:
+            return True
+        try:
+            return await self._leave(self._connections.within(timeout), entry)
+        finally:
+            await entry.lease.close()
 
     async def __aenter__(self) -> Self:
         await self.enter()
@@ -99,42 +106,72 @@ class AsyncDoubleBarrier:
     ) -> None:
         await self.leave()
 
-    async def _place(self, key: bytes) -> int:
-        """Return the position of *key* in the order of arrival; raises Conflict if the barrier is full."""
-        place = [kv.key for kv in await self._entered()].index(key) + 1
-        if place > self._count:
-            raise Conflict(f"{name_of(self._ready[:-6])}: {self._count} other clients have entered")
-        return place
+    async def _wait_for_round(self, connections: Connections, mine: bytes) -> int:
+        """Return the revision at which the round of the key *mine* was complete; 0 after the timeout."""
+        while True:
+            read = [rpc.RangeRequest(key=self._ready), self._entered()]
+            request = rpc.TxnRequest(success=[rpc.RequestOp(request_range=each) for each in read])
+            answer = await connections.txn(request, repeatable=True)
+            ready, entered = (each.response_range.kvs for each in answer.responses)
+            ready_revision = ready[0].mod_revision if ready else 0
+            revision = next((kv.create_revision for kv in entered if kv.key == mine), None)
+            if revision is None:
+                raise LeaseLost(f"the key {name_of(mine)} was deleted while it waited")
+            older = [kv.create_revision for kv in entered if kv.create_revision < revision]
+            # A ready key that is older than this client's is from an earlier round, whose clients may still be there.
+            earlier_count = sum(each < ready_revision < revision for each in older)
+            place = len(older) - earlier_count + 1
+            if place > self._count or earlier_count >= self._count:
+                raise Conflict(f"{name_of(self._ready[:-6])}: {self._count} other clients have entered")
+            if ready_revision > revision:
+                return ready_revision
+            if place == self._count:
+                return int((await connections.call(PUT, rpc.PutRequest(key=self._ready), self._ready)).header.revision)
+            watched = Watched(self._ready, without_deletes=True)
+            async with connections.watch(watched, answer.header.revision + 1) as watch:
+                try:
+                    event = await watch.next(connections.left_s)
+                except Compacted:
+                    continue  # the read shows the result
+            if event is not None:
+                return event.revision
+            if not connections.left_s:
+                return 0
 
-    async def _entered(self) -> list[KeyValue]:
-        """Return the keys of all clients at the barrier, in the order of their arrival."""
-        request = rpc.RangeRequest(
+    async def _leave(self, connections: Connections, entry: _Entry) -> bool:
+        mine, request = self._waiters + b"%x" % entry.lease.id, self._entered()
+        request.max_create_revision = entry.ready_revision
+        while entered := [kv.key for kv in (await connections.read(request)).kvs]:
+            if entered == [mine]:
+                await connections.txn(end_round(self._ready, entry.ready_revision, mine), repeatable=True)
+                break
+            if entered[0] != mine:
+                await connections.call(DELETE_REPEATABLY, rpc.DeleteRangeRequest(key=mine), mine)
+            if not await wait_for_deletion(connections, entered[-1] if entered[0] == mine else entered[0]):
+                return False
+        return True
+
+    def _entered(self) -> rpc.RangeRequest:
+        """Return the read of the keys of all clients at the barrier, in the order of their arrival."""
+        return rpc.RangeRequest(
             key=self._waiters,
             range_end=prefix_end(self._waiters),
             sort_target=rpc.RangeRequest.CREATE,
             sort_order=rpc.RangeRequest.ASCEND,
         )
-        return list((await self._connections.read(request)).kvs)
 
 
-async def delete(connections: Connections, key: bytes) -> None:
-    """Delete *key* if it exists."""
-    await connections.calls.call(DELETE_REPEATABLY, rpc.DeleteRangeRequest(key=key), key)
-
-
-async def wait_for(connections: Connections, key: bytes, *, exists: bool, timeout_s: float | None) -> bool:
-    """Wait until *key* exists, or until it does not; return False if that takes longer than *timeout_s*."""
-    deadline_s = None if timeout_s is None else now() + timeout_s
+async def wait_for_deletion(connections: Connections, key: bytes) -> bool:
+    """Wait until *key* does not exist; return False if the operation's time is over first."""
     while True:
         answer = await connections.read(rpc.RangeRequest(key=key, keys_only=True))
-        if bool(answer.kvs) is exists:
+        if not answer.kvs:
             return True
-        watched = Watched(key, without_puts=not exists, without_deletes=exists)
-        async with connections.watch(watched, answer.header.revision + 1) as watch:
+        async with connections.watch(Watched(key, without_puts=True), answer.header.revision + 1) as watch:
             try:
-                if await watch.next(None if deadline_s is None else max(deadline_s - now(), 0.0)) is not None:
+                if await watch.next(connections.left_s) is not None:
                     return True
             except Compacted:
                 continue  # the read shows the result
-        if deadline_s is not None and now() >= deadline_s:
+        if not connections.left_s:
             return False

@@ -1,14 +1,15 @@
 """Calls to a cluster, with failover.
 
-Owns one connection per used endpoint, and the user's token.  Reads are repeated at the next endpoint; a write is never
-sent twice.
+Reads are repeated at the next endpoint; a write is never sent twice.  After a failure the connection is retired, even
+if there is only one endpoint: a load balancer behind it may send the next connection to another member.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final
 
-from actcd.client.drivers.aio import Channel, Lock, Signal, now
+from actcd.client.aio.line import LOST, Exchange, Line, Login
+from actcd.client.drivers.aio import Channel, Lock, Signal, now, run_blocking
 from actcd.client.endpoints import Candidates, Endpoint
 from actcd.client.errors import (
     Closed,
@@ -22,101 +23,58 @@ from actcd.client.errors import (
     what_next,
 )
 from actcd.client.forks import note_fork
-from actcd.client.headers import request_block
 from actcd.client.items import name_of
-from actcd.client.methods import AUTHENTICATE, Method
+from actcd.client.log import report
 from actcd.client.outcome import MismatchError, Outcome, WireError
-from actcd.proto import rpc_pb2
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from google.protobuf.message import Message
 
-    from actcd.client.errors import EtcdError
-    from actcd.client.http2 import Call
+    from actcd.client.methods import Method
     from actcd.client.settings import Settings
+
+__all__ = ["Caller", "Exchange", "Line", "Login"]
 
 CONNECT_S_MIN: Final = 0.1
 """Seconds for a new connection, even if the call has less time left."""
-
-_LOST: Final = Outcome(14, "the connection was lost", refused=True, lost=True)
-
-
-class Line(NamedTuple):
-    """A connection, and the header block of each method on it."""
-
-    channel: Channel
-    token: str
-    user_agent: str
-    blocks: dict[tuple[str, bool], bytes]
-
-    def block(self, method: Method) -> bytes:
-        """Return the header block of calls of *method*."""
-        found = self.blocks.get((method.path, method.needs_leader))
-        if found is None:
-            fields = [("hasleader", "true")] if method.needs_leader else []
-            if self.token:
-                fields.append(("token", self.token))
-            endpoint = self.channel.endpoint
-            found = request_block(method.path, endpoint.authority, self.user_agent, tls=endpoint.tls, fields=fields)
-            self.blocks[method.path, method.needs_leader] = found
-        return found
-
-
-class Exchange(NamedTuple):
-    """A call with several requests and responses."""
-
-    channel: Channel
-    call: Call
-
-    async def send(self, request: Message) -> None:
-        """Send a further message."""
-        await self.channel.send(self.call, request.SerializeToString())
-
-    async def receive(self, deadline_s: float | None = None) -> bytes | None:
-        """Return the next answer, or None when the call is over; raises TimeoutError."""
-        return await self.channel.receive(self.call, deadline_s)
-
-    async def cancel(self) -> None:
-        """Cancel the call."""
-        await self.channel.cancel(self.call)
-
-    @property
-    def outcome(self) -> Outcome:
-        """The status of the ended call."""
-        return self.call.outcome or _LOST
-
-
-class Login:
-    """The user's token, shared by all connections."""
-
-    def __init__(self) -> None:
-        self.token: str | None = None
-        """None before the login; empty if authentication is off."""
+CONNECT_WAIT_S_MAX: Final = 1e6
+"""Timeouts of locks overflow at larger values."""
 
 
 class Caller:
-    """Sends calls to the first endpoint that serves, and to the next one after a failure."""
+    """Sends calls on one connection to the first endpoint that serves, and on a new one after a failure."""
 
-    def __init__(self, settings: Settings, login: Login) -> None:
+    def __init__(self, settings: Settings, login: Login, candidates: Candidates | None = None) -> None:
+        """Callers that share *candidates* all avoid an endpoint that has failed for one of them."""
         self.settings = settings
-        self.candidates = Candidates(settings.endpoints)
+        self.login = login
+        self.candidates = Candidates(settings.endpoints) if candidates is None else candidates
         self.closing = Signal()
         """Set once, by close()."""
-        self._lines: dict[Endpoint, Line] = {}
-        self._retired: list[Channel] = []
-        """Connections that take no new calls, but may have unfinished ones."""
+        self.on_connect: Callable[[], None] | None = None
+        self._channels: list[Channel] = []
+        """All open connections.  Retired ones take no new calls, but may have unfinished ones."""
         self._present: Line | None = None
         """The connection for the next call."""
-        self._login = login
         self._connecting = Lock()
         note_fork(self)
 
     def after_fork(self) -> None:
         """Start without connections: they belong to the parent process, as does the thread that may hold the lock."""
-        self._lines, self._retired, self._present = {}, [], None
+        self._channels, self._present = [], None
         self._connecting = Lock()
         if not self.closing.count:
             self.closing = Signal()
+
+    @property
+    def line(self) -> Line | None:
+        """The connection for the next call; None if connect() has to open one, or to log in."""
+        line = self._present
+        if line is None or line.token is None or line.token != self.login.token or not line.channel.is_usable:
+            return None
+        return line
 
     async def call(
         self, method: Method, request: Message, key: bytes = b"", end: bytes = b"", timeout_s: float | None = None
@@ -126,48 +84,29 @@ class Caller:
         payload = request.SerializeToString()
         failures_count = 0
         while True:
-            line = self._present
-            if line is None or not line.channel.is_usable:
-                line = await self.connect(deadline_s, describe(method, key, end))
-            outcome: Outcome | None = None
-            try:
-                call = await line.channel.start(line.block(method), payload)
-                try:
-                    answer = await line.channel.receive(call, deadline_s)
-                except BaseException:
-                    await line.channel.cancel(call)
-                    raise
-                if answer is not None:
-                    return method.response.FromString(answer)
-                outcome = call.outcome
-            except WireError:
-                outcome = _LOST
-            except TimeoutError:
-                outcome = Outcome(4, "no answer within the time for the call")
+            line = self.line or await self.connect(deadline_s, describe(method, key, end))
+            answer = await line.ask(method, payload, deadline_s)
+            if isinstance(answer, bytes):
+                return method.response.FromString(answer)
             failures_count += 1
-            about = describe(method, key, end)
-            await self.recover(outcome or _LOST, line, failures_count, deadline_s, about, method.repeatable)
+            await self.recover(answer, line, failures_count, deadline_s, describe(method, key, end), method.repeatable)
 
     async def open(
-        self, method: Method, request: Message, deadline_s: float, about: str, *, last: bool = False
+        self, method: Method, request: Message | None, deadline_s: float, about: str, *, last: bool = False
     ) -> tuple[Line, Exchange]:
         """Begin a call with several answers; raises Unavailable, Unauthenticated and Closed.
 
         Unless *request* is the *last* one, further requests may follow.
         """
-        payload = request.SerializeToString()
+        payload = None if request is None else request.SerializeToString()
         failures_count = 0
         while True:
-            line = self._present
-            if line is None or not line.channel.is_usable:
-                line = await self.connect(deadline_s, about)
+            line = self.line or await self.connect(deadline_s, about)
             try:
-                call = await line.channel.start(line.block(method), payload, last=last)
+                return line, await line.open(method, payload, last=last)
             except WireError:
                 failures_count += 1
-                await self.recover(_LOST, line, failures_count, deadline_s, about, repeatable=True)
-            else:
-                return line, Exchange(line.channel, call)
+            await self.recover(LOST, line, failures_count, deadline_s, about, repeatable=True)
 
     def deadline(self, timeout_s: float | None) -> float:
         """Return the deadline of a call that begins now; without *timeout_s*, by the client's timeout."""
@@ -177,26 +116,27 @@ class Caller:
         self, outcome: Outcome, line: Line, failures_count: int, deadline_s: float, about: str, repeatable: bool
     ) -> None:
         """Prepare the next attempt after *outcome*; raises EtcdError if there should be none."""
-        step = what_next(outcome, repeatable=repeatable, has_user=bool(self.settings.user))
-        endpoint = line.channel.endpoint
+        step = what_next(outcome, repeatable=repeatable, has_user=self.settings.logs_in)
         # Also if this call fails: the next one must not meet the same token or the same member.
         if step is Next.LOG_IN:
-            if self._login.token == line.token:
-                self._login.token = None
-            self._present = None
+            if self.login.token == line.token:
+                self.login.token = None
         elif step is Next.ASK_ANOTHER or is_interrupted(outcome):
-            self.avoid(line)
-        rounds_count = failures_count // len(self.candidates.all)
+            self.avoid(line, f"{about}: {outcome.message}")
+        rounds_count = (failures_count - 1) // len(self.candidates.all)
         if step is Next.PAUSE or (rounds_count and step is not Next.FAIL):
             await self.pause(pause_after(rounds_count), deadline_s)
         if step is Next.FAIL or now() >= deadline_s:
-            raise error_of(outcome, f"{about} at {endpoint}", repeatable=repeatable)
+            raise error_of(outcome, f"{about} at {line.channel.endpoint}", repeatable=repeatable)
 
-    def avoid(self, line: Line) -> None:
-        """Send the next call to the endpoint after that of *line*."""
-        self.candidates.skip(line.channel.endpoint)
-        if self._present is line:
+    def avoid(self, line: Line, reason: str) -> None:
+        """Retire the connection of *line*, and send the next call to the next endpoint."""
+        present = self._present
+        if present is not None and present.channel is line.channel:
             self._present = None
+            self.candidates.skip(line.channel.endpoint)
+            line.channel.retire()
+            report(f"leaving the connection to {line.channel.endpoint}: {reason}", is_failure=True)
 
     async def pause(self, pause_s: float, deadline_s: float) -> None:
         """Wait, but not beyond the deadline; raises Closed as soon as the client is closed."""
@@ -204,43 +144,27 @@ class Caller:
             raise Closed("the client is closed")
 
     async def close(self) -> None:
-        """End all connections."""
+        """End all connections.  Takes no lock, because a signal handler may have interrupted its holder."""
         self.closing.set()
-        async with self._connecting:
-            channels = [*self._retired, *(line.channel for line in self._lines.values())]
-            self._lines, self._retired, self._present = {}, [], None
-        for channel in channels:
+        self._present = None
+        for channel in list(self._channels):
             await channel.close()
 
     async def connect(self, deadline_s: float, about: str) -> Line:
         """Return a connection to the first endpoint that serves; raises Unavailable, Unauthenticated and Closed."""
         rounds_count = 0
-        reasons: dict[Endpoint, str] = {}
+        reasons: dict[str, str] = {}
         while True:
-            may_pass = False
             try:  # includes acquire(), because a KeyboardInterrupt can be raised as soon as it returns
-                if not await self._connecting.acquire(timeout=max(deadline_s - now(), CONNECT_S_MIN)):
-                    raise TimedOut(f"{about}: no connection to {self.candidates.all[0]} within the time for the call")
-                endpoints = self.candidates.in_order()
-                for endpoint in endpoints:
-                    if self.closing.count:
-                        raise Closed("the client is closed")
-                    left_s = deadline_s - now()
-                    if reasons and left_s <= 0:
-                        may_pass = True
-                        break
-                    share_s = left_s if endpoint is endpoints[-1] else left_s / 2  # leaves time for the others
-                    try:
-                        line = await self._line_to(endpoint, share_s, deadline_s)
-                    except (WireError, OSError, ValueError) as error:
-                        self.candidates.skip(endpoint)
-                        if endpoint not in reasons or not isinstance(error, TimeoutError):  # last attempts are short
-                            reasons[endpoint] = reason_of(error)
-                        may_pass |= not isinstance(error, MismatchError | ValueError)
-                    else:
-                        self.candidates.prefer(endpoint)
-                        self._present = line
-                        return line
+                wait_s = min(max(deadline_s - now(), CONNECT_S_MIN), CONNECT_WAIT_S_MAX)
+                if not await self._connecting.acquire(timeout=wait_s):
+                    first = next(iter(self.candidates.all), self.settings.srv_domain)
+                    raise TimedOut(f"{about}: no connection to {first} within the time for the call")
+                if self.settings.srv_domain and (rounds_count or not self.candidates.all):
+                    await self._discover(reasons)
+                line, may_pass = await self._try_endpoints(deadline_s, reasons)
+                if line is not None:
+                    return line
             finally:
                 try:  # noqa: SIM105 - suppress() could be interrupted before the release
                     self._connecting.release()
@@ -250,54 +174,76 @@ class Caller:
             if not may_pass or now() + pause_s >= deadline_s:
                 tried = "; ".join(f"{endpoint}: {reason}" for endpoint, reason in reasons.items())
                 unavailable = Unavailable(f"{about}: no endpoint can be reached: {tried}")
-                unavailable.may_pass = may_pass
-                unavailable.reasons = {str(endpoint): reason for endpoint, reason in reasons.items()}
+                unavailable.may_pass, unavailable.reasons = may_pass, reasons
                 raise unavailable
             await self.pause(pause_s, deadline_s)
             rounds_count += 1
 
+    async def _discover(self, reasons: dict[str, str]) -> None:
+        from actcd.client.srv import look_up
+
+        try:
+            self.candidates.replace(await run_blocking(lambda: look_up(self.settings)))
+        except OSError as error:
+            reasons[self.settings.srv_domain] = str(error)
+
+    async def _try_endpoints(self, deadline_s: float, reasons: dict[str, str]) -> tuple[Line | None, bool]:
+        """Try each endpoint once.  Return the connection, or else whether another round may succeed."""
+        endpoints = self.candidates.in_order()
+        if (present := self._present) is not None and present.channel.is_usable:  # it only needs a new token
+            endpoints.sort(key=lambda endpoint: endpoint != present.channel.endpoint)
+        may_pass = not endpoints
+        for endpoint in endpoints:
+            if self.closing.count:
+                raise Closed("the client is closed")
+            if (line := self.line) is not None:  # by another task
+                return line, True
+            left_s = deadline_s - now()
+            if reasons and left_s <= 0:
+                return None, True
+            share_s = left_s if endpoint is endpoints[-1] else left_s / 2  # leaves time for the others
+            try:
+                line = await self._line_to(endpoint, share_s, deadline_s)
+            except (WireError, OSError, ValueError) as error:
+                self.candidates.skip(endpoint)
+                if str(endpoint) not in reasons:
+                    report(f"cannot connect to {endpoint}: {reason_of(error)}", is_failure=True)
+                if str(endpoint) not in reasons or not isinstance(error, TimeoutError):  # last attempts are short
+                    reasons[str(endpoint)] = reason_of(error)
+                may_pass |= not isinstance(error, MismatchError | ValueError)
+            else:
+                self.candidates.prefer(endpoint)
+                return line, True
+        return None, may_pass
+
     async def _line_to(self, endpoint: Endpoint, connect_s: float, deadline_s: float) -> Line:
-        line = self._lines.get(endpoint)
-        is_known = not self.settings.user or (line is not None and line.token == self._login.token)
-        if line is not None and line.channel.is_usable and is_known:
-            return line
-        if line is None or not line.channel.is_usable:
-            if line is not None:
-                self._retired.append(self._lines.pop(endpoint).channel)
-            for retired in [channel for channel in self._retired if channel.is_idle]:
-                self._retired.remove(retired)
-                await retired.close()
-            timeout_s = max(min(self.settings.connect_timeout_s, connect_s), CONNECT_S_MIN)
-            context = self.settings.context(endpoint)
-            channel = await Channel.connect(endpoint, context, self.settings.limits, timeout_s)
-        else:
-            channel = line.channel
-        self._lines[endpoint] = self._line(channel)  # so close() finds the connection even if the login fails
-        if self.settings.user and self._login.token is None:
-            self._login.token = await self._log_in(channel, deadline_s)
-        line = self._lines[endpoint] = self._line(channel, self._login.token or "")
+        line = self._present
+        if line is None or line.channel.endpoint != endpoint or not line.channel.is_usable:
+            line = self._present = Line(await self._connect_to(endpoint, connect_s), self.settings, None)
+        try:
+            token = await self.login.current(line, deadline_s)
+        except WireError:
+            self._present = None
+            line.channel.retire()
+            raise
+        line = self._present = Line(line.channel, self.settings, token)
         return line
 
-    def _line(self, channel: Channel, token: str = "") -> Line:
-        return Line(channel, token, self.settings.user_agent, {})
-
-    async def _log_in(self, channel: Channel, deadline_s: float) -> str:
-        request = rpc_pb2.AuthenticateRequest(name=self.settings.user, password=self.settings.password)
-        call = await channel.start(self._line(channel).block(AUTHENTICATE), request.SerializeToString())
-        try:
-            answer = await channel.receive(call, deadline_s)
-        except TimeoutError:
-            await channel.cancel(call)
-            raise WireError("no answer to the login within the time for the call") from None
-        if answer is not None:
-            return str(rpc_pb2.AuthenticateResponse.FromString(answer).token)
-        outcome = call.outcome or _LOST
-        if "authentication is not enabled" in outcome.message:
-            return ""
-        error: EtcdError = error_of(outcome, f"log in as {self.settings.user} at {channel.endpoint}", repeatable=True)
-        if isinstance(error, Unavailable):  # another member may have a leader
-            raise WireError(outcome.message)
-        raise error
+    async def _connect_to(self, endpoint: Endpoint, connect_s: float) -> Channel:
+        self._present = None
+        for old in list(self._channels):
+            old.retire()
+        self._channels = [old for old in self._channels if not old.is_closed]
+        timeout_s = max(min(self.settings.connect_timeout_s, connect_s), CONNECT_S_MIN)
+        channel = await Channel.connect(endpoint, self.settings.context(endpoint), self.settings.limits, timeout_s)
+        self._channels.append(channel)
+        if self.closing.count:
+            await channel.close()
+            raise Closed("the client is closed")
+        report(f"connected to {endpoint}", is_failure=False)
+        if self.on_connect is not None:
+            self.on_connect()
+        return channel
 
 
 def describe(method: Method, key: bytes = b"", end: bytes = b"", endpoint: Endpoint | None = None) -> str:

@@ -1,51 +1,128 @@
-"""The connections that all features of a client share."""
+"""The connections that all features of a client share, and the choice of their endpoints."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+import math
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self
 
+from actcd.client.aio.caller import Caller
 from actcd.client.aio.lease import AsyncLease
+from actcd.client.aio.membership import Membership
+from actcd.client.aio.renewer import Renewer
 from actcd.client.aio.watch import AsyncWatch
-from actcd.client.methods import RANGE, TXN
+from actcd.client.aio.watch_streams import WatchStreams
+from actcd.client.aio.workers import Workers
+from actcd.client.drivers.aio import now
+from actcd.client.methods import RANGE, REPEATABLE_TXN, TXN
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from actcd.client.aio.caller import Caller
-    from actcd.client.aio.lease import Renewer
-    from actcd.client.aio.workers import Workers
+    from google.protobuf.message import Message
+
+    from actcd.client.aio.line import Login
     from actcd.client.cursor import Watched
     from actcd.client.items import Event
+    from actcd.client.methods import Method
+    from actcd.client.namespace import KeyNamespace
+    from actcd.client.settings import Settings
     from actcd.proto import rpc_pb2 as rpc
 
-REPEATABLE_TXN = TXN._replace(repeatable=True)
+CALL_S_MIN: Final = 2.0
+"""Seconds for each call of an operation with a timeout, even if less time is left: acquire(timeout=0) has to ask."""
 
 
 class Connections(NamedTuple):
-    """The connections of one client, and the renewal of its leases."""
+    """The three connections of one client, each opened when it is needed: for calls, for watches and for renewals.
+
+    Threads that wait for events would delay the answers to calls, and a renewal must never queue behind either.
+    """
 
     calls: Caller
-    beside: Caller
-    """For watches and leases: their reading threads would delay the answers to calls."""
+    watches: Caller
+    streams: WatchStreams
     renewer: Renewer
+    membership: Membership
     workers: Workers
+    namespace: KeyNamespace | None
+    deadline_s: float = math.inf
+    """The end of the operation that the calls belong to."""
+
+    @classmethod
+    def of(cls, settings: Settings, login: Login, prefix: bytes = b"") -> Self:
+        """Return the connections of a new client, whose keys all begin with *prefix*."""
+        namespace = None
+        if prefix:
+            from actcd.client.namespace import KeyNamespace
+
+            namespace = KeyNamespace(prefix)
+        workers, calls = Workers(), Caller(settings, login)
+        watches, renewals = (Caller(settings, login, calls.candidates) for _ in range(2))
+        membership = Membership(calls, workers)
+        calls.on_connect = watches.on_connect = membership.start_syncing
+        renewer = Renewer(calls, renewals, workers)
+        return cls(calls, watches, WatchStreams(watches, workers), renewer, membership, workers, namespace)
+
+    def within(self, timeout_s: float | None) -> Self:
+        """Return the same connections for an operation that ends after *timeout_s*; None: it has no limit."""
+        return self._replace(deadline_s=math.inf if timeout_s is None else now() + timeout_s)
+
+    @property
+    def left_s(self) -> float:
+        """The remaining time of the operation."""
+        return max(self.deadline_s - now(), 0.0)
+
+    @property
+    def timeout_s(self) -> float:
+        """The timeout of the next call."""
+        return min(self.calls.settings.timeout_s, max(self.deadline_s - now(), CALL_S_MIN))
+
+    async def call(
+        self, method: Method, request: Message, key: bytes = b"", end: bytes = b"", timeout_s: float | None = None
+    ) -> Any:
+        """Return the answer to *request*, whose keys are in the client's namespace; raises EtcdError."""
+        if timeout_s is None and self.deadline_s < math.inf:
+            timeout_s = self.timeout_s
+        passage = None if self.namespace is None else self.namespace.passages.get(method.path)
+        if passage is None:
+            return await self.calls.call(method, request, key, end, timeout_s)
+        inside = passage.request()
+        inside.CopyFrom(request)
+        passage.enter(inside)
+        answer = await self.calls.call(method, inside, key, end, timeout_s)
+        passage.leave(answer)
+        return answer
 
     async def read(self, request: rpc.RangeRequest) -> rpc.RangeResponse:
         """Return the response to a linearizable read."""
-        response: rpc.RangeResponse = await self.calls.call(RANGE, request, request.key, request.range_end)
+        response: rpc.RangeResponse = await self.call(RANGE, request, request.key, request.range_end)
         return response
 
-    async def txn(self, request: rpc.TxnRequest, *, repeatable: bool) -> rpc.TxnResponse:
+    async def txn(
+        self, request: rpc.TxnRequest, *, repeatable: bool, timeout_s: float | None = None
+    ) -> rpc.TxnResponse:
         """Return the response to a transaction.  One that has the same result a second time is *repeatable*."""
         method = REPEATABLE_TXN if repeatable else TXN
         key = request.compare[0].key if request.compare else b""
-        response: rpc.TxnResponse = await self.calls.call(method, request, key)
+        if key:
+            method = method._replace(verb="txn on")
+        response: rpc.TxnResponse = await self.call(method, request, key, b"", timeout_s)
         return response
 
     def watch(self, watched: Watched, start_revision: int) -> AsyncWatch[Event]:
         """Return a watch that has not started yet."""
-        return AsyncWatch(self.beside, watched, start_revision, reloads=False)
+        return AsyncWatch(self, watched, start_revision, reloads=False)
 
-    def lease(self, ttl: float, on_lost: Callable[[], object] | None = None) -> AsyncLease:
-        """Return a lease that is not granted yet."""
-        return AsyncLease(self.beside, self.renewer, ttl, on_lost)
+    def lease(self, ttl: float, on_lost: Callable[[], object] | None = None, lease_id: int = 0) -> AsyncLease:
+        """Return a lease that is not granted yet, or the existing lease *lease_id* that is not renewed yet."""
+        return AsyncLease(self, ttl, on_lost, lease_id)
+
+    async def close(self) -> None:
+        """Revoke the leases, and end watches, connections and background tasks."""
+        try:
+            await self.renewer.close()
+        finally:
+            await self.watches.close()
+            self.streams.close()
+            await self.calls.close()
+        await self.workers.join()

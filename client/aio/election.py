@@ -22,19 +22,19 @@ class AsyncElection(AsyncTurn):
 
     async def campaign(self, value: Value = b"", timeout: float | None = None) -> bool:
         """Stand for election with *value*, and wait to lead; return False if that was not within *timeout* seconds."""
-        return await self._begin(value, timeout)
+        return await self._begin(value, timeout) is not None
 
     async def proclaim(self, value: Value) -> None:
         """Change the leader's value; raises NotHeld, and LeaseLost if the leadership is over."""
-        lease = self._held_lease()
-        key = self._queue.key(lease.id)
-        change = put_if_held(key, self._revision, encode(value), lease.id)
+        place = self._held()
+        key = self._queue.key(place.lease.id)
+        change = put_if_held(key, place.revision, encode(value), place.lease.id)
         if not (await self._connections.txn(change, repeatable=False)).succeeded:
             raise LeaseLost(f"{name_of(key)} no longer leads")
 
     async def resign(self) -> None:
         """Give up the leadership.  Does nothing if this client is not a candidate."""
-        await self._end()
+        await self._end(self._released())
 
     async def leader(self) -> Item | None:
         """Return the leader's key and value, or None."""
@@ -69,4 +69,4 @@ class AsyncElection(AsyncTurn):
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        await self.resign()
+        await self._end(self._released(), may_raise=error is None)

@@ -1,30 +1,24 @@
-"""Leases, their renewal in the background, and the report of lost ones."""
+"""A lease that the client renews."""
 
 from __future__ import annotations
 
 import math
 import os
-from contextlib import suppress
-from typing import TYPE_CHECKING, Final
+import sys
+from typing import TYPE_CHECKING
 
-from actcd.client.aio.callbacks import notify
-from actcd.client.drivers.aio import Background, Cancelled, Lock, Signal, Startable, now
-from actcd.client.errors import Closed, EtcdError, LeaseLost, LeaseNotFound, Unavailable
-from actcd.client.forks import note_fork
+from actcd.client.aio.renewer import Renewal
+from actcd.client.drivers.aio import Startable, now
+from actcd.client.errors import LeaseLost, LeaseNotFound
 from actcd.client.lease_clock import LeaseClock
-from actcd.client.methods import GRANT, KEEP_ALIVE, REVOKE
+from actcd.client.log import logger
+from actcd.client.methods import GRANT, KEEP_ALIVE
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from actcd.client.aio.caller import Caller
-    from actcd.client.aio.workers import Workers
-
-REVOKE_TIMEOUT_S: Final = 3.0
-"""Seconds that the program waits for a revocation.  After that, it is retried in the background."""
-ATTEMPT_SHARE: Final = 1 / 3
-"""The share of a lease's remaining time that one member gets to renew it, before the next member is asked."""
+    from actcd.client.aio.connections import Connections
 
 
 class AsyncLease(Startable):
@@ -33,21 +27,35 @@ class AsyncLease(Startable):
     It belongs to the process that requested it; a forked child sees it as lost.
     """
 
-    def __init__(self, caller: Caller, renewer: Renewer, ttl: float, on_lost: Callable[[], object] | None) -> None:
+    def __init__(
+        self, connections: Connections, ttl: float, on_lost: Callable[[], object] | None, existing_id: int = 0
+    ) -> None:
         self.ttl = ttl
         """In seconds; the server may have granted more."""
         self.id = 0
         self.clock = LeaseClock(0.0, 0.0)
-        self._caller = caller
-        self._renewer = renewer
+        self._connections = connections
         self._on_lost = on_lost
+        self._existing_id = existing_id
+        self._renewal: Renewal | None = None
         self._process_id = 0
-        self._is_reported = False
+        self._has_keys = False
 
     def __index__(self) -> int:
         if not self.id:  # 0 would put a key that never expires
             raise ValueError("the lease is not granted yet: it has to be awaited or entered first")
+        self._has_keys = True
         return self.id
+
+    def __del__(self) -> None:
+        """Warn of ``put(key, value, lease=client.lease(60))``, after which the key expires with other clients."""
+        if self._has_keys and self._on_lost is None and not sys.is_finalizing() and not self.lost:
+            logger().warning(
+                "lease %x is no longer referenced, but is renewed until the client is closed; "
+                "for keys that expire, use put(..., ttl=%g) or grant_lease()",
+                self.id,
+                self.ttl,
+            )
 
     @property
     def lost(self) -> bool:
@@ -68,160 +76,40 @@ class AsyncLease(Startable):
         """Request the lease, unless it is already granted."""
         if self.id:
             return
-        deadline_s = self._caller.deadline(None)
+        connections = self._connections
+        deadline_s = now() + connections.timeout_s
         while True:
             sent_s = now()
-            answer = await self._caller.call(GRANT, rpc.LeaseGrantRequest(TTL=max(1, math.ceil(self.ttl))))
+            if self._existing_id:
+                answer = await renew_once(connections, self._existing_id, None)
+            else:
+                answer = await connections.call(GRANT, rpc.LeaseGrantRequest(TTL=max(1, math.ceil(self.ttl))))
             # After a failover, much of the time to live may have passed.  That lease has no keys, and expires.
             if now() - sent_s < answer.TTL / 2 or now() >= deadline_s:
                 break
         self.id, self.ttl = answer.ID, answer.TTL
         self.clock = LeaseClock(answer.TTL, sent_s)
         self._process_id = os.getpid()
-        await self._renewer.add(self)
+        self._renewal = Renewal(self.id, self.ttl, self.clock, self._on_lost)
+        await connections.renewer.add(self._renewal)
 
     async def close(self) -> None:
         """Revoke the lease, which deletes its keys.  If no member answers before its end, it expires."""
-        if self._process_id == os.getpid():
-            self.abandon()
-            try:
-                await self._caller.call(REVOKE, rpc.LeaseRevokeRequest(ID=self.id), timeout_s=REVOKE_TIMEOUT_S)
-            except (LeaseNotFound, Closed):
-                pass
-            except Unavailable:
-                self._renewer.revoke_later(self)
-            except Cancelled:
-                self._renewer.revoke_later(self)
-                raise
+        if self._renewal is not None and self._process_id == os.getpid():
+            self._process_id = 0
+            await self._connections.renewer.revoke(self._renewal)
 
     def abandon(self) -> None:
         """Stop renewing the lease, so that it expires."""
-        self._renewer.remove(self)
-        self._is_reported = True
-        self.clock.renewed(0.0, now())
-        self._process_id = 0
-
-    def report(self, workers: Workers) -> None:
-        """Call on_lost, once, in a task of its own: a slow callback must not delay those of other leases."""
-        if not self._is_reported and self._on_lost is not None:
-            self._is_reported = True
-            workers.start(lambda: notify(self._on_lost), "etcd on_lost")
+        if self._renewal is not None and self._process_id == os.getpid():
+            self._process_id = 0
+            self._connections.renewer.remove(self._renewal)
 
 
-class Renewer:
-    """Renews all leases of a client in the background, and reports lost ones.
-
-    The reports have a task of their own, because a renewal may wait for its answer.
-    """
-
-    def __init__(self, caller: Caller, workers: Workers) -> None:
-        self._workers = workers
-        self._caller = caller
-        self._begin()
-        note_fork(self)
-
-    def _begin(self) -> None:
-        self._leases: dict[int, AsyncLease] = {}
-        self._changed = Signal()
-        self._starting = Lock()
-        self._renewing: Background | None = None
-        self._is_closed = False
-
-    def after_fork(self) -> None:
-        """Start without leases: they belong to the parent process."""
-        self._begin()
-
-    async def add(self, lease: AsyncLease) -> None:
-        """Renew *lease* from now on."""
-        async with self._starting:
-            if self._is_closed:
-                raise Closed("the client is closed")
-            self._leases[lease.id] = lease
-            self._changed.set()
-            if self._renewing is None or not self._renewing.is_running:
-                self._renewing = self._workers.start(self._renew_all, "etcd leases")
-                self._workers.start(self._report, "etcd lost leases")
-
-    def remove(self, lease: AsyncLease) -> None:
-        """Stop renewing a lease."""
-        self._leases.pop(lease.id, None)
-        self._changed.set()
-
-    def revoke_later(self, lease: AsyncLease) -> None:
-        """Revoke *lease* in the background, so that others need not wait for its end, such as for a lock."""
-        if not self._is_closed:
-            self._workers.start(lambda: self._revoke(lease), "etcd ended lease")
-
-    async def _revoke(self, lease: AsyncLease) -> None:
-        with suppress(EtcdError):  # then it expires
-            await self._caller.call(REVOKE, rpc.LeaseRevokeRequest(ID=lease.id), timeout_s=lease.ttl)
-
-    async def close(self) -> None:
-        """Revoke all leases; those that cannot be revoked in time expire."""
-        async with self._starting:
-            self._is_closed = True
-            self._changed.set()
-        deadline_s = now() + REVOKE_TIMEOUT_S
-        for lease in list(self._leases.values()):
-            if now() < deadline_s:
-                with suppress(EtcdError):
-                    await lease.close()
-            else:
-                lease.abandon()
-
-    async def _renew_all(self) -> None:
-        while not self._is_closed:
-            seen_count, now_s = self._changed.count, now()
-            leases = [lease for lease in self._leases.copy().values() if not lease.clock.is_over(now_s)]
-            due = [lease for lease in leases if lease.clock.due_s <= now_s]
-            if due:
-                await self._renew(due)
-            else:
-                next_s = min((lease.clock.due_s for lease in leases), default=None)
-                await self._changed.wait(seen_count, None if next_s is None else next_s - now_s)
-
-    async def _report(self) -> None:
-        while not self._is_closed:
-            seen_count, now_s = self._changed.count, now()
-            leases = list(self._leases.values())
-            for lease in leases:
-                if lease.clock.is_over(now_s):
-                    self.remove(lease)
-                    lease.report(self._workers)
-            next_s = min((lease.clock.ends_s for lease in leases if not lease.clock.is_over(now_s)), default=None)
-            await self._changed.wait(seen_count, None if next_s is None else next_s - now_s)
-
-    async def _renew(self, leases: list[AsyncLease]) -> None:
-        """Renew *leases* with one call.  Failed renewals are repeated soon, at another member if need be."""
-        sent_s = now()
-        left_s = min(lease.clock.ends_s for lease in leases) - sent_s
-        deadline_s = sent_s + max(left_s * ATTEMPT_SHARE, 0.1)
-        waiting = {lease.id: lease for lease in leases}
-        line = None
-        try:
-            line, exchange = await self._caller.open(
-                KEEP_ALIVE, rpc.LeaseKeepAliveRequest(ID=leases[0].id), deadline_s, "renew leases"
-            )
-            try:
-                for lease in leases[1:]:
-                    await exchange.send(rpc.LeaseKeepAliveRequest(ID=lease.id))
-                while waiting and (answer := await exchange.receive(deadline_s)) is not None:
-                    response = rpc.LeaseKeepAliveResponse.FromString(answer)
-                    renewed = waiting.pop(response.ID, None)
-                    if renewed is not None and not renewed.lost:  # a loss is final
-                        renewed.clock.renewed(response.TTL, sent_s)
-                        if not response.TTL:
-                            self._changed.set()
-            finally:
-                await exchange.cancel()
-            if waiting:
-                await self._caller.recover(exchange.outcome, line, 1, deadline_s, "renew leases", repeatable=True)
-        except Closed:
-            return
-        except TimeoutError:
-            if line is not None:
-                self._caller.avoid(line)
-        except EtcdError:
-            pass  # repeated until the lease's clock runs out
-        for lease in waiting.values():
-            lease.clock.failed(now())
+async def renew_once(connections: Connections, lease_id: int, timeout_s: float | None) -> rpc.LeaseKeepAliveResponse:
+    """Renew a lease; raises LeaseNotFound."""
+    request, name = rpc.LeaseKeepAliveRequest(ID=lease_id), b"%x" % lease_id
+    answer: rpc.LeaseKeepAliveResponse = await connections.call(KEEP_ALIVE, request, name, b"", timeout_s)
+    if answer.TTL <= 0:
+        raise LeaseNotFound(f"renew lease {lease_id:x}: requested lease not found")
+    return answer

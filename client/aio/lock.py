@@ -5,9 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Self
 
 from actcd.client.aio.turn import AsyncTurn
+from actcd.client.drivers.aio import current
+from actcd.client.errors import NotHeld
 
 if TYPE_CHECKING:
     from types import TracebackType
+
+    from actcd.client.aio.turn import Place
 
 
 class AsyncLock(AsyncTurn):
@@ -15,17 +19,29 @@ class AsyncLock(AsyncTurn):
 
     async def acquire(self, timeout: float | None = None) -> bool:
         """Wait for the lock; return False if it was not free within *timeout* seconds."""
-        return await self._begin(b"", timeout)
+        if timeout is None and self._queue.is_exclusive and any(self._is_mine(place) for place in list(self._blocks)):
+            raise RuntimeError(f"{self._name}: this object is in use by the same task, which would wait for itself")
+        return await self._begin(b"", timeout) is not None
 
     async def release(self) -> None:
-        """Release the lock.  Does nothing if it is not held."""
-        await self._end()
+        """Release the lock.  Does nothing if it is not held, or if this task's acquire() has failed."""
+        await self._end(self._released())
 
     async def __aenter__(self) -> Self:
-        await self.acquire()
+        if not await self.acquire():
+            raise NotHeld(f"{self._name} was released by another task while this one waited")
+        self._blocks.append(self._held())
         return self
 
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        await self.release()
+        """End the turn of this block.  If it was released within the block, another task's turn must continue."""
+        task, blocks = current(), list(self._blocks)
+        place = next((each for each in reversed(blocks) if each.owner is task), blocks[0] if blocks else None)
+        if place is not None:
+            self._blocks.remove(place)
+        await self._end(place or self._released(), may_raise=error is None)
+
+    def _is_mine(self, place: Place) -> bool:
+        return place.owner is current() and place in self._places and not place.lease.lost

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, TypeVar
 
 from actcd.client.errors import Compacted, Conflict
-from actcd.client.items import Item, encode, item_of, name_of
+from actcd.client.items import Item, decode, encode, item_of
 from actcd.client.methods import RANGE
 from actcd.proto import rpc_pb2 as rpc
 
@@ -35,10 +35,10 @@ class AsyncTransaction:
         name = encode(key)
         if name in self._written:
             put = self._written[name]
-            return None if put is None else Item(name_of(name), put.value, 0, 0, 0, put.lease)
+            return None if put is None else Item(decode(name), put.value, 0, 0, 0, put.lease)
         if name not in self._read:
             request = rpc.RangeRequest(key=name, revision=self._revision)
-            answer = await self._connections.calls.call(RANGE, request, name)
+            answer = await self._connections.call(RANGE, request, name)
             self._revision = self._revision or answer.header.revision
             self._read[name] = item_of(answer.kvs[0]) if answer.kvs else None
         return self._read[name]

@@ -1,12 +1,15 @@
-"""The base of locks, semaphores and elections: each client adds a key to a queue, and the oldest keys win."""
+"""The base of locks, semaphores and elections: each holder adds a key to a queue, and the oldest keys win."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any
+from weakref import WeakKeyDictionary
 
+from actcd.client.conditions import Condition
 from actcd.client.cursor import Watched
-from actcd.client.drivers.aio import now
-from actcd.client.errors import Compacted, LeaseLost, NotHeld
+from actcd.client.drivers.aio import current
+from actcd.client.errors import Closed, Compacted, LeaseLost, NotHeld, Unavailable
 from actcd.client.items import encode, name_of, prefix_end
 from actcd.client.recipes import created_at, is_first, revision_of
 from actcd.proto import rpc_pb2 as rpc
@@ -17,86 +20,165 @@ if TYPE_CHECKING:
     from actcd.client.aio.connections import Connections
     from actcd.client.aio.lease import AsyncLease
     from actcd.client.items import Value
-    from actcd.client.operations import Condition
     from actcd.client.recipes import Queueing
 
 
+class Place:
+    """The key of one acquire() or campaign() in the queue."""
+
+    def __init__(self, lease: AsyncLease) -> None:
+        self.lease = lease
+        self.owner: Any = current()
+        self.revision = 0
+        """The key's create revision; 0 while it waits."""
+
+
 class AsyncTurn:
-    """One client's turn, which ends with its lease.  One task at a time uses it."""
+    """Turns in a queue, each of which ends with its lease.
+
+    Several tasks can share the object, and each has its own place in the queue.  A task without a place uses the
+    oldest one, so that a turn can be handed over.  But after its own attempt has failed, its next release does nothing,
+    unless it has used a later turn since then.
+    """
 
     def __init__(
-        self, connections: Connections, queue: Queueing, ttl: float, on_lost: Callable[[], object] | None
+        self,
+        connections: Connections,
+        queue: Queueing,
+        ttl: float,
+        on_lost: Callable[[], object] | None,
+        raise_on_lost: bool = False,
     ) -> None:
         self._connections = connections
         self._queue = queue
+        self._name = name_of(queue.own[:-1])
         self._ttl = ttl
         self._on_lost = on_lost
-        self._lease: AsyncLease | None = None
-        self._revision = 0
+        self._raise_on_lost = raise_on_lost
+        self._places: list[Place] = []
+        self._blocks: list[Place] = []
+        """The places of the ``async with`` blocks that are running, even if they have been released."""
+        self._failed: WeakKeyDictionary[Any, list[Place]] = WeakKeyDictionary()
+        """The tasks whose last attempt has failed, and the places of the others at that time."""
 
     @property
     def key(self) -> str:
         """The key that stands for this turn; raises NotHeld."""
-        return name_of(self._queue.key(self._held_lease().id))
+        return name_of(self._queue.key(self._held().lease.id))
 
     @property
     def lease(self) -> AsyncLease:
         """The lease of this turn.  Other keys can be attached to it.  Raises NotHeld."""
-        return self._held_lease()
+        return self._held().lease
 
     @property
     def revision(self) -> int:
         """A fencing token: it is higher for each later turn.  Raises NotHeld."""
-        self._held_lease()
-        return self._revision
+        return self._held().revision
 
     @property
     def held(self) -> Condition:
         """The condition, for transactions, that the turn is not over; raises NotHeld."""
-        return created_at(self._queue.key(self._held_lease().id), self._revision)
+        return Condition(self._is_in_queue(self._held()))
 
     @property
     def lost(self) -> bool:
         """Whether another client may have its turn now, by this machine's clock; true before the turn has begun."""
-        return self._lease is None or not self._revision or self._lease.lost
+        place = self._place()
+        return place is None or not place.revision or place.lease.lost
 
     def check(self) -> None:
         """Raise LeaseLost if another client may have its turn now, and NotHeld before the turn has begun."""
-        self._held_lease().check()
+        self._held().lease.check()
 
-    async def _begin(self, value: Value, timeout_s: float | None) -> bool:
-        """Join the queue, and wait for the turn; return False after a timeout."""
-        if self._lease is not None:
-            raise RuntimeError(f"{name_of(self._queue.own[:-1])}: this object is in use; each holder needs its own")
-        deadline_s = None if timeout_s is None else now() + timeout_s
-        lease = self._lease = self._connections.lease(self._ttl, self._on_lost)
+    def _place(self) -> Place | None:
+        """Return the place of the calling task."""
+        task, places = current(), list(self._places)
+        own = [place for place in places if place.owner is task]
+        if own:
+            return own[-1]
+        if task is not None and (rivals := self._failed.get(task)):
+            places = [place for place in places if place not in rivals]
+        return next((place for place in places if place.revision), places[0] if places else None)
+
+    def _held(self) -> Place:
+        place = self._place()
+        if place is None or not place.revision:
+            raise NotHeld(f"{self._name} is not held")
+        self._clear_failure()
+        return place
+
+    def _released(self) -> Place | None:
+        """Return the place that a release by the calling task ends."""
+        return None if self._clear_failure() else self._place()
+
+    def _clear_failure(self) -> bool:
+        """Return whether the last attempt of the calling task has failed, and forget it."""
+        task = current()
+        return task is not None and self._failed.pop(task, None) is not None
+
+    def _is_in_queue(self, place: Place) -> rpc.Compare:
+        return created_at(self._queue.key(place.lease.id), place.revision)
+
+    async def _begin(self, value: Value, timeout_s: float | None) -> Place | None:
+        """Join the queue, and wait for the turn; return None after a timeout."""
+        connections = self._connections.within(timeout_s)
+        place = Place(connections.lease(self._ttl, self._on_lost))
+        lease, task = place.lease, place.owner
+        for old in list(self._places):
+            if old.owner is task and old.revision and old.lease.lost:
+                self._forget(old)
         try:
+            self._clear_failure()
+            self._places.append(place)
             await lease.start()
-            answer = await self._connections.txn(self._queue.enqueue(lease.id, encode(value)), repeatable=True)
+            answer = await connections.txn(self._queue.enqueue(lease.id, encode(value)), repeatable=True)
             revision = revision_of(answer)
-            is_served = is_first(answer) or await self._wait(lease, revision, deadline_s)
+            is_served = is_first(answer) or await self._wait(connections, lease, revision)
             lease.check()
-        except BaseException:
-            await self._end()
-            raise
-        if is_served:
-            self._revision = revision
-        else:
-            await self._end()
-        return is_served
+            if is_served and place in self._places:  # another task may have ended it before its lease existed
+                place.revision = revision
+                return place
+            return None
+        finally:
+            if not place.revision:
+                self._forget(place)
+                if not any(other.owner is task for other in self._places):
+                    self._failed[task] = list(self._places)
+                await lease.close()
 
-    async def _end(self) -> None:
-        """Leave the queue, if this client is in it."""
-        lease, self._lease, self._revision = self._lease, None, 0
-        if lease is not None:
-            await lease.close()
+    async def _end(self, place: Place | None, *, may_raise: bool = True) -> None:
+        """Remove *place* from the queue, unless that has happened.  Raises LeaseLost with the option raise_on_lost."""
+        if place is None or not self._forget(place):
+            return
+        try:
+            if self._raise_on_lost and may_raise and place.revision and await self._is_lost(place):
+                raise LeaseLost(f"{self._name} was lost before its release")
+        finally:
+            await place.lease.close()
 
-    async def _wait(self, lease: AsyncLease, revision: int, deadline_s: float | None) -> bool:
+    def _forget(self, place: Place) -> bool:
+        try:
+            self._places.remove(place)
+        except ValueError:
+            return False
+        return True
+
+    async def _is_lost(self, place: Place) -> bool:
+        """Whether the lease may have expired, or another client has revoked it or deleted the key."""
+        if place.lease.lost:
+            return True
+        with suppress(Unavailable, Closed):  # the lease has lasted until now
+            request = rpc.TxnRequest(compare=[self._is_in_queue(place)])
+            return not (await self._connections.within(0).txn(request, repeatable=True)).succeeded
+        return False
+
+    async def _wait(self, connections: Connections, lease: AsyncLease, revision: int) -> bool:
         queue = self._queue
         while True:
-            older = await self._connections.read(queue.older(revision))
+            older = await connections.read(queue.older(revision))
             if len(older.kvs) < queue.places_count:
-                mine = await self._connections.read(rpc.RangeRequest(key=queue.key(lease.id), keys_only=True))
+                mine = await connections.read(rpc.RangeRequest(key=queue.key(lease.id), keys_only=True))
                 if not mine.kvs:
                     raise LeaseLost(f"the key {name_of(queue.key(lease.id))} was deleted while it waited")
                 return True
@@ -104,21 +186,11 @@ class AsyncTurn:
                 watched = Watched(older.kvs[0].key, without_puts=True)
             else:
                 watched = Watched(queue.rivals, prefix_end(queue.rivals), without_puts=True)
-            async with self._connections.watch(watched, older.header.revision + 1) as watch:
+            async with connections.watch(watched, older.header.revision + 1) as watch:
                 try:
-                    while await watch.next(_left_s(lease, deadline_s)) is None:
+                    while await watch.next(min(lease.remaining, connections.left_s)) is None:
                         lease.check()
-                        if deadline_s is not None and now() >= deadline_s:
+                        if not connections.left_s:
                             return False
                 except Compacted:
                     pass  # the read shows the result
-
-    def _held_lease(self) -> AsyncLease:
-        if self._lease is None or not self._revision:
-            raise NotHeld(f"{name_of(self._queue.own[:-1])} is not held")
-        return self._lease
-
-
-def _left_s(lease: AsyncLease, deadline_s: float | None) -> float:
-    left_s = lease.remaining if deadline_s is None else min(lease.remaining, deadline_s - now())
-    return max(left_s, 0.0)

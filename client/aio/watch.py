@@ -11,16 +11,18 @@ from actcd.client.aio.ranges import read_pages
 from actcd.client.columns import RESPONSE_BYTES_MIN, uniform_parts
 from actcd.client.cursor import Cursor, Watched, ended
 from actcd.client.drivers.aio import Startable, now
-from actcd.client.errors import Closed, Compacted, HistoryLost, Unavailable, error_of
-from actcd.client.items import Event, Reload, events_of, name_of
-from actcd.client.methods import RANGE, WATCH
+from actcd.client.errors import Closed, Compacted, HistoryLost, InvalidRequest, Unavailable, error_of
+from actcd.client.items import Event, Reload, decode, encode, events_of, name_of
 from actcd.client.outcome import Outcome
+from actcd.client.watch_router import RESUME
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Iterator
 
-    from actcd.client.aio.caller import Caller, Exchange, Line
+    from actcd.client.aio.connections import Connections
+    from actcd.client.aio.watch_streams import Subscription
+    from actcd.client.namespace import KeyNamespace
 
 E = TypeVar("E", Event, Event | Reload)
 
@@ -42,13 +44,14 @@ class AsyncWatch(Startable, Generic[E]):
     unread events; the server keeps the rest.  One task at a time may read; any task may call close().
     """
 
-    def __init__(self, caller: Caller, watched: Watched, start_revision: int, *, reloads: bool) -> None:
-        self._caller = caller
+    def __init__(self, connections: Connections, watched: Watched, start_revision: int, *, reloads: bool) -> None:
+        self._connections = connections
+        self._caller = connections.watches
         self._cursor = Cursor(watched, start_revision)
         self._reloads = reloads
         self._about = f"watch {name_of(watched.key, watched.end)}"
-        self._line: Line | None = None
-        self._exchange: Exchange | None = None
+        self._subscription: Subscription | None = None
+        self._is_started = False
         self._events: deque[E] = deque()
         self._parts: Iterator[list[Event]] | None = None
         """The rest of a long response, which the cursor has not passed yet."""
@@ -66,21 +69,42 @@ class AsyncWatch(Startable, Generic[E]):
 
     async def start(self) -> None:
         """Create the watch, which reports all later changes.  Raises EtcdError if no member answers in time."""
-        if self._exchange is None and not self._is_closed:
-            await self._open(self._caller.deadline(None))
+        watched = self._cursor.watched
+        if watched.end not in {b"", b"\0"} and watched.end <= watched.key:
+            raise InvalidRequest(f"{self._about}: the range is empty, because its end is not after its start")
+        deadline_s = now() + self._connections.timeout_s
+        while not (self._is_started or self._is_closed or self._needs_load):
+            line, _, watcher = subscription = self._subscription or await self._subscribe(deadline_s)
+            try:
+                try:
+                    answer = await line.channel.receive(watcher, deadline_s)
+                except TimeoutError:
+                    outcome = Outcome(14, "no answer within the time for the call")
+                    self._caller.avoid(line, f"{self._about}: {outcome.message}")
+                    raise error_of(outcome, f"{self._about} at {line.channel.endpoint}", repeatable=True) from None
+                if answer is None:
+                    await self._recover(subscription, watcher.outcome or RESUME, deadline_s)
+                else:
+                    await self._take(subscription, _parse(answer), deadline_s)
+            except BaseException:
+                self._drop()
+                raise
 
     async def close(self) -> None:
         """End the watch, and the iteration over it."""
         self._is_closed = True
-        exchange, self._exchange = self._exchange, None
-        if exchange is not None:
-            await exchange.cancel()
+        self._drop()
+
+    async def request_progress(self) -> None:
+        """Ask the server how far the watch has got.  `revision` advances when next() has read the answer."""
+        if (subscription := self._subscription) is not None:
+            await self._connections.streams.request_progress(subscription.line, subscription.router)
 
     def __del__(self) -> None:
-        """End the stream of a watch that was dropped, as by a ``break``, without close()."""
-        exchange = getattr(self, "_exchange", None)
-        if exchange is not None:
-            exchange.call.is_abandoned = True
+        """End a watch that was dropped, as by a ``break``, without close()."""
+        subscription = getattr(self, "_subscription", None)
+        if subscription is not None:
+            subscription.watcher.is_abandoned = True
 
     def __aiter__(self) -> Self:
         return self
@@ -116,15 +140,15 @@ class AsyncWatch(Startable, Generic[E]):
         """Process one response or part of it, or reconnect; raises TimeoutError."""
         if self._parts is not None and self._take_part(self._parts):
             return
-        exchange = self._exchange
-        if exchange is None:
+        subscription = self._subscription
+        if subscription is None:
             await self._resume(deadline_s)
             return
-        answer = await exchange.channel.receive(exchange.call, deadline_s)
+        answer = await subscription.line.channel.receive(subscription.watcher, deadline_s)
         if self._is_closed:
             return
         if answer is None:
-            await self._recover(exchange.outcome, math.inf)
+            await self._recover(subscription, subscription.watcher.outcome or RESUME, math.inf)
             return
         with_previous = self._cursor.watched.with_previous
         if len(answer) >= RESPONSE_BYTES_MIN and not with_previous and self._take_part(uniform_parts(answer)):
@@ -134,7 +158,7 @@ class AsyncWatch(Startable, Generic[E]):
         if events:
             self._take_events(events)
         if not events or response.canceled:
-            await self._take(response, math.inf)
+            await self._take(subscription, response, math.inf)
 
     def _take_part(self, parts: Iterator[list[Event]]) -> bool:
         """Queue the next part of a long response; return False if there is none."""
@@ -145,18 +169,24 @@ class AsyncWatch(Startable, Generic[E]):
         return bool(events)
 
     def _take_events(self, events: list[Event]) -> None:
+        namespace = self._connections.namespace
+        if namespace is not None:
+            events = [_outside(event, namespace) for event in events]
         self._events.extend(self._cursor.take_events(events))
         self._is_denied = False
         self._failures_count = 0
 
-    async def _take(self, response: rpc.WatchResponse, deadline_s: float) -> None:
+    async def _take(self, subscription: Subscription, response: rpc.WatchResponse, deadline_s: float) -> None:
         """Process the watch's status in *response*: created, progress, compacted or cancelled."""
         try:
             if self._cursor.has_gone_back(response):
                 await self._check_history()
             self._cursor.take(response)
+        except Unavailable:
+            self._drop()  # the history is checked again after the next creation
+            return
         except Compacted:
-            await self._drop()
+            self._drop()
             if not self._reloads:
                 self._is_closed = True
                 raise
@@ -164,31 +194,22 @@ class AsyncWatch(Startable, Generic[E]):
             return
         self._is_denied = self._is_denied and response.canceled
         if response.canceled:
-            await self._recover(ended(response), deadline_s)
-        elif not response.created:
+            await self._recover(subscription, ended(response), deadline_s)
+        elif response.created:
+            self._is_started = True
+        else:
             self._failures_count = 0
 
-    async def _open(self, deadline_s: float) -> None:
-        """Create the watch at a member; raises EtcdError."""
-        while self._exchange is None and not self._is_closed and not self._needs_load:
-            line, exchange = await self._caller.open(WATCH, self._cursor.request(), deadline_s, self._about)
-            self._line, self._exchange = line, exchange
-            try:
-                if self._is_closed:  # by another thread
-                    await self._drop()
-                answer = await exchange.receive(deadline_s)
-                if answer is None:
-                    await self._recover(exchange.outcome, deadline_s)
-                else:
-                    await self._take(_parse(answer), deadline_s)
-            except TimeoutError:
-                await self._drop()
-                self._caller.avoid(line)
-                outcome = Outcome(14, "no answer within the time for the call")
-                raise error_of(outcome, f"{self._about} at {line.channel.endpoint}", repeatable=True) from None
-            except BaseException:
-                await self._drop()
-                raise
+    async def _subscribe(self, deadline_s: float) -> Subscription:
+        """Request the watch from its current position; raises EtcdError."""
+        request, namespace = self._cursor.request(), self._connections.namespace
+        if namespace is not None:
+            create = request.create_request
+            create.key, create.range_end = namespace.interval(create.key, create.range_end)
+        subscription = self._subscription = await self._connections.streams.subscribe(request, deadline_s, self._about)
+        if self._is_closed:  # by another task
+            self._drop()
+        return subscription
 
     async def _resume(self, deadline_s: float | None) -> None:
         """Make one attempt to continue at a member; raises TimeoutError if it fails after *deadline_s*."""
@@ -198,7 +219,7 @@ class AsyncWatch(Startable, Generic[E]):
             if self._needs_load:
                 await self.load()
             else:
-                await self._open(until_s)
+                await self._subscribe(until_s)
         except Closed:
             self._is_closed = True
         except Unavailable as error:
@@ -209,13 +230,13 @@ class AsyncWatch(Startable, Generic[E]):
                 raise TimeoutError from error
             await self._caller.closing.wait(0, GRACE_S)
 
-    async def _recover(self, outcome: Outcome, deadline_s: float) -> None:
-        """Drop the stream that ended with *outcome*; raises EtcdError if the watch cannot continue."""
-        line = self._line
-        await self._drop()
-        if self._is_closed or line is None:
+    async def _recover(self, subscription: Subscription, outcome: Outcome, deadline_s: float) -> None:
+        """Drop the watcher that ended with *outcome*; raises EtcdError if the watch cannot continue."""
+        self._drop()
+        if self._is_closed or outcome is RESUME:
             return
-        if outcome.code == PERMISSION_DENIED and self._caller.settings.user and not self._is_denied:
+        line = subscription.line
+        if outcome.code == PERMISSION_DENIED and self._caller.settings.logs_in and not self._is_denied:
             # etcd 3.5.1 denies a watch with an expired token in the same words: a new token decides.
             self._is_denied = True
             outcome = EXPIRED_TOKEN
@@ -228,15 +249,15 @@ class AsyncWatch(Startable, Generic[E]):
         except Closed:
             self._is_closed = True
 
-    async def _drop(self) -> None:
-        exchange, self._exchange = self._exchange, None
-        if exchange is not None:
-            await exchange.cancel()
+    def _drop(self) -> None:
+        subscription, self._subscription = self._subscription, None
+        if subscription is not None:
+            subscription.cancel()
 
     async def _check_history(self) -> None:
         """Raise HistoryLost if the whole cluster, not only one member, is older than events that were delivered."""
         key = self._cursor.watched.key  # the user may be allowed to read no other
-        answer = await self._caller.call(RANGE, rpc.RangeRequest(key=key, count_only=True), key)
+        answer = await self._connections.read(rpc.RangeRequest(key=key, count_only=True))
         if answer.header.revision < self._cursor.seen_revision:
             raise HistoryLost(
                 f"{self._about}: revision {self._cursor.seen_revision} was seen, but the store is at "
@@ -248,10 +269,17 @@ class AsyncWatch(Startable, Generic[E]):
         watched = self._cursor.watched
         while True:
             with suppress(Compacted):  # between two pages
-                pages = [page async for page in read_pages(self._caller, watched.key, watched.end)]
+                request = rpc.RangeRequest(key=watched.key, range_end=watched.end)
+                pages = [page async for page in read_pages(self._connections, request)]
                 break
         reload = Reload([item for page in pages for item in page.items], pages[0].revision)
         self._cursor = Cursor(watched, reload.revision + 1)
         self._cursor.seen_revision = reload.revision
         self._needs_load, self._parts = False, None
         self._events.append(reload)  # type: ignore[arg-type]  # only watches that reload get here
+
+
+def _outside(event: Event, namespace: KeyNamespace) -> Event:
+    """Return *event* without the prefix of the namespace."""
+    key = decode(namespace.outside(encode(event.key)))
+    return event._replace(key=key, previous=event.previous and event.previous._replace(key=key))

@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.client.blocking.callbacks import notify
 from actcd.client.blocking.watch import Watch
-from actcd.client.drivers.blocking import Background, Signal, Startable, now
+from actcd.client.drivers.blocking import Background, Signal, Startable, interrupts_client, now
 from actcd.client.errors import Closed, EtcdError, TimedOut
 from actcd.client.forks import note_fork
-from actcd.client.items import Event, Item, Reload, name_of
+from actcd.client.items import Event, Item, Reload, decode, name_of
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
@@ -49,7 +49,7 @@ class Cache(Startable, Mapping[str, Item]):
         """Load all keys, and follow their changes from then on."""
         if self._watch is not None:
             return
-        watch: Watch[Event | Reload] = Watch(self._connections.beside, self._watched, 1, reloads=True)
+        watch: Watch[Event | Reload] = Watch(self._connections, self._watched, 1, reloads=True)
         watch.load()
         first = watch.next()
         assert first is not None, "load() has added it"
@@ -68,7 +68,7 @@ class Cache(Startable, Mapping[str, Item]):
         if self._watch is not None:
             self._watch.close()
         background, self._background = self._background, None
-        if background is not None:
+        if background is not None and not interrupts_client():
             background.join()
 
     def wait_for(self, revision: int, timeout: float | None = None) -> None:
@@ -103,8 +103,8 @@ class Cache(Startable, Mapping[str, Item]):
         """Return a view of a copy, because keys may be deleted during an iteration."""
         return self.copy().values()
 
-    def __getitem__(self, key: str) -> Item:
-        return self._current()[key]
+    def __getitem__(self, key: str | bytes) -> Item:
+        return self._current()[decode(key) if isinstance(key, bytes) else key]
 
     def __iter__(self) -> Iterator[str]:
         return iter(self.copy())
@@ -113,6 +113,8 @@ class Cache(Startable, Mapping[str, Item]):
         return len(self._current())
 
     def _current(self) -> dict[str, Item]:
+        if self.error is None and self._background is not None and self._background.is_aborted:
+            self.error = Closed("the cache belongs to an event loop that has ended: call client.cache() again")
         if self.error is not None:
             raise self.error.with_traceback(None)
         if not self.revision:
@@ -126,6 +128,8 @@ class Cache(Startable, Mapping[str, Item]):
                 self._take(changes)
         except EtcdError as error:
             self.error = error
+        except Exception as error:  # noqa: BLE001 - from the program's hook
+            self.error = EtcdError(f"the cache has stopped: {error!r}")
         self._changed.set()
 
     def _take(self, changes: list[Event | Reload]) -> None:

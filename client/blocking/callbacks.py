@@ -6,6 +6,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from actcd.client.drivers.blocking import complete
+from actcd.client.log import logger
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -17,7 +18,5 @@ def notify(callback: Callable[..., object] | None, *arguments: object) -> None:
         return
     try:
         complete(callback(*arguments))
-    except Exception:
-        from logging import getLogger
-
-        getLogger("actcd.client").exception("a callback has failed")
+    except Exception:  # noqa: BLE001 - the program's code
+        logger().exception("a callback has failed")

@@ -1,60 +1,53 @@
 # Made by tools/genclient.py of client/aio/client.py: change that one.
-"""The client's public methods."""
+"""The client: its connections, watches, leases and recipes.  keys.py has its reads and writes."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Literal, Self, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Final, Literal, Self, overload
 
+from actcd.client.blocking.admin import Admin
 from actcd.client.blocking.barrier import Barrier, DoubleBarrier
 from actcd.client.blocking.cache import Cache
-from actcd.client.blocking.caller import Caller, Login
-from actcd.client.blocking.connections import REPEATABLE_TXN, Connections
+from actcd.client.blocking.connections import Connections
 from actcd.client.blocking.election import Election
-from actcd.client.blocking.lease import Renewer
+from actcd.client.blocking.keys import Keys
+from actcd.client.blocking.line import Login
 from actcd.client.blocking.lock import Lock
+from actcd.client.blocking.membership import statuses
 from actcd.client.blocking.queue import PriorityQueue, Queue
-from actcd.client.blocking.ranges import read_pages
-from actcd.client.blocking.transaction import run
+from actcd.client.blocking.stream import Stream
 from actcd.client.blocking.watch import Watch
-from actcd.client.blocking.workers import Workers
 from actcd.client.cursor import Watched
 from actcd.client.drivers.blocking import opened
-from actcd.client.errors import Conflict, EtcdError, PermissionDenied
-from actcd.client.items import Event, Item, Reload, encode, interval, item_of, name_of
-from actcd.client.members import MemberStatus, status_of
-from actcd.client.methods import COMPACT, DELETE, LOCAL_RANGE, MEMBERS, PUT, RANGE, STATUS, TXN
-from actcd.client.operations import Get, Key, Put, Txn, TxnResult, request_of, result_of
+from actcd.client.items import Event, Reload, encode, interval
+from actcd.client.methods import find_method
 from actcd.client.recipes import lock_queue, read_queue, semaphore_queue, write_queue
 from actcd.client.settings import CONNECT_TIMEOUT_S, TIMEOUT_S, read_settings
-from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
-    from os import PathLike
+    from collections.abc import Callable, Iterable, Mapping
     from types import TracebackType
-    from typing import SupportsIndex
+    from typing import TypeAlias
+
+    from google.protobuf.message import Message
 
     from actcd.client.blocking.lease import Lease
-    from actcd.client.blocking.transaction import Transaction
-    from actcd.client.items import Text, Value
-    from actcd.client.operations import Condition, Operation
+    from actcd.client.items import Text
+    from actcd.client.members import MemberStatus
+    from actcd.client.settings import Pem, Secret, Trace
 
-T = TypeVar("T")
-V = TypeVar("V", bound="str | bytes | int")
+    OnLost: TypeAlias = Callable[[], object] | None
 
-LOCK_TTL_S = 10.0
-STATUS_TIMEOUT_S = 3.0
-
-CONFLICTS_MAX = 1000
-"""Attempts at one update before it fails with Conflict."""
+LOCK_TTL_S: Final = 10.0
+STATUS_TIMEOUT_S: Final = 3.0
 
 
-class Client:
-    """A client of any etcd, for all threads of a program.
+class Client(Keys):
+    """A client of any etcd, for all threads of a program.  docs/client.md describes the options.
 
     *endpoints* are HOST:PORT or URLs, in a list or a text with commas; by default those of ETCD_ENDPOINTS or
-    ETCDCTL_ENDPOINTS, else 127.0.0.1:2379.  *ca*, *cert* and *key* are files in PEM form, read again for each
-    connection; *server_name* is what certificates must name in place of the host.  Times are in seconds.  Raises
+    ETCDCTL_ENDPOINTS, else 127.0.0.1:2379.  *ca*, *cert* and *key* are PEM files, read again for each connection, or
+    their contents; *server_name* is what certificates must name in place of the host.  Times are in seconds.  Raises
     ValueError.
     """
 
@@ -63,22 +56,40 @@ class Client:
         endpoints: str | Iterable[str] | None = None,
         *,
         user: str | None = None,
-        password: str | None = None,
-        ca: str | PathLike[str] | None = None,
-        cert: str | PathLike[str] | None = None,
-        key: str | PathLike[str] | None = None,
+        password: Secret | None = None,
+        token: Secret = "",
+        ca: Pem | None = None,
+        cert: Pem | None = None,
+        key: Pem | None = None,
         verify: bool = True,
         server_name: str = "",
-        timeout: float = TIMEOUT_S,
-        connect_timeout: float = CONNECT_TIMEOUT_S,
+        timeout: float | None = TIMEOUT_S,
+        connect_timeout: float | None = CONNECT_TIMEOUT_S,
+        keepalive_time: float | None = None,
+        keepalive_timeout: float | None = None,
+        namespace: Text = "",
+        ordered: bool = False,
+        discovery_srv: str = "",
+        discovery_srv_name: str = "",
+        sync_interval: float | None = None,
+        headers: Mapping[str, str] | None = None,
+        trace: Trace | None = None,
     ) -> None:
         settings = read_settings(
-            endpoints, user, password, timeout, connect_timeout, ca, cert, key, server_name, verify=verify
+            *(endpoints, user, password, timeout, connect_timeout, ca, cert, key, server_name),
+            verify=verify,
+            token=token,
+            headers=headers,
+            trace=trace,
+            ordered=ordered,
+            srv_domain=discovery_srv or "",
+            srv_name=discovery_srv_name or "",
+            sync_interval_s=sync_interval,
+            keepalive_time_s=keepalive_time,
+            keepalive_timeout_s=keepalive_timeout,
         )
-        self._login = Login()
-        self._caller, beside = Caller(settings, self._login), Caller(settings, self._login)
-        workers = Workers()
-        self._connections = Connections(self._caller, beside, Renewer(beside, workers), workers)
+        self._connections = Connections.of(settings, Login(), encode(namespace or ""))
+        self._caller = self._connections.calls
 
     def __enter__(self) -> Self:
         return self
@@ -95,151 +106,47 @@ class Client:
 
     def close(self) -> None:
         """End leases, watches and connections.  Calls that are under way fail."""
-        try:
-            self._connections.renewer.close()
-        finally:
-            self._connections.beside.close()
-            self._caller.close()
-        self._connections.workers.join()
+        self._connections.close()
 
-    def put(
+    @property
+    def admin(self) -> Admin:
+        """Members, alarms, snapshots, users and roles."""
+        return Admin(self._caller)
+
+    def call(
         self,
-        key: Text,
-        value: Value,
+        method: str,
+        request: Message,
         *,
-        lease: SupportsIndex = 0,
+        response: type[Message] | None = None,
+        repeatable: bool | None = None,
         timeout: float | None = None,
-    ) -> int:
-        """Put *value*, attached to *lease* if given; return the store's new revision."""
-        name = encode(key)
-        request = rpc.PutRequest(key=name, value=encode(value), lease=lease.__index__())
-        answer = self._caller.call(PUT, request, name, b"", timeout)
-        return int(answer.header.revision)
+    ) -> Any:
+        """Return the response of one of etcd's methods, such as ``HashKV``.  Keys are not put into the namespace.
 
-    def create(
-        self,
-        key: Text,
-        value: Value,
-        *,
-        lease: SupportsIndex = 0,
-        timeout: float | None = None,
-    ) -> int | None:
-        """Put *value* if there is no such key; return the store's new revision, or None if there is one."""
-        done = self.txn(when=[Key(key).is_missing], then=[Put(key, value, lease)], timeout=timeout)
-        return done.revision if done else None
-
-    def get(
-        self,
-        key: Text,
-        *,
-        revision: int = 0,
-        local: bool = False,
-        timeout: float | None = None,
-    ) -> Item | None:
-        """Return the item of *key*, now or at *revision*; None if the key does not exist.
-
-        A *local* read is answered by one member alone, which may be behind the others.
+        Other methods need their path, and the type of their *response*.  Only a *repeatable* call is sent again after
+        a failure; by default, those of etcd's methods that change nothing.
         """
-        name = encode(key)
-        request = rpc.RangeRequest(key=name, revision=revision, serializable=local)
-        answer = self._caller.call(LOCAL_RANGE if local else RANGE, request, name, b"", timeout)
-        return item_of(answer.kvs[0]) if answer.kvs else None
+        return self._caller.call(find_method(method, response, repeatable), request, timeout_s=timeout)
 
-    def range(
+    def stream(
         self,
-        key: Text | None = None,
+        method: str,
+        request: Message,
         *,
-        prefix: Text | None = None,
-        end: Text | None = None,
-        revision: int = 0,
-        keys_only: bool = False,
-        local: bool = False,
+        response: type[Message] | None = None,
+        repeatable: bool | None = None,
+        sends_more: bool = False,
         timeout: float | None = None,
-    ) -> Iterator[Item]:
-        """Yield the keys of *prefix*, or those from *key* to before *end*, in their order.
+    ) -> Stream:
+        """Return the responses of a method with several ones, which is named as for call().
 
-        They are read page by page, all as of one revision.  *timeout* is for each page.
+        *sends_more* marks a method outside of etcd's API that has a stream of requests.  *timeout* is for all
+        responses; by default there is none.
         """
-        start, stop = interval(key, prefix, end)
-        pages = read_pages(self._caller, start, stop, revision, keys_only=keys_only, local=local, timeout_s=timeout)
-        for page in pages:
-            for item in page.items:
-                yield item
-
-    def count(
-        self,
-        key: Text | None = None,
-        *,
-        prefix: Text | None = None,
-        end: Text | None = None,
-        timeout: float | None = None,
-    ) -> int:
-        """Return the number of keys."""
-        start, stop = interval(key, prefix, end)
-        request = rpc.RangeRequest(key=start, range_end=stop, count_only=True)
-        return int((self._caller.call(RANGE, request, start, stop, timeout)).count)
-
-    def delete(
-        self,
-        key: Text | None = None,
-        *,
-        prefix: Text | None = None,
-        end: Text | None = None,
-        timeout: float | None = None,
-    ) -> int:
-        """Delete a key, a prefix or a range; return the number of deleted keys."""
-        start, stop = interval(key, prefix, end)
-        request = rpc.DeleteRangeRequest(key=start, range_end=stop)
-        return int((self._caller.call(DELETE, request, start, stop, timeout)).deleted)
-
-    def txn(
-        self,
-        *,
-        when: Iterable[Condition] = (),
-        then: Iterable[Operation] = (),
-        otherwise: Iterable[Operation] = (),
-        timeout: float | None = None,
-    ) -> TxnResult:
-        """Do *then* if all conditions hold, else *otherwise*, at one revision."""
-        txn = Txn(tuple(when), tuple(then), tuple(otherwise))
-        request = request_of(txn)
-        named = next((compare.key for compare in request.compare), b"")
-        only_reads = all(isinstance(operation, Get) for operation in (*txn.then, *txn.otherwise))
-        method = REPEATABLE_TXN if only_reads else TXN
-        return result_of(txn, self._caller.call(method, request, named, b"", timeout))
-
-    def update(
-        self,
-        key: Text,
-        change: Callable[[bytes | None], V],
-        *,
-        timeout: float | None = None,
-    ) -> V:
-        """Replace the value by the result of *change*, and return the new value.
-
-        *change* gets None if the key does not exist.  After a conflict with another client it is called again.  The key
-        keeps its lease.
-        """
-        item = self.get(key, timeout=timeout)
-        for _ in range(CONFLICTS_MAX):
-            value = change(None if item is None else item.value)
-            done = self.txn(
-                when=[Key(key).mod_revision == (0 if item is None else item.mod_revision)],
-                then=[Put(key, value, 0 if item is None else item.lease)],
-                otherwise=[Get(key)],
-                timeout=timeout,
-            )
-            if done:
-                return value
-            item = done.results[0]  # type: ignore[assignment]  # of a Get
-        raise Conflict(f"update {name_of(encode(key))}: others have changed it {CONFLICTS_MAX} times meanwhile")
-
-    def transaction(self, function: Callable[[Transaction], T]) -> T:
-        """Run *function*, commit its writes at one revision, and return its result.
-
-        It reads and writes keys through its argument.  After a conflict with another client it is run again.
-        """
-        return run(self._connections, function)
+        found = find_method(method, response, repeatable)
+        found = found._replace(has_request_stream=found.has_request_stream or sends_more)
+        return opened(Stream(self._caller, found, request, timeout))  # type: ignore[no-any-return]
 
     @overload
     def watch(
@@ -251,6 +158,7 @@ class Client:
         start_revision: int = 0,
         previous: bool = False,
         only: Literal["put", "delete"] | None = None,
+        fragments: bool = False,
         on_compaction: Literal["raise"] = "raise",
     ) -> Watch[Event]: ...
 
@@ -264,6 +172,7 @@ class Client:
         start_revision: int = 0,
         previous: bool = False,
         only: Literal["put", "delete"] | None = None,
+        fragments: bool = False,
         on_compaction: Literal["reload"],
     ) -> Watch[Event | Reload]: ...
 
@@ -276,30 +185,37 @@ class Client:
         start_revision: int = 0,
         previous: bool = False,
         only: Literal["put", "delete"] | None = None,
+        fragments: bool = False,
         on_compaction: Literal["raise", "reload"] = "raise",
     ) -> Watch[Event] | Watch[Event | Reload]:
         """Return the changes of a key, a prefix or a range from now on, or from *start_revision* on.
 
         *previous* adds the previous values.  If changes are compacted before they could be read, the watch raises
-        Compacted, or gives a Reload with the current keys.
+        Compacted, or gives a Reload with the current keys.  *fragments* lets the server split large revisions into
+        several messages, for proxies that limit their size.
         """
         start, stop = interval(key, prefix, end)
         if only not in {None, "put", "delete"}:
             raise ValueError(f"only must be 'put' or 'delete', not {only!r}")
         if on_compaction not in {"raise", "reload"}:
             raise ValueError(f"on_compaction must be 'raise' or 'reload', not {on_compaction!r}")
-        watched = Watched(start, stop, previous, only == "delete", only == "put")
-        watch: Watch[Event] = Watch(
-            self._connections.beside, watched, start_revision, reloads=on_compaction == "reload"
-        )
+        watched = Watched(start, stop, previous, only == "delete", only == "put", fragments)
+        watch: Watch[Event] = Watch(self._connections, watched, start_revision, reloads=on_compaction == "reload")
         return opened(watch)  # type: ignore[no-any-return]
 
-    def lease(self, ttl: float, *, on_lost: Callable[[], object] | None = None) -> Lease:
+    def lease(self, ttl: float, *, on_lost: OnLost = None) -> Lease:
         """Return a lease of at least *ttl* seconds that is renewed until it is closed.
 
+        For keys that expire, use put(..., ttl=) or grant_lease().
         *on_lost* is called as soon as the lease may have expired, or is found to be revoked.
         """
         return opened(self._connections.lease(ttl, on_lost))  # type: ignore[no-any-return]
+
+    def keep_lease(self, lease_id: int, *, on_lost: OnLost = None) -> Lease:
+        """Return an existing lease, which is then renewed until it is closed, as by lease(); raises LeaseNotFound."""
+        if not lease_id:
+            raise ValueError("0 is not the id of a lease")
+        return opened(self._connections.lease(0, on_lost, lease_id))  # type: ignore[no-any-return]
 
     def cache(
         self,
@@ -316,31 +232,37 @@ class Client:
         start, stop = interval(key, prefix, end)
         return opened(Cache(self._connections, Watched(start, stop), on_change))  # type: ignore[no-any-return]
 
-    def lock(self, name: Text, *, ttl: float = LOCK_TTL_S, on_lost: Callable[[], object] | None = None) -> Lock:
+    def lock(self, name: Text, *, ttl: float = LOCK_TTL_S, on_lost: OnLost = None, raise_on_lost: bool = False) -> Lock:
         """Return a lock that one client holds at a time.
 
         If its holder dies, the next one has it after *ttl* seconds.  *on_lost* is called as soon as another client may
-        hold it although this one has not released it.
+        hold it although this one has not released it.  With *raise_on_lost*, the release then raises LeaseLost.
         """
-        return Lock(self._connections, lock_queue(name), ttl, on_lost)
+        return Lock(self._connections, lock_queue(name), ttl, on_lost, raise_on_lost)
 
-    def read_lock(self, name: Text, *, ttl: float = LOCK_TTL_S, on_lost: Callable[[], object] | None = None) -> Lock:
+    def read_lock(
+        self, name: Text, *, ttl: float = LOCK_TTL_S, on_lost: OnLost = None, raise_on_lost: bool = False
+    ) -> Lock:
         """Return a lock that many clients may hold while none has the write_lock() of this name."""
-        return Lock(self._connections, read_queue(name), ttl, on_lost)
+        return Lock(self._connections, read_queue(name), ttl, on_lost, raise_on_lost)
 
-    def write_lock(self, name: Text, *, ttl: float = LOCK_TTL_S, on_lost: Callable[[], object] | None = None) -> Lock:
+    def write_lock(
+        self, name: Text, *, ttl: float = LOCK_TTL_S, on_lost: OnLost = None, raise_on_lost: bool = False
+    ) -> Lock:
         """Return a lock that one client holds while none has the read_lock() of this name."""
-        return Lock(self._connections, write_queue(name), ttl, on_lost)
+        return Lock(self._connections, write_queue(name), ttl, on_lost, raise_on_lost)
 
     def semaphore(
-        self, name: Text, count: int, *, ttl: float = LOCK_TTL_S, on_lost: Callable[[], object] | None = None
+        self, name: Text, count: int, *, ttl: float = LOCK_TTL_S, on_lost: OnLost = None, raise_on_lost: bool = False
     ) -> Lock:
         """Return a lock that at most *count* clients hold at a time; all give the same *count*."""
-        return Lock(self._connections, semaphore_queue(name, count), ttl, on_lost)
+        return Lock(self._connections, semaphore_queue(name, count), ttl, on_lost, raise_on_lost)
 
-    def election(self, name: Text, *, ttl: float = LOCK_TTL_S, on_lost: Callable[[], object] | None = None) -> Election:
+    def election(
+        self, name: Text, *, ttl: float = LOCK_TTL_S, on_lost: OnLost = None, raise_on_lost: bool = False
+    ) -> Election:
         """Return an election, to take part in or to observe."""
-        return Election(self._connections, lock_queue(name), ttl, on_lost)
+        return Election(self._connections, lock_queue(name), ttl, on_lost, raise_on_lost)
 
     def barrier(self, name: Text) -> Barrier:
         """Return a barrier that holds up all clients that wait at it."""
@@ -358,34 +280,9 @@ class Client:
         """Return a queue whose values have priorities."""
         return PriorityQueue(self._connections, name)
 
-    def compact(self, revision: int, *, timeout: float | None = None) -> None:
-        """Remove the history before *revision*."""
-        self._caller.call(COMPACT, rpc.CompactionRequest(revision=revision), timeout_s=timeout)
-
-    def revision(self, *, timeout: float | None = None) -> int:
-        """Return the store's newest revision."""
-        request = rpc.RangeRequest(key=b"\0", limit=1, keys_only=True)
-        try:
-            answer = self._caller.call(RANGE, request, timeout_s=timeout)
-        except PermissionDenied:
-            # An empty transaction needs no permission.  Nested, it passes through raft, so its revision is current.
-            answer = self._caller.call(REPEATABLE_TXN, request_of(Txn(then=[Txn()])), timeout_s=timeout)
-        return int(answer.header.revision)
-
-    def status(self, *, timeout: float = STATUS_TIMEOUT_S) -> list[MemberStatus]:
+    def status(self, *, timeout: float | None = STATUS_TIMEOUT_S) -> list[MemberStatus]:
         """Ask the member at each endpoint for its status; one that does not answer has an `error`."""
-        settings = self._caller.settings
-        found = []
-        for endpoint in self._caller.candidates.in_order():
-            alone = Caller(settings._replace(endpoints=[endpoint]), self._login)
-            try:
-                answer = alone.call(STATUS, rpc.StatusRequest(), timeout_s=timeout)
-                found.append(status_of(str(endpoint), answer))
-            except EtcdError as error:
-                found.append(MemberStatus(str(endpoint), error=error))
-            finally:
-                alone.close()
-        return found
+        return statuses(self._caller, timeout)
 
     @property
     def endpoints(self) -> list[str]:
@@ -394,11 +291,5 @@ class Client:
 
     def sync_endpoints(self, *, timeout: float | None = None) -> list[str]:
         """Use the addresses that the members themselves announce from now on, and return them."""
-        answer = self._caller.call(MEMBERS, rpc.MemberListRequest(linearizable=True), timeout_s=timeout)
-        urls = [url for member in answer.members if not member.isLearner for url in member.clientURLs]
-        if not urls:
-            raise EtcdError("the members announce no addresses for clients")
-        found = self._caller.settings.endpoints_of(urls)
-        for caller in (self._caller, self._connections.beside):
-            caller.candidates.replace(found)
+        self._connections.membership.sync(timeout)
         return self.endpoints

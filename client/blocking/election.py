@@ -23,19 +23,19 @@ class Election(Turn):
 
     def campaign(self, value: Value = b"", timeout: float | None = None) -> bool:
         """Stand for election with *value*, and wait to lead; return False if that was not within *timeout* seconds."""
-        return self._begin(value, timeout)
+        return self._begin(value, timeout) is not None
 
     def proclaim(self, value: Value) -> None:
         """Change the leader's value; raises NotHeld, and LeaseLost if the leadership is over."""
-        lease = self._held_lease()
-        key = self._queue.key(lease.id)
-        change = put_if_held(key, self._revision, encode(value), lease.id)
+        place = self._held()
+        key = self._queue.key(place.lease.id)
+        change = put_if_held(key, place.revision, encode(value), place.lease.id)
         if not (self._connections.txn(change, repeatable=False)).succeeded:
             raise LeaseLost(f"{name_of(key)} no longer leads")
 
     def resign(self) -> None:
         """Give up the leadership.  Does nothing if this client is not a candidate."""
-        self._end()
+        self._end(self._released())
 
     def leader(self) -> Item | None:
         """Return the leader's key and value, or None."""
@@ -70,4 +70,4 @@ class Election(Turn):
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        self.resign()
+        self._end(self._released(), may_raise=error is None)

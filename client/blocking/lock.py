@@ -6,9 +6,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Self
 
 from actcd.client.blocking.turn import Turn
+from actcd.client.drivers.blocking import current
+from actcd.client.errors import NotHeld
 
 if TYPE_CHECKING:
     from types import TracebackType
+
+    from actcd.client.blocking.turn import Place
 
 
 class Lock(Turn):
@@ -16,17 +20,29 @@ class Lock(Turn):
 
     def acquire(self, timeout: float | None = None) -> bool:
         """Wait for the lock; return False if it was not free within *timeout* seconds."""
-        return self._begin(b"", timeout)
+        if timeout is None and self._queue.is_exclusive and any(self._is_mine(place) for place in list(self._blocks)):
+            raise RuntimeError(f"{self._name}: this object is in use by the same thread, which would wait for itself")
+        return self._begin(b"", timeout) is not None
 
     def release(self) -> None:
-        """Release the lock.  Does nothing if it is not held."""
-        self._end()
+        """Release the lock.  Does nothing if it is not held, or if this thread's acquire() has failed."""
+        self._end(self._released())
 
     def __enter__(self) -> Self:
-        self.acquire()
+        if not self.acquire():
+            raise NotHeld(f"{self._name} was released by another thread while this one waited")
+        self._blocks.append(self._held())
         return self
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        self.release()
+        """End the turn of this block.  If it was released within the block, another thread's turn must continue."""
+        thread, blocks = current(), list(self._blocks)
+        place = next((each for each in reversed(blocks) if each.owner is thread), blocks[0] if blocks else None)
+        if place is not None:
+            self._blocks.remove(place)
+        self._end(place or self._released(), may_raise=error is None)
+
+    def _is_mine(self, place: Place) -> bool:
+        return place.owner is current() and place in self._places and not place.lease.lost

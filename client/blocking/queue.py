@@ -7,7 +7,6 @@ import time
 from typing import TYPE_CHECKING
 
 from actcd.client.cursor import Watched
-from actcd.client.drivers.blocking import now
 from actcd.client.errors import Compacted
 from actcd.client.items import encode, prefix_end
 from actcd.client.recipes import claim, create, last_key, next_in_sequence
@@ -42,7 +41,7 @@ class Queue:
 
         After an OutcomeUnknown, the value may be taken.
         """
-        deadline_s = None if timeout is None else now() + timeout
+        connections = self._connections.within(timeout)
         end = prefix_end(self._prefix)
         request = rpc.RangeRequest(
             key=self._prefix,
@@ -52,19 +51,19 @@ class Queue:
             sort_order=rpc.RangeRequest.ASCEND,
         )
         while True:
-            answer = self._connections.read(request)
+            answer = connections.read(request)
             for kv in answer.kvs:
                 if (self._connections.txn(claim(kv.key, kv.mod_revision), repeatable=False)).succeeded:
                     return bytes(kv.value)
             if answer.kvs:
                 continue  # others were quicker
             watched = Watched(self._prefix, end, without_deletes=True)
-            with self._connections.watch(watched, answer.header.revision + 1) as watch:
+            with connections.watch(watched, answer.header.revision + 1) as watch:
                 try:
-                    event = watch.next(None if deadline_s is None else max(deadline_s - now(), 0.0))
+                    event = watch.next(connections.left_s)
                 except Compacted:
                     continue
-            if event is None and deadline_s is not None and now() >= deadline_s:
+            if event is None and not connections.left_s:
                 return None
 
 

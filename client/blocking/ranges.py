@@ -3,8 +3,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, NamedTuple
+from collections import deque
+from typing import TYPE_CHECKING, Final, NamedTuple, Self
 
+from actcd.client.drivers.blocking import Startable, opened
 from actcd.client.items import Item, item_of
 from actcd.client.methods import LOCAL_RANGE, RANGE
 from actcd.proto import rpc_pb2 as rpc
@@ -12,7 +14,7 @@ from actcd.proto import rpc_pb2 as rpc
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from actcd.client.blocking.caller import Caller
+    from actcd.client.blocking.connections import Connections
 
 PAGE_KEYS: Final = 1000
 
@@ -23,27 +25,91 @@ class Page(NamedTuple):
     items: list[Item]
     revision: int
     """The revision of all pages."""
+    keys_count: int
+    """The number of keys from this page to the end of the range, regardless of the limit and of filters."""
 
 
-def read_pages(
-    caller: Caller,
-    key: bytes,
-    end: bytes,
-    revision: int = 0,
-    *,
-    keys_only: bool = False,
-    local: bool = False,
-    timeout_s: float | None = None,
-) -> Iterator[Page]:
-    """Yield the keys from *key* to *end* in their order, by pages; at least one page."""
-    method = LOCAL_RANGE if local else RANGE
-    request = rpc.RangeRequest(
-        key=key, range_end=end, revision=revision, limit=PAGE_KEYS, keys_only=keys_only, serializable=local
-    )
-    while True:
-        answer = caller.call(method, request, key, end, timeout_s)
-        request.revision = request.revision or answer.header.revision
-        yield Page([item_of(kv) for kv in answer.kvs], request.revision)
-        if not answer.more:
-            return
-        request.key = answer.kvs[-1].key + b"\0"
+class Pages:
+    """The reads of one range.  Only the ascending order of keys can be continued, so other orders have one page."""
+
+    def __init__(self, connections: Connections, request: rpc.RangeRequest, timeout_s: float | None = None) -> None:
+        self._connections = connections
+        self._request = request
+        self._first_key = request.key
+        self._timeout_s = timeout_s
+        self._left_count = request.limit or None
+        self._is_sorted = request.sort_order != rpc.RangeRequest.NONE
+        self.has_next = True
+
+    def read(self) -> Page:
+        """Return the next page."""
+        request = self._request
+        if not self._is_sorted:
+            request.limit = min(self._left_count or PAGE_KEYS, PAGE_KEYS)
+        method = LOCAL_RANGE if request.serializable else RANGE
+        answer = self._connections.call(method, request, self._first_key, request.range_end, self._timeout_s)
+        if request.revision <= 0:
+            request.revision = answer.header.revision
+        if self._left_count is not None:
+            self._left_count -= len(answer.kvs)
+        self.has_next = answer.more and not self._is_sorted and self._left_count != 0
+        if self.has_next:
+            request.key = answer.kvs[-1].key + b"\0"
+        return Page([item_of(kv) for kv in answer.kvs], request.revision, answer.count)
+
+
+def read_pages(connections: Connections, request: rpc.RangeRequest) -> Iterator[Page]:
+    """Yield the pages of *request*; at least one."""
+    pages = Pages(connections, request)
+    while pages.has_next:
+        yield pages.read()
+
+
+class Range(Startable):
+    """An iterator over the items of a range.  Nothing is read before it is used."""
+
+    def __init__(self, pages: Pages) -> None:
+        self._pages = pages
+        self._first: Page | None = None
+        self._items: deque[Item] = deque()
+
+    @property
+    def revision(self) -> int:
+        """The revision at which the items are read.  A watch from the next one misses no change."""
+        return self._first_page().revision
+
+    @property
+    def total(self) -> int:
+        """The number of keys in the range, regardless of the limit and of filters."""
+        return self._first_page().keys_count
+
+    def start(self) -> None:
+        """Read the first page, unless that has happened."""
+        if self._first is None and self._pages.has_next:
+            page = self._pages.read()
+            self._items.extend(page.items)
+            self._first = page._replace(items=[])
+
+    def close(self) -> None:
+        """End the iteration."""
+        self._pages.has_next = False
+        self._items.clear()
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Item:
+        while not self._items:
+            if not self._pages.has_next:
+                raise StopIteration
+            if self._first is None:
+                self.start()
+            else:
+                self._items.extend((self._pages.read()).items)
+        return self._items.popleft()
+
+    def _first_page(self) -> Page:
+        opened(self)
+        if self._first is None:
+            raise ValueError("the range is not read yet: it has to be awaited or iterated first")
+        return self._first

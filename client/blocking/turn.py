@@ -1,13 +1,16 @@
 # Made by tools/genclient.py of client/aio/turn.py: change that one.
-"""The base of locks, semaphores and elections: each client adds a key to a queue, and the oldest keys win."""
+"""The base of locks, semaphores and elections: each holder adds a key to a queue, and the oldest keys win."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any
+from weakref import WeakKeyDictionary
 
+from actcd.client.conditions import Condition
 from actcd.client.cursor import Watched
-from actcd.client.drivers.blocking import now
-from actcd.client.errors import Compacted, LeaseLost, NotHeld
+from actcd.client.drivers.blocking import current
+from actcd.client.errors import Closed, Compacted, LeaseLost, NotHeld, Unavailable
 from actcd.client.items import encode, name_of, prefix_end
 from actcd.client.recipes import created_at, is_first, revision_of
 from actcd.proto import rpc_pb2 as rpc
@@ -18,86 +21,165 @@ if TYPE_CHECKING:
     from actcd.client.blocking.connections import Connections
     from actcd.client.blocking.lease import Lease
     from actcd.client.items import Value
-    from actcd.client.operations import Condition
     from actcd.client.recipes import Queueing
 
 
+class Place:
+    """The key of one acquire() or campaign() in the queue."""
+
+    def __init__(self, lease: Lease) -> None:
+        self.lease = lease
+        self.owner: Any = current()
+        self.revision = 0
+        """The key's create revision; 0 while it waits."""
+
+
 class Turn:
-    """One client's turn, which ends with its lease.  One task at a time uses it."""
+    """Turns in a queue, each of which ends with its lease.
+
+    Several threads can share the object, and each has its own place in the queue.  A thread without a place uses the
+    oldest one, so that a turn can be handed over.  But after its own attempt has failed, its next release does nothing,
+    unless it has used a later turn since then.
+    """
 
     def __init__(
-        self, connections: Connections, queue: Queueing, ttl: float, on_lost: Callable[[], object] | None
+        self,
+        connections: Connections,
+        queue: Queueing,
+        ttl: float,
+        on_lost: Callable[[], object] | None,
+        raise_on_lost: bool = False,
     ) -> None:
         self._connections = connections
         self._queue = queue
+        self._name = name_of(queue.own[:-1])
         self._ttl = ttl
         self._on_lost = on_lost
-        self._lease: Lease | None = None
-        self._revision = 0
+        self._raise_on_lost = raise_on_lost
+        self._places: list[Place] = []
+        self._blocks: list[Place] = []
+        """The places of the ``with`` blocks that are running, even if they have been released."""
+        self._failed: WeakKeyDictionary[Any, list[Place]] = WeakKeyDictionary()
+        """The threads whose last attempt has failed, and the places of the others at that time."""
 
     @property
     def key(self) -> str:
         """The key that stands for this turn; raises NotHeld."""
-        return name_of(self._queue.key(self._held_lease().id))
+        return name_of(self._queue.key(self._held().lease.id))
 
     @property
     def lease(self) -> Lease:
         """The lease of this turn.  Other keys can be attached to it.  Raises NotHeld."""
-        return self._held_lease()
+        return self._held().lease
 
     @property
     def revision(self) -> int:
         """A fencing token: it is higher for each later turn.  Raises NotHeld."""
-        self._held_lease()
-        return self._revision
+        return self._held().revision
 
     @property
     def held(self) -> Condition:
         """The condition, for transactions, that the turn is not over; raises NotHeld."""
-        return created_at(self._queue.key(self._held_lease().id), self._revision)
+        return Condition(self._is_in_queue(self._held()))
 
     @property
     def lost(self) -> bool:
         """Whether another client may have its turn now, by this machine's clock; true before the turn has begun."""
-        return self._lease is None or not self._revision or self._lease.lost
+        place = self._place()
+        return place is None or not place.revision or place.lease.lost
 
     def check(self) -> None:
         """Raise LeaseLost if another client may have its turn now, and NotHeld before the turn has begun."""
-        self._held_lease().check()
+        self._held().lease.check()
 
-    def _begin(self, value: Value, timeout_s: float | None) -> bool:
-        """Join the queue, and wait for the turn; return False after a timeout."""
-        if self._lease is not None:
-            raise RuntimeError(f"{name_of(self._queue.own[:-1])}: this object is in use; each holder needs its own")
-        deadline_s = None if timeout_s is None else now() + timeout_s
-        lease = self._lease = self._connections.lease(self._ttl, self._on_lost)
+    def _place(self) -> Place | None:
+        """Return the place of the calling thread."""
+        thread, places = current(), list(self._places)
+        own = [place for place in places if place.owner is thread]
+        if own:
+            return own[-1]
+        if thread is not None and (rivals := self._failed.get(thread)):
+            places = [place for place in places if place not in rivals]
+        return next((place for place in places if place.revision), places[0] if places else None)
+
+    def _held(self) -> Place:
+        place = self._place()
+        if place is None or not place.revision:
+            raise NotHeld(f"{self._name} is not held")
+        self._clear_failure()
+        return place
+
+    def _released(self) -> Place | None:
+        """Return the place that a release by the calling thread ends."""
+        return None if self._clear_failure() else self._place()
+
+    def _clear_failure(self) -> bool:
+        """Return whether the last attempt of the calling thread has failed, and forget it."""
+        thread = current()
+        return thread is not None and self._failed.pop(thread, None) is not None
+
+    def _is_in_queue(self, place: Place) -> rpc.Compare:
+        return created_at(self._queue.key(place.lease.id), place.revision)
+
+    def _begin(self, value: Value, timeout_s: float | None) -> Place | None:
+        """Join the queue, and wait for the turn; return None after a timeout."""
+        connections = self._connections.within(timeout_s)
+        place = Place(connections.lease(self._ttl, self._on_lost))
+        lease, thread = place.lease, place.owner
+        for old in list(self._places):
+            if old.owner is thread and old.revision and old.lease.lost:
+                self._forget(old)
         try:
+            self._clear_failure()
+            self._places.append(place)
             lease.start()
-            answer = self._connections.txn(self._queue.enqueue(lease.id, encode(value)), repeatable=True)
+            answer = connections.txn(self._queue.enqueue(lease.id, encode(value)), repeatable=True)
             revision = revision_of(answer)
-            is_served = is_first(answer) or self._wait(lease, revision, deadline_s)
+            is_served = is_first(answer) or self._wait(connections, lease, revision)
             lease.check()
-        except BaseException:
-            self._end()
-            raise
-        if is_served:
-            self._revision = revision
-        else:
-            self._end()
-        return is_served
+            if is_served and place in self._places:  # another thread may have ended it before its lease existed
+                place.revision = revision
+                return place
+            return None
+        finally:
+            if not place.revision:
+                self._forget(place)
+                if not any(other.owner is thread for other in self._places):
+                    self._failed[thread] = list(self._places)
+                lease.close()
 
-    def _end(self) -> None:
-        """Leave the queue, if this client is in it."""
-        lease, self._lease, self._revision = self._lease, None, 0
-        if lease is not None:
-            lease.close()
+    def _end(self, place: Place | None, *, may_raise: bool = True) -> None:
+        """Remove *place* from the queue, unless that has happened.  Raises LeaseLost with the option raise_on_lost."""
+        if place is None or not self._forget(place):
+            return
+        try:
+            if self._raise_on_lost and may_raise and place.revision and self._is_lost(place):
+                raise LeaseLost(f"{self._name} was lost before its release")
+        finally:
+            place.lease.close()
 
-    def _wait(self, lease: Lease, revision: int, deadline_s: float | None) -> bool:
+    def _forget(self, place: Place) -> bool:
+        try:
+            self._places.remove(place)
+        except ValueError:
+            return False
+        return True
+
+    def _is_lost(self, place: Place) -> bool:
+        """Whether the lease may have expired, or another client has revoked it or deleted the key."""
+        if place.lease.lost:
+            return True
+        with suppress(Unavailable, Closed):  # the lease has lasted until now
+            request = rpc.TxnRequest(compare=[self._is_in_queue(place)])
+            return not (self._connections.within(0).txn(request, repeatable=True)).succeeded
+        return False
+
+    def _wait(self, connections: Connections, lease: Lease, revision: int) -> bool:
         queue = self._queue
         while True:
-            older = self._connections.read(queue.older(revision))
+            older = connections.read(queue.older(revision))
             if len(older.kvs) < queue.places_count:
-                mine = self._connections.read(rpc.RangeRequest(key=queue.key(lease.id), keys_only=True))
+                mine = connections.read(rpc.RangeRequest(key=queue.key(lease.id), keys_only=True))
                 if not mine.kvs:
                     raise LeaseLost(f"the key {name_of(queue.key(lease.id))} was deleted while it waited")
                 return True
@@ -105,21 +187,11 @@ class Turn:
                 watched = Watched(older.kvs[0].key, without_puts=True)
             else:
                 watched = Watched(queue.rivals, prefix_end(queue.rivals), without_puts=True)
-            with self._connections.watch(watched, older.header.revision + 1) as watch:
+            with connections.watch(watched, older.header.revision + 1) as watch:
                 try:
-                    while watch.next(_left_s(lease, deadline_s)) is None:
+                    while watch.next(min(lease.remaining, connections.left_s)) is None:
                         lease.check()
-                        if deadline_s is not None and now() >= deadline_s:
+                        if not connections.left_s:
                             return False
                 except Compacted:
                     pass  # the read shows the result
-
-    def _held_lease(self) -> Lease:
-        if self._lease is None or not self._revision:
-            raise NotHeld(f"{name_of(self._queue.own[:-1])} is not held")
-        return self._lease
-
-
-def _left_s(lease: Lease, deadline_s: float | None) -> float:
-    left_s = lease.remaining if deadline_s is None else min(lease.remaining, deadline_s - now())
-    return max(left_s, 0.0)

@@ -12,16 +12,18 @@ from actcd.client.blocking.ranges import read_pages
 from actcd.client.columns import RESPONSE_BYTES_MIN, uniform_parts
 from actcd.client.cursor import Cursor, Watched, ended
 from actcd.client.drivers.blocking import Startable, now
-from actcd.client.errors import Closed, Compacted, HistoryLost, Unavailable, error_of
-from actcd.client.items import Event, Reload, events_of, name_of
-from actcd.client.methods import RANGE, WATCH
+from actcd.client.errors import Closed, Compacted, HistoryLost, InvalidRequest, Unavailable, error_of
+from actcd.client.items import Event, Reload, decode, encode, events_of, name_of
 from actcd.client.outcome import Outcome
+from actcd.client.watch_router import RESUME
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from actcd.client.blocking.caller import Caller, Exchange, Line
+    from actcd.client.blocking.connections import Connections
+    from actcd.client.blocking.watch_streams import Subscription
+    from actcd.client.namespace import KeyNamespace
 
 E = TypeVar("E", Event, Event | Reload)
 
@@ -40,16 +42,17 @@ class Watch(Startable, Generic[E]):
     """An iterator over the changes of a key or a prefix, until close().
 
     It survives lost connections, restarted members and changes of endpoint.  The client buffers a few megabytes of
-    unread events; the server keeps the rest.  One task at a time may read; any task may call close().
+    unread events; the server keeps the rest.  One thread at a time may read; any thread may call close().
     """
 
-    def __init__(self, caller: Caller, watched: Watched, start_revision: int, *, reloads: bool) -> None:
-        self._caller = caller
+    def __init__(self, connections: Connections, watched: Watched, start_revision: int, *, reloads: bool) -> None:
+        self._connections = connections
+        self._caller = connections.watches
         self._cursor = Cursor(watched, start_revision)
         self._reloads = reloads
         self._about = f"watch {name_of(watched.key, watched.end)}"
-        self._line: Line | None = None
-        self._exchange: Exchange | None = None
+        self._subscription: Subscription | None = None
+        self._is_started = False
         self._events: deque[E] = deque()
         self._parts: Iterator[list[Event]] | None = None
         """The rest of a long response, which the cursor has not passed yet."""
@@ -67,21 +70,42 @@ class Watch(Startable, Generic[E]):
 
     def start(self) -> None:
         """Create the watch, which reports all later changes.  Raises EtcdError if no member answers in time."""
-        if self._exchange is None and not self._is_closed:
-            self._open(self._caller.deadline(None))
+        watched = self._cursor.watched
+        if watched.end not in {b"", b"\0"} and watched.end <= watched.key:
+            raise InvalidRequest(f"{self._about}: the range is empty, because its end is not after its start")
+        deadline_s = now() + self._connections.timeout_s
+        while not (self._is_started or self._is_closed or self._needs_load):
+            line, _, watcher = subscription = self._subscription or self._subscribe(deadline_s)
+            try:
+                try:
+                    answer = line.channel.receive(watcher, deadline_s)
+                except TimeoutError:
+                    outcome = Outcome(14, "no answer within the time for the call")
+                    self._caller.avoid(line, f"{self._about}: {outcome.message}")
+                    raise error_of(outcome, f"{self._about} at {line.channel.endpoint}", repeatable=True) from None
+                if answer is None:
+                    self._recover(subscription, watcher.outcome or RESUME, deadline_s)
+                else:
+                    self._take(subscription, _parse(answer), deadline_s)
+            except BaseException:
+                self._drop()
+                raise
 
     def close(self) -> None:
         """End the watch, and the iteration over it."""
         self._is_closed = True
-        exchange, self._exchange = self._exchange, None
-        if exchange is not None:
-            exchange.cancel()
+        self._drop()
+
+    def request_progress(self) -> None:
+        """Ask the server how far the watch has got.  `revision` advances when next() has read the answer."""
+        if (subscription := self._subscription) is not None:
+            self._connections.streams.request_progress(subscription.line, subscription.router)
 
     def __del__(self) -> None:
-        """End the stream of a watch that was dropped, as by a ``break``, without close()."""
-        exchange = getattr(self, "_exchange", None)
-        if exchange is not None:
-            exchange.call.is_abandoned = True
+        """End a watch that was dropped, as by a ``break``, without close()."""
+        subscription = getattr(self, "_subscription", None)
+        if subscription is not None:
+            subscription.watcher.is_abandoned = True
 
     def __iter__(self) -> Self:
         return self
@@ -117,15 +141,15 @@ class Watch(Startable, Generic[E]):
         """Process one response or part of it, or reconnect; raises TimeoutError."""
         if self._parts is not None and self._take_part(self._parts):
             return
-        exchange = self._exchange
-        if exchange is None:
+        subscription = self._subscription
+        if subscription is None:
             self._resume(deadline_s)
             return
-        answer = exchange.channel.receive(exchange.call, deadline_s)
+        answer = subscription.line.channel.receive(subscription.watcher, deadline_s)
         if self._is_closed:
             return
         if answer is None:
-            self._recover(exchange.outcome, math.inf)
+            self._recover(subscription, subscription.watcher.outcome or RESUME, math.inf)
             return
         with_previous = self._cursor.watched.with_previous
         if len(answer) >= RESPONSE_BYTES_MIN and not with_previous and self._take_part(uniform_parts(answer)):
@@ -135,7 +159,7 @@ class Watch(Startable, Generic[E]):
         if events:
             self._take_events(events)
         if not events or response.canceled:
-            self._take(response, math.inf)
+            self._take(subscription, response, math.inf)
 
     def _take_part(self, parts: Iterator[list[Event]]) -> bool:
         """Queue the next part of a long response; return False if there is none."""
@@ -146,16 +170,22 @@ class Watch(Startable, Generic[E]):
         return bool(events)
 
     def _take_events(self, events: list[Event]) -> None:
+        namespace = self._connections.namespace
+        if namespace is not None:
+            events = [_outside(event, namespace) for event in events]
         self._events.extend(self._cursor.take_events(events))
         self._is_denied = False
         self._failures_count = 0
 
-    def _take(self, response: rpc.WatchResponse, deadline_s: float) -> None:
+    def _take(self, subscription: Subscription, response: rpc.WatchResponse, deadline_s: float) -> None:
         """Process the watch's status in *response*: created, progress, compacted or cancelled."""
         try:
             if self._cursor.has_gone_back(response):
                 self._check_history()
             self._cursor.take(response)
+        except Unavailable:
+            self._drop()  # the history is checked again after the next creation
+            return
         except Compacted:
             self._drop()
             if not self._reloads:
@@ -165,31 +195,22 @@ class Watch(Startable, Generic[E]):
             return
         self._is_denied = self._is_denied and response.canceled
         if response.canceled:
-            self._recover(ended(response), deadline_s)
-        elif not response.created:
+            self._recover(subscription, ended(response), deadline_s)
+        elif response.created:
+            self._is_started = True
+        else:
             self._failures_count = 0
 
-    def _open(self, deadline_s: float) -> None:
-        """Create the watch at a member; raises EtcdError."""
-        while self._exchange is None and not self._is_closed and not self._needs_load:
-            line, exchange = self._caller.open(WATCH, self._cursor.request(), deadline_s, self._about)
-            self._line, self._exchange = line, exchange
-            try:
-                if self._is_closed:  # by another thread
-                    self._drop()
-                answer = exchange.receive(deadline_s)
-                if answer is None:
-                    self._recover(exchange.outcome, deadline_s)
-                else:
-                    self._take(_parse(answer), deadline_s)
-            except TimeoutError:
-                self._drop()
-                self._caller.avoid(line)
-                outcome = Outcome(14, "no answer within the time for the call")
-                raise error_of(outcome, f"{self._about} at {line.channel.endpoint}", repeatable=True) from None
-            except BaseException:
-                self._drop()
-                raise
+    def _subscribe(self, deadline_s: float) -> Subscription:
+        """Request the watch from its current position; raises EtcdError."""
+        request, namespace = self._cursor.request(), self._connections.namespace
+        if namespace is not None:
+            create = request.create_request
+            create.key, create.range_end = namespace.interval(create.key, create.range_end)
+        subscription = self._subscription = self._connections.streams.subscribe(request, deadline_s, self._about)
+        if self._is_closed:  # by another thread
+            self._drop()
+        return subscription
 
     def _resume(self, deadline_s: float | None) -> None:
         """Make one attempt to continue at a member; raises TimeoutError if it fails after *deadline_s*."""
@@ -199,7 +220,7 @@ class Watch(Startable, Generic[E]):
             if self._needs_load:
                 self.load()
             else:
-                self._open(until_s)
+                self._subscribe(until_s)
         except Closed:
             self._is_closed = True
         except Unavailable as error:
@@ -210,13 +231,13 @@ class Watch(Startable, Generic[E]):
                 raise TimeoutError from error
             self._caller.closing.wait(0, GRACE_S)
 
-    def _recover(self, outcome: Outcome, deadline_s: float) -> None:
-        """Drop the stream that ended with *outcome*; raises EtcdError if the watch cannot continue."""
-        line = self._line
+    def _recover(self, subscription: Subscription, outcome: Outcome, deadline_s: float) -> None:
+        """Drop the watcher that ended with *outcome*; raises EtcdError if the watch cannot continue."""
         self._drop()
-        if self._is_closed or line is None:
+        if self._is_closed or outcome is RESUME:
             return
-        if outcome.code == PERMISSION_DENIED and self._caller.settings.user and not self._is_denied:
+        line = subscription.line
+        if outcome.code == PERMISSION_DENIED and self._caller.settings.logs_in and not self._is_denied:
             # etcd 3.5.1 denies a watch with an expired token in the same words: a new token decides.
             self._is_denied = True
             outcome = EXPIRED_TOKEN
@@ -230,14 +251,14 @@ class Watch(Startable, Generic[E]):
             self._is_closed = True
 
     def _drop(self) -> None:
-        exchange, self._exchange = self._exchange, None
-        if exchange is not None:
-            exchange.cancel()
+        subscription, self._subscription = self._subscription, None
+        if subscription is not None:
+            subscription.cancel()
 
     def _check_history(self) -> None:
         """Raise HistoryLost if the whole cluster, not only one member, is older than events that were delivered."""
         key = self._cursor.watched.key  # the user may be allowed to read no other
-        answer = self._caller.call(RANGE, rpc.RangeRequest(key=key, count_only=True), key)
+        answer = self._connections.read(rpc.RangeRequest(key=key, count_only=True))
         if answer.header.revision < self._cursor.seen_revision:
             raise HistoryLost(
                 f"{self._about}: revision {self._cursor.seen_revision} was seen, but the store is at "
@@ -249,10 +270,17 @@ class Watch(Startable, Generic[E]):
         watched = self._cursor.watched
         while True:
             with suppress(Compacted):  # between two pages
-                pages = [page for page in read_pages(self._caller, watched.key, watched.end)]
+                request = rpc.RangeRequest(key=watched.key, range_end=watched.end)
+                pages = [page for page in read_pages(self._connections, request)]
                 break
         reload = Reload([item for page in pages for item in page.items], pages[0].revision)
         self._cursor = Cursor(watched, reload.revision + 1)
         self._cursor.seen_revision = reload.revision
         self._needs_load, self._parts = False, None
         self._events.append(reload)  # type: ignore[arg-type]  # only watches that reload get here
+
+
+def _outside(event: Event, namespace: KeyNamespace) -> Event:
+    """Return *event* without the prefix of the namespace."""
+    key = decode(namespace.outside(encode(event.key)))
+    return event._replace(key=key, previous=event.previous and event.previous._replace(key=key))

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from actcd.client.drivers.blocking import Background
+from actcd.client.drivers.blocking import Background, interrupts_client
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -25,9 +25,12 @@ class Workers:
         return worker
 
     def join(self) -> None:
-        """Wait until all have ended.  Callbacks do not wait, because two of them would wait for each other."""
+        """Wait until all have ended.
+
+        Callbacks do not wait, because two of them would wait for each other.  Neither do signal handlers within a call.
+        """
         while running := [each for each in self._started.copy() if each.is_running]:
-            if any(each.is_current for each in running):
+            if any(each.is_current for each in running) or interrupts_client():
                 return
             for each in running:
                 each.join()

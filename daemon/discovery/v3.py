@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 
-from actcd.client.blocking.caller import Caller, Login
-from actcd.client.blocking.watch import Watch
+from actcd.client.blocking.caller import Login
+from actcd.client.blocking.connections import Connections
 from actcd.client.cursor import Watched
 from actcd.client.endpoints import read_endpoint
 from actcd.client.errors import EtcdError
@@ -106,7 +106,7 @@ class V3Registry:
         login = Login()
         if not service.user:
             login.token = service.token
-        self._caller = Caller(service.client_settings(), login)
+        self._connections = Connections.of(service.client_settings(), login)
 
     def size(self) -> str | None:
         """Return the required number of members."""
@@ -122,14 +122,14 @@ class V3Registry:
     def register(self, own: str, contents: str) -> None:
         """Register *own*."""
         request = self._checked(PutRequest(key=self._members + own.encode(), value=contents.encode()))
-        self._ask(lambda: self._caller.call(REGISTER, request, request.key))
+        self._ask(lambda: self._connections.call(REGISTER, request, request.key))
 
     def later(self, position: int) -> Listing:
         """Wait for the next changes after *position*."""
         watched = Watched(self._members, prefix_end(self._members), without_deletes=True)
 
         def next_revision() -> Listing:
-            with Watch(self._caller, watched, position + 1, reloads=False) as watch:
+            with self._connections.watch(watched, position + 1) as watch:
                 for events in watch.revisions():
                     found = (self._registration(each.key.encode(), each.value, each.create_revision) for each in events)
                     return Listing(tuple(found), events[-1].revision)
@@ -139,11 +139,11 @@ class V3Registry:
 
     def close(self) -> None:
         """End the connection."""
-        self._caller.close()
+        self._connections.close()
 
     def _range(self, request: RangeRequest) -> RangeResponse:
         self._checked(request)
-        answer: RangeResponse = self._ask(lambda: self._caller.call(RANGE, request, request.key))
+        answer: RangeResponse = self._ask(lambda: self._connections.call(RANGE, request, request.key))
         if 0 < self._receive_bytes_max < answer.ByteSize():
             raise Unavailable(f"the response has more than {self._receive_bytes_max} bytes")
         return answer

@@ -10,6 +10,7 @@ import base64
 import binascii
 import os
 import re
+import sys
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -67,8 +68,18 @@ class Pair(NamedTuple):
 def in_memory(content: bytes) -> Iterator[str]:
     """Yield a path from which *content* can be read once, without writing it to a disk.
 
-    Raises BlockingIOError if it is longer than a pipe's buffer, which is 64 KiB.
+    Raises BlockingIOError if it is longer than a pipe's buffer, which is 64 KiB.  Windows has no path to a pipe, and
+    gets a temporary file that only the user can read.
     """
+    if sys.platform == "win32":
+        from pathlib import Path
+        from tempfile import TemporaryDirectory
+
+        with TemporaryDirectory() as folder:
+            path = Path(folder, "pem")
+            path.write_bytes(content)
+            yield str(path)
+        return
     reading, writing = os.pipe()
     try:
         try:

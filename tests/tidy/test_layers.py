@@ -170,7 +170,8 @@ def test_core_is_pure() -> None:
 def test_the_client_decides_without_io() -> None:
     """What the client sends next is decided apart from sockets and clocks, so that both of its forms behave alike."""
     impure = IMPURE - {"os"}  # an endpoint may stand in the environment
-    decisions = [path for path in (ROOT / "client").glob("*.py") if path.name not in {"forks.py", "tls.py", "wire.py"}]
+    drivers = {"forks.py", "log.py", "snapshot_file.py", "srv.py", "tls.py", "wire.py"}
+    decisions = [path for path in (ROOT / "client").glob("*.py") if path.name not in drivers]
     assert [f"{path.name} imports {name}" for path in decisions for name in imports(path) & impure] == []
     assert decisions
 

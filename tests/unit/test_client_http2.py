@@ -126,15 +126,24 @@ def test_unread_messages_stop_the_server() -> None:
     assert len(other.take() or b"") == 10_000_000
 
 
-def test_an_abandoned_call_ends_with_its_next_message() -> None:
-    """The garbage collector must not send anything itself, because it may run while the connection is locked."""
+def test_a_refused_stream_may_have_been_processed() -> None:
+    """HAProxy refuses requests that it has forwarded.  Only a call that was never sent may be repeated."""
+    connection = greeted(max_concurrent_streams=1)
+    sent = connection.start(b"", b"", last=True)
+    connection.receive(frames.reset_frame(sent.id, frames.ErrorCode.REFUSED_STREAM))
+    assert not sent.outcome.refused
+    running, queued = connection.start(b"", b"", last=True), connection.start(b"", b"", last=True)
+    connection.retire()
+    assert running.outcome is None
+    assert queued.outcome.refused
+
+
+@pytest.mark.parametrize(("status", "code"), [("401", 16), ("403", 7), ("404", 12), ("503", 14), ("418", 2)])
+def test_the_status_of_a_proxy_becomes_a_grpc_code(status, code):
     connection = greeted()
-    call = connection.start(b"", b"", last=False)
-    connection.take_output()
-    call.is_abandoned = True
-    connection.receive(data(call, message(b"event")))
-    assert connection.calls == {}
-    assert connection.take_output() == frames.reset_frame(call.id, frames.ErrorCode.CANCEL)
+    call = connection.start(b"", b"", last=True)
+    connection.receive(headers(call, (":status", status), last=True))
+    assert call.outcome.code == code
 
 
 def test_calls_after_a_goaway_may_be_repeated() -> None:

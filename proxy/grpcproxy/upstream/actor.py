@@ -48,8 +48,8 @@ if TYPE_CHECKING:
 
     import structlog
 
+    from actcd.client.call import Call
     from actcd.client.drivers.aio import Channel
-    from actcd.client.http2 import Call
     from actcd.proxy.grpcproxy.settings import Upstream
     from actcd.proxy.grpcproxy.upstream.connections import Connect
 

@@ -44,6 +44,8 @@ class InLoop:
 
     def __getattr__(self, name: str) -> Any:
         attribute = getattr(self._wrapped, name)
+        if name == "admin":
+            return self._result(attribute)
         return self._call(attribute) if callable(attribute) else attribute
 
     def __index__(self) -> int:

@@ -19,7 +19,7 @@ def test_a_cancelled_scope_releases_its_lock(member):
         async with AsyncClient(member.endpoint) as client:
             with anyio.CancelScope() as scope:
                 async with client.lock("scope", ttl=1000):
-                    await client._connections.beside._present.channel.close()
+                    await client._connections.calls._present.channel.close()
                     scope.cancel()
                     await anyio.sleep_forever()
             assert await client.lock("scope").acquire(timeout=40)

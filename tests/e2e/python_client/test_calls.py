@@ -124,7 +124,7 @@ def test_concurrent_updates_are_not_lost(client: Any, make_client: Callable[...,
 def test_an_update_with_endless_conflicts_fails(client: Any, member: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     """Endless conflicts raise Conflict instead of blocking the program."""
     for form in ("aio", "blocking"):
-        monkeypatch.setattr(f"actcd.client.{form}.client.CONFLICTS_MAX", 3)
+        monkeypatch.setattr(f"actcd.client.{form}.keys.CONFLICTS_MAX", 3)
     with Client(member.endpoint) as other, pytest.raises(Conflict, match="update a: others have changed it 3 times"):
         client.update("a", lambda _: other.put("a", "theirs"))
 
@@ -283,8 +283,7 @@ def test_a_dropped_watch_ends(client):
         assert next(iter(other)).text == "1"
         client.put("a", 2)
         assert next(iter(other)).text == "2"
-        wrapped = getattr(other, "_wrapped", other)
-        assert len(wrapped._exchange.channel._http2.calls) == 1
+        assert len(getattr(other, "_wrapped", other)._subscription.router._watchers) == 1
 
 
 def test_anyio_scopes_end_waits(member: Server) -> None:

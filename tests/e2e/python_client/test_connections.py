@@ -88,7 +88,7 @@ def test_without_a_member_the_error_has_the_reasons(make_client: Callable[..., A
     with closing(socket.socket()) as taken:
         taken.bind(("127.0.0.1", 0))  # and does not listen
         port = taken.getsockname()[1]
-        client = make_client([f"127.0.0.1:{port}", f"localhost:{port}"])
+        client = make_client([f"127.0.0.1:{port}", f"localhost:{port}"], ordered=True)
         refused = f"put a: no endpoint can be reached: 127.0.0.1:{port}: .*refused; localhost:{port}: .*refused"
         wait_for_error(client, refused)
 
@@ -99,7 +99,7 @@ def test_a_silent_member_is_skipped(make_client: Callable[..., Any], own_member:
         silent.bind(("127.0.0.1", 0))
         silent.listen()
         endpoint = f"127.0.0.1:{silent.getsockname()[1]}"
-        client = make_client([endpoint, own_member.endpoint], connect_timeout=0.2)
+        client = make_client([endpoint, own_member.endpoint], connect_timeout=0.2, ordered=True)
         assert client.put("a", "b")
         assert client.endpoints[0] == own_member.endpoint
         wait_for_error(make_client(endpoint), "the server accepts the connection, but does not answer")
@@ -107,8 +107,9 @@ def test_a_silent_member_is_skipped(make_client: Callable[..., Any], own_member:
 
 def test_calls_to_a_paused_member_time_out(make_client: Callable[..., Any], own_member: Server) -> None:
     """At a paused member, a read times out, and the outcome of a write is unknown."""
-    client = make_client(own_member.endpoint)
+    client, writer = make_client(own_member.endpoint), make_client(own_member.endpoint)
     client.put("a", "b")
+    writer.get("a")
     assert own_member.process is not None
     own_member.process.send_signal(signal.SIGSTOP)
     state = Path(f"/proc/{own_member.pid}/stat")
@@ -117,7 +118,7 @@ def test_calls_to_a_paused_member_time_out(make_client: Callable[..., Any], own_
         with pytest.raises(TimedOut, match=f"get a at {own_member.endpoint}: no answer within"):
             client.get("a", timeout=0.2)
         with pytest.raises(OutcomeUnknown, match=r"put a at .*; it may have had its effect or not"):
-            client.put("a", "c", timeout=0.2)
+            writer.put("a", "c", timeout=0.2)
     finally:
         own_member.process.send_signal(signal.SIGCONT)
     assert client.get("a").text in {"b", "c"}
@@ -209,6 +210,13 @@ def test_certificates_for_encipherment_are_accepted(make_client: Callable[..., A
     with client.watch("a") as watch:
         client.put("a", "b")
         assert next(iter(watch)).text == "b"
+
+
+def test_certificates_may_be_in_memory(secured):
+    ours = secured.authority.issue("memory")
+    contents = {"ca": secured.authority.pem.read_text(), "cert": ours.pem.read_bytes(), "key": ours.key.read_text()}
+    with Client(secured.endpoint, **contents) as client:
+        assert client.revision()
 
 
 def test_the_console_reads_other_members_by_the_same_rules(secured, tmp_path, monkeypatch):
@@ -356,7 +364,7 @@ def test_threads_share_a_client(make_client: Callable[..., Any], own_member: Ser
 def test_a_client_closes_quickly_without_its_member(make_client, own_member, monkeypatch):
     """Leases that cannot be revoked expire, and all threads end."""
     for form in ("aio", "blocking"):
-        monkeypatch.setattr(f"actcd.client.{form}.lease.REVOKE_TIMEOUT_S", 0.1)
+        monkeypatch.setattr(f"actcd.client.{form}.renewer.REVOKE_TIMEOUT_S", 0.1)
     client = make_client(own_member.endpoint)
     client.lease(ttl=600).start()
     client.lease(ttl=600).start()
@@ -372,7 +380,7 @@ def test_a_client_closes_quickly_without_its_member(make_client, own_member, mon
 def test_a_lease_is_revoked_when_a_member_is_back(make_client, own_member, monkeypatch):
     """Others do not have to wait until a released lock expires."""
     for form in ("aio", "blocking"):
-        monkeypatch.setattr(f"actcd.client.{form}.lease.REVOKE_TIMEOUT_S", 0.1)
+        monkeypatch.setattr(f"actcd.client.{form}.renewer.REVOKE_TIMEOUT_S", 0.1)
     client = make_client(own_member.endpoint)
     with client.lease(ttl=1000) as lease:
         client.put("leased", "", lease=lease)
@@ -385,12 +393,13 @@ def test_a_busy_program_does_not_lose_its_connection(own_member):
     """The response to a PING waits in the socket while the program processes an event."""
     with Client(own_member.endpoint) as client, client.watch("a") as watch:
         client.put("a", "b")
-        exchange = watch._exchange
-        http2 = exchange.channel._http2
-        wait_for(lambda: exchange.channel._input_now.poll(0), 10, "the event arrives")
+        subscription = watch._subscription
+        channel = subscription.line.channel
+        http2 = channel.http2
+        wait_for(lambda: subscription.watcher.messages or channel._input.wait(0, writes=False)[0], 10, "the event")
         http2._awaits_ping, http2._pinged_s = True, -1000.0
         assert next(watch).text == "b"
-        assert watch._exchange is exchange
+        assert watch._subscription is subscription
 
 
 def test_the_status_of_each_member(make_client, own_member):

@@ -27,4 +27,7 @@ def test_the_code_of_the_page_runs(member: Server, tmp_path: Path) -> None:
     )
     assert (done.returncode, done.stderr) == (0, "")
     assert done.stdout.startswith("blue\nblue\n/stock/tea 2\n")
+    assert "\n/stock/offer of 2 at revision" in done.stdout
+    assert (tmp_path / "backup.db").exists()
+    assert done.stdout.endswith(f"/etcdserverpb.KV/Range at {member.endpoint}\n")
     assert "/config/color blue\n" in done.stdout

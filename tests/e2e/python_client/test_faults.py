@@ -46,7 +46,7 @@ class Traffic:
     """A client that writes numbers, and another one that watches them."""
 
     def __init__(self, make_client, endpoints):
-        self.writer, self.reader = make_client(endpoints), make_client(endpoints)
+        self.writer, self.reader = make_client(endpoints, ordered=True), make_client(endpoints, ordered=True)
         self.written = {}
         self.unknown = set()
         self.seen = []

@@ -1,10 +1,9 @@
 """Calls, leases and watches while the way to a member is silent or broken."""
 
-import select
 import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing, suppress
+from contextlib import closing, suppress
 
 import pytest
 
@@ -12,52 +11,9 @@ from actcd.client import Client, Reload, TimedOut, Unavailable
 from actcd.client.http2 import LIMITS
 from actcd.testing import Node
 from tests.e2e.harness import wait_for
+from tests.e2e.python_client.balancers import Relay
 
 pytestmark = pytest.mark.e2e
-
-
-class Relay:
-    """A second endpoint of a member, whose connections can fall silent as behind a firewall."""
-
-    def __init__(self, member):
-        host, port = member.endpoint.split(":")
-        self._target = (host, int(port))
-        self._listener = socket.create_server(("127.0.0.1", 0))
-        self.endpoint = f"127.0.0.1:{self._listener.getsockname()[1]}"
-        self._partners = {}
-        self._is_over = False
-        self._thread = threading.Thread(target=self._run)
-        self._thread.start()
-
-    def silence(self):
-        """Forward nothing more on the present connections, and keep them open."""
-        self._partners.clear()
-
-    def close(self):
-        self._is_over = True
-        self._thread.join()
-
-    def _run(self):
-        with self._listener, ExitStack() as sockets:
-            while not self._is_over:
-                ends = {each.fileno(): each for each in (self._listener, *self._partners.copy())}
-                poll = select.poll()
-                for number in ends:
-                    poll.register(number, select.POLLIN)
-                for number, _ in poll.poll(10):
-                    if ends[number] is self._listener:
-                        near = sockets.enter_context(self._listener.accept()[0])
-                        far = sockets.enter_context(socket.create_connection(self._target))
-                        self._partners.update({near: far, far: near})
-                    else:
-                        self._forward(ends[number])
-
-    def _forward(self, source):
-        with suppress(OSError, KeyError):
-            if data := source.recv(65_536):
-                self._partners[source].sendall(data)
-                return
-        self._partners.pop(source, None)
 
 
 @pytest.fixture(scope="module")
@@ -84,7 +40,7 @@ def quick_pings(monkeypatch):
 
 
 def test_after_a_timeout_the_next_call_goes_to_another_member(make_client, node, relay, no_pings):
-    client = make_client([relay.endpoint, node.endpoint])
+    client = make_client([relay.endpoint, node.endpoint], ordered=True)
     client.put("a", "b")
     relay.silence()
     with pytest.raises(TimedOut):
@@ -95,8 +51,8 @@ def test_after_a_timeout_the_next_call_goes_to_another_member(make_client, node,
 def test_a_lease_is_renewed_at_another_member(make_client, node, relay, no_pings, monkeypatch):
     monkeypatch.setattr("actcd.client.lease_clock.RENEWALS", 1000)
     for form in ("aio", "blocking"):
-        monkeypatch.setattr(f"actcd.client.{form}.lease.ATTEMPT_SHARE", 0.005)
-    with make_client([relay.endpoint, node.endpoint]).lease(ttl=60) as lease:
+        monkeypatch.setattr(f"actcd.client.{form}.renewer.ATTEMPT_SHARE", 0.005)
+    with make_client([relay.endpoint, node.endpoint], ordered=True).lease(ttl=60) as lease:
         relay.silence()
         for _ in range(2):  # the first response may have been on its way
             ends_s = lease.clock.ends_s
@@ -112,7 +68,9 @@ def test_a_polled_watch_leaves_a_silent_connection(make_client, node, relay, qui
 
 def test_a_silent_first_endpoint_leaves_time_for_the_next(make_client, node):
     with socket.create_server(("127.0.0.1", 0)) as silent:
-        client = make_client([f"127.0.0.1:{silent.getsockname()[1]}", node.endpoint], connect_timeout=1000)
+        client = make_client(
+            [f"127.0.0.1:{silent.getsockname()[1]}", node.endpoint], connect_timeout=1000, ordered=True
+        )
 
         def is_answered():
             with suppress(Unavailable):
@@ -138,7 +96,8 @@ def test_a_watch_reloads_when_reads_work_again(make_client, node):
     client = make_client(node.endpoint)
     with node.refuse("Range", "UNAVAILABLE"):
         watch = client.watch("reloaded", start_revision=first, on_compaction="reload")
-        watch._caller.settings = watch._caller.settings._replace(timeout_s=0.1)
+        calls = watch._connections.calls
+        calls.settings = calls.settings._replace(timeout_s=0.1)
         assert watch.next(timeout=0.2) is None
     assert isinstance(next(iter(watch)), Reload)
 

@@ -1,0 +1,234 @@
+"""Administration: members, alarms, snapshots, users and roles.  A client's namespace does not apply to it."""
+
+from __future__ import annotations
+
+import math
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final, Literal
+
+from actcd.client.aio.membership import listed, only_at
+from actcd.client.aio.stream import AsyncStream
+from actcd.client.drivers.aio import complete, run_blocking
+from actcd.client.errors import EtcdError, InvalidRequest, Unavailable
+from actcd.client.items import decode, interval
+from actcd.client.members import Alarm, Member, Permission, Snapshot, member_of
+from actcd.client.methods import METHODS
+from actcd.proto import auth_pb2
+from actcd.proto import rpc_pb2 as rpc
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+    from os import PathLike
+
+    from google.protobuf.message import Message
+
+    from actcd.client.aio.caller import Caller
+    from actcd.client.items import Text
+    from actcd.client.snapshot_file import SnapshotFile
+
+ROOT: Final = "root"
+NO_LEADER_ENDPOINT: Final = "no leader endpoint given"
+_LIST_ALARMS: Final = METHODS["Alarm"]._replace(verb="list alarms", repeatable=True)
+
+
+class AsyncAdmin:
+    """The administration of a cluster.  Changes are never sent twice, and may raise OutcomeUnknown."""
+
+    def __init__(self, caller: Caller) -> None:
+        self._caller = caller
+
+    async def _call(self, name: str, request: Message, about: str = "") -> Any:
+        return await self._caller.call(METHODS[name], request, about.encode(errors="replace"))
+
+    # -- members -------------------------------------------------------------------------------------------------------
+
+    async def members(self) -> list[Member]:
+        """Return all members."""
+        answer = await self._call("MemberList", rpc.MemberListRequest(linearizable=True))
+        return [member_of(each) for each in answer.members]
+
+    async def add_member(self, peer_urls: str | Iterable[str], *, learner: bool = False) -> Member:
+        """Add a member, which then has to be started.  A *learner* has no vote until it is promoted."""
+        request = rpc.MemberAddRequest(peerURLs=_urls(peer_urls), isLearner=learner)
+        return member_of((await self._call("MemberAdd", request)).member)
+
+    async def update_member(self, member_id: int, peer_urls: str | Iterable[str]) -> None:
+        """Change the peer URLs of a member."""
+        request = rpc.MemberUpdateRequest(ID=member_id, peerURLs=_urls(peer_urls))
+        await self._call("MemberUpdate", request, f"{member_id:x}")
+
+    async def promote_member(self, member_id: int) -> None:
+        """Make a learner that has caught up a voter."""
+        await self._call("MemberPromote", rpc.MemberPromoteRequest(ID=member_id), f"{member_id:x}")
+
+    async def remove_member(self, member_id: int) -> None:
+        """Remove a member, which stops it."""
+        await self._call("MemberRemove", rpc.MemberRemoveRequest(ID=member_id), f"{member_id:x}")
+
+    async def move_leader(self, member_id: int) -> int:
+        """Make a member the leader, and return the id of the former one, which must be at one of the endpoints."""
+        endpoints, failure = await listed(self._caller, None), None
+        for endpoint in endpoints:
+            async with only_at(self._caller, endpoint) as alone:
+                try:
+                    timeout_s = alone.settings.connect_timeout_s
+                    status = await alone.call(METHODS["Status"], rpc.StatusRequest(), timeout_s=timeout_s)
+                except Unavailable as error:
+                    failure = error
+                    continue
+                if status.leader == status.header.member_id:
+                    await alone.call(METHODS["MoveLeader"], rpc.MoveLeaderRequest(targetID=member_id))
+                    return int(status.leader)
+        raise failure or InvalidRequest(f"{NO_LEADER_ENDPOINT} at [{' '.join(map(str, endpoints))}]")
+
+    # -- maintenance ---------------------------------------------------------------------------------------------------
+
+    async def alarms(self) -> list[Alarm]:
+        """Return the active alarms."""
+        answer = await self._caller.call(_LIST_ALARMS, rpc.AlarmRequest(action=rpc.AlarmRequest.GET))
+        return [Alarm(each.memberID, rpc.AlarmType.Name(each.alarm)) for each in answer.alarms]
+
+    async def disarm(self, *alarms: Alarm) -> list[Alarm]:
+        """Disarm *alarms*, or all of them; return those that were active."""
+        ended = []
+        for alarm in alarms or await self.alarms():
+            request = rpc.AlarmRequest(action=rpc.AlarmRequest.DEACTIVATE, memberID=alarm.member_id, alarm=alarm.kind)
+            if (await self._call("Alarm", request)).alarms:
+                ended.append(alarm)
+        return ended
+
+    async def defragment(self, *endpoints: str, timeout: float | None = None) -> None:
+        """Free the space of compacted keys at *endpoints*, or at all of the client, one after the other.
+
+        *timeout* is for each member.  By default there is none, because a large store takes minutes.
+        """
+        caller = self._caller
+        for endpoint in caller.settings.endpoints_of(endpoints) if endpoints else await listed(caller, None):
+            async with only_at(caller, endpoint) as alone:
+                await alone.connect(alone.deadline(timeout), "defragment")
+                limit_s = math.inf if timeout is None else timeout
+                await alone.call(METHODS["Defragment"], rpc.DefragmentRequest(), timeout_s=limit_s)
+
+    async def snapshot(
+        self,
+        path: str | PathLike[str] | SnapshotFile,
+        *,
+        on_progress: Callable[[int, int], object] | None = None,
+        timeout: float | None = None,
+    ) -> Snapshot:
+        """Save a snapshot of one member at *path*; after a failure, *path* is unchanged.  Also raises OSError.
+
+        *on_progress* gets the received and the total bytes.  *timeout* is for the whole download; none by default.
+        """
+        from actcd.client.snapshot_file import SnapshotFile
+
+        file, version = path if isinstance(path, SnapshotFile) else SnapshotFile(Path(path)), ""
+        try:
+            async with AsyncStream(self._caller, METHODS["Snapshot"], rpc.SnapshotRequest(), timeout) as chunks:
+                async for chunk in chunks:
+                    file.write(chunk.blob)
+                    version = chunk.version or version
+                    if on_progress is not None:
+                        await complete(on_progress(file.size_bytes, file.size_bytes + chunk.remaining_bytes))
+            await run_blocking(file.commit)
+        finally:
+            file.discard()
+        return Snapshot(file.size_bytes, version)
+
+    # -- users and roles -----------------------------------------------------------------------------------------------
+
+    async def is_auth_enabled(self) -> bool:
+        """Return whether calls need a user."""
+        return bool((await self._call("AuthStatus", rpc.AuthStatusRequest())).enabled)
+
+    async def enable_auth(self) -> None:
+        """Enable authentication.  The user root must exist, and gets the role root if it lacks it."""
+        try:
+            await self._call("AuthEnable", rpc.AuthEnableRequest())
+        except EtcdError as error:
+            if "root user does not have root role" not in error.server_text:
+                raise
+            if ROOT not in await self.roles():
+                await self.add_role(ROOT)
+            await self.grant_role(ROOT, ROOT)
+            await self._call("AuthEnable", rpc.AuthEnableRequest())
+
+    async def disable_auth(self) -> None:
+        """Disable authentication."""
+        await self._call("AuthDisable", rpc.AuthDisableRequest())
+
+    async def users(self) -> list[str]:
+        """Return the names of all users."""
+        return list((await self._call("UserList", rpc.AuthUserListRequest())).users)
+
+    async def add_user(self, name: str, password: str | None) -> None:
+        """Create a user.  With the *password* None, it can log in only by a certificate."""
+        options = auth_pb2.UserAddOptions(no_password=password is None)
+        await self._call("UserAdd", rpc.AuthUserAddRequest(name=name, password=password, options=options), name)
+
+    async def change_password(self, name: str, password: str) -> None:
+        """Change the password of a user."""
+        await self._call("UserChangePassword", rpc.AuthUserChangePasswordRequest(name=name, password=password), name)
+
+    async def delete_user(self, name: str) -> None:
+        """Delete a user."""
+        await self._call("UserDelete", rpc.AuthUserDeleteRequest(name=name), name)
+
+    async def roles(self, user: str | None = None) -> list[str]:
+        """Return the names of all roles, or those of *user*."""
+        if user is None:
+            return list((await self._call("RoleList", rpc.AuthRoleListRequest())).roles)
+        return list((await self._call("UserGet", rpc.AuthUserGetRequest(name=user), user)).roles)
+
+    async def add_role(self, name: str) -> None:
+        """Create a role without permissions."""
+        await self._call("RoleAdd", rpc.AuthRoleAddRequest(name=name), name)
+
+    async def delete_role(self, name: str) -> None:
+        """Delete a role, and take it from its users."""
+        await self._call("RoleDelete", rpc.AuthRoleDeleteRequest(role=name), name)
+
+    async def grant_role(self, user: str, role: str) -> None:
+        """Give *role* to *user*."""
+        await self._call("UserGrantRole", rpc.AuthUserGrantRoleRequest(user=user, role=role), user)
+
+    async def revoke_role(self, user: str, role: str) -> None:
+        """Take *role* from *user*."""
+        await self._call("UserRevokeRole", rpc.AuthUserRevokeRoleRequest(name=user, role=role), user)
+
+    async def permissions(self, role: str) -> list[Permission]:
+        """Return the permissions of *role*."""
+        answer = await self._call("RoleGet", rpc.AuthRoleGetRequest(role=role), role)
+        return [
+            Permission(auth_pb2.Permission.Type.Name(each.permType).lower(), decode(each.key), decode(each.range_end))
+            for each in answer.perm
+        ]
+
+    async def grant_permission(
+        self,
+        role: str,
+        access: Literal["read", "write", "readwrite"],
+        key: Text | None = None,
+        *,
+        prefix: Text | None = None,
+        end: Text | None = None,
+    ) -> None:
+        """Let *role* access a key, a prefix or a range."""
+        kind = access.strip().upper()
+        if kind not in {"READ", "WRITE", "READWRITE"}:
+            raise ValueError(f"access must be 'read', 'write' or 'readwrite', not {access!r}")
+        start, stop = interval(key, prefix, end)
+        permission = auth_pb2.Permission(permType=kind, key=start, range_end=stop)
+        await self._call("RoleGrantPermission", rpc.AuthRoleGrantPermissionRequest(name=role, perm=permission), role)
+
+    async def revoke_permission(
+        self, role: str, key: Text | None = None, *, prefix: Text | None = None, end: Text | None = None
+    ) -> None:
+        """Revoke the permission that was granted for the same key, prefix or range."""
+        start, stop = interval(key, prefix, end)
+        request = rpc.AuthRoleRevokePermissionRequest(role=role, key=start, range_end=stop)
+        await self._call("RoleRevokePermission", request, role)
+
+
+def _urls(given: str | Iterable[str]) -> list[str]:
+    return [url.strip() for url in (given.split(",") if isinstance(given, str) else given) if url.strip()]

@@ -1,0 +1,85 @@
+# Made by tools/genclient.py of client/aio/stream.py: change that one.
+"""A call of any method with several responses."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Self
+
+from actcd.client.drivers.blocking import Startable
+from actcd.client.errors import Closed
+from actcd.client.outcome import Outcome
+
+if TYPE_CHECKING:
+    from google.protobuf.message import Message
+
+    from actcd.client.blocking.caller import Caller
+    from actcd.client.blocking.line import Exchange, Line
+    from actcd.client.methods import Method
+
+
+class Stream(Startable):
+    """An iterator over the responses of one call, until the server ends it or close() is called.
+
+    A repeatable call is made again, at another member or with a new token, only before its first response.
+    """
+
+    def __init__(self, caller: Caller, method: Method, request: Message, timeout_s: float | None) -> None:
+        self._caller = caller
+        self._method = method
+        self._request = request
+        self._deadline_s = None if timeout_s is None else caller.deadline(timeout_s)
+        self._opening_deadline_s = caller.deadline(timeout_s)
+        self._call: tuple[Line, Exchange] | None = None
+        self._may_repeat = True
+        self._is_closed = False
+
+    def start(self) -> None:
+        """Send the first request, unless that has happened."""
+        if self._call is None and not self._is_closed:
+            method = self._method
+            self._call = self._caller.open(
+                method, self._request, self._opening_deadline_s, method.verb, last=not method.has_request_stream
+            )
+
+    def send(self, request: Message) -> None:
+        """Send a further request, if the method has a stream of them."""
+        if not self._method.has_request_stream:
+            raise TypeError(f"{self._method.verb} has a single request")
+        self.start()
+        if self._call is None or self._is_closed:
+            raise Closed("the stream is closed")
+        self._may_repeat = False
+        self._call[1].send(request)
+
+    def close(self) -> None:
+        """End the call, and the iteration over it."""
+        self._is_closed = True
+        if self._call is not None:
+            self._call[1].cancel()
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Any:  # of the method's type
+        failures_count, method = 0, self._method
+        while True:
+            self.start()
+            if self._call is None or self._is_closed:
+                raise StopIteration
+            line, exchange = self._call
+            try:
+                answer = exchange.receive(self._deadline_s)
+            except TimeoutError:
+                exchange.cancel()
+                outcome = Outcome(4, "no answer within the time for the call")
+            else:
+                if answer is not None:
+                    self._may_repeat = False
+                    return method.response.FromString(answer)
+                outcome = exchange.outcome
+                self._is_closed |= not outcome.code
+            if not self._is_closed:
+                failures_count += 1
+                deadline_s = self._opening_deadline_s if self._may_repeat else 0.0
+                self._caller.recover(outcome, line, failures_count, deadline_s, method.verb, method.repeatable)
+                self._call = None

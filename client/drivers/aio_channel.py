@@ -1,0 +1,335 @@
+"""One connection of the asyncio client."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from typing import TYPE_CHECKING, Any
+
+from actcd.client.drivers.system import READ_BYTES, now, unix_family
+from actcd.client.forks import note_fork
+from actcd.client.outcome import MismatchError, WireError
+from actcd.client.wire import Wire
+
+if TYPE_CHECKING:
+    import ssl
+    from collections.abc import Callable, Generator
+    from contextvars import Context
+
+    from actcd.client.call import Call, Inbox
+    from actcd.client.endpoints import Endpoint
+    from actcd.client.http2 import Limits
+
+
+class _Turn:
+    """A future that resumes its task in the callback that completes it, not in the loop's next round.
+
+    asyncio accepts such objects as futures (`asyncio.isfuture`).
+    """
+
+    __slots__ = ("_asyncio_future_blocking", "_callback", "_context", "_error", "_is_done", "_loop")
+
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._loop = loop
+        self._asyncio_future_blocking = False
+        self._callback: Callable[[_Turn], object] | None = None
+        self._context: Context | None = None
+        self._error: BaseException | None = None
+        self._is_done = False
+
+    def __await__(self) -> Generator[_Turn, None, None]:
+        if not self._is_done:
+            self._asyncio_future_blocking = True
+            yield self
+        self.result()
+
+    def end(self, error: BaseException | None = None, *, at_once: bool = False) -> bool:
+        """Resume the task; *at_once* only from a callback of the loop.  Return False if it was already resumed."""
+        if self._is_done:
+            return False
+        self._is_done, self._error = True, error
+        callback, self._callback = self._callback, None
+        if callback is not None and self._context is not None:
+            if at_once:
+                self._context.run(callback, self)
+            else:
+                self._loop.call_soon(callback, self, context=self._context)
+        return True
+
+    # -- called by asyncio's tasks -------------------------------------------------------------------------------------
+
+    def get_loop(self) -> asyncio.AbstractEventLoop:
+        return self._loop
+
+    def add_done_callback(self, callback: Callable[[_Turn], object], *, context: Context) -> None:
+        self._callback, self._context = callback, context
+
+    def result(self) -> None:
+        if self._error is not None:
+            raise self._error
+
+    def cancel(self, msg: object = None) -> bool:
+        return self.end(asyncio.CancelledError() if msg is None else asyncio.CancelledError(msg))
+
+
+class Channel:
+    """One connection to a member.
+
+    It reads the socket itself: asyncio's transports would double the processor time for an event.
+    """
+
+    def __init__(self, endpoint: Endpoint, plug: socket.socket, wire: Wire) -> None:
+        self.endpoint = endpoint
+        self._socket = plug
+        self._wire = wire
+        self.http2 = wire.http2
+        """The state of the connection.  Change it only through apply()."""
+        self._loop = asyncio.get_running_loop()
+        self._buffer = memoryview(bytearray(READ_BYTES))
+        self._unsent = b""
+        self._waiting: dict[Inbox, _Turn] = {}
+        self._greeted: asyncio.Future[None] = self._loop.create_future()
+        self._leaving: asyncio.Future[None] = self._loop.create_future()
+        self._look: asyncio.TimerHandle | None = None
+        self._drain_end: asyncio.TimerHandle | None = None
+        self._is_draining = False
+        note_fork(self)
+
+    @classmethod
+    async def connect(
+        cls, endpoint: Endpoint, context: ssl.SSLContext | None, limits: Limits, timeout_s: float
+    ) -> Channel:
+        """Connect, and wait for the server's SETTINGS; raises WireError and OSError."""
+        if isinstance(asyncio.get_running_loop(), getattr(asyncio, "ProactorEventLoop", ())):
+            raise MismatchError("on Windows, AsyncClient needs asyncio.SelectorEventLoop instead of the default loop")
+        channel = None
+        try:
+            async with asyncio.timeout(timeout_s):
+                plug = await _connect(endpoint)
+                channel = cls(endpoint, plug, Wire(endpoint, context, limits))
+                channel._loop.add_reader(plug, channel._read)
+                channel._flush()
+                channel._keep_alive()
+                await channel._greeted
+        except BaseException as error:
+            if channel is not None:
+                await channel.close()
+                if isinstance(error, TimeoutError):
+                    raise TimeoutError("the server accepts the connection, but does not answer") from None
+            raise
+        return channel
+
+    @property
+    def is_usable(self) -> bool:
+        """Whether new calls may begin, in the loop that runs now."""
+        return self.http2.is_open and self._loop is asyncio.get_running_loop()
+
+    @property
+    def is_closed(self) -> bool:
+        """Whether the socket is closed."""
+        return bool(self.http2.closed)
+
+    async def wait_until_unusable(self) -> None:
+        """Wait until no new calls may begin."""
+        await asyncio.shield(self._leaving)
+
+    async def start(self, block: bytes, message: bytes | None, *, last: bool = True) -> Call:
+        """Begin a call with its first message, if any.
+
+        Raises WireError if the connection is closed; then nothing was sent.
+        """
+        call = self.http2.start(block, message, last=last)
+        self._flush()
+        return call
+
+    async def send(self, call: Call, message: bytes) -> None:
+        """Send a further message."""
+        self.write(call, message)
+
+    def write(self, call: Call, message: bytes) -> None:
+        """Send a further message."""
+        self.http2.send(call, message)
+        self._flush()
+
+    def finish(self, call: Call) -> None:
+        """End the requests of *call*; responses may still arrive."""
+        self.http2.finish(call)
+        self._flush()
+
+    async def receive(self, call: Inbox, deadline_s: float | None) -> bytes | None:
+        """Return the next message of *call*, or None when it is over; raises TimeoutError."""
+        while not call.messages and call.outcome is None:
+            turn = self._waiting[call] = _Turn(self._loop)
+            timer = None
+            if deadline_s is not None:
+                timer = self._loop.call_later(deadline_s - now(), turn.end, TimeoutError())
+            try:
+                await turn
+            finally:
+                self._waiting.pop(call, None)
+                if timer is not None:
+                    timer.cancel()
+        message = call.take()
+        if self.http2.output:
+            self._flush()
+        return message
+
+    async def cancel(self, call: Call) -> None:
+        """Cancel *call*, and wake the task that waits for it."""
+        if call.outcome is None:
+            self.apply(lambda: self.http2.cancel(call))
+
+    def apply(self, change: Callable[[], object]) -> None:
+        """Run *change*, which changes the connection's state.  Then send its output, and wake the affected tasks."""
+        change()
+        if not self._loop.is_closed():
+            self._notify()
+            self._flush()
+
+    def retire(self) -> None:
+        """Begin no further calls, and close the connection when its last call has ended."""
+        if self._loop.is_closed():
+            self._end("the event loop has ended")
+            return
+        self._is_draining = True
+        self.apply(self.http2.retire)
+
+    def drain(self, timeout_s: float) -> None:
+        """Close the connection when its last call has ended, or after *timeout_s*."""
+        if not self.http2.closed:
+            self._is_draining = True
+            self._drain_end = self._loop.call_later(timeout_s, self._end, "the connection was closed by the client")
+            self._notify()
+
+    async def close(self) -> None:
+        """End the connection and all its calls."""
+        self._end("the connection was closed by the client")
+
+    def after_fork(self) -> None:
+        """Close the child's copy of the socket.  The loop is not touched: both processes share its selector."""
+        self.http2.close("the process has forked")
+        self._socket.close()
+
+    def _read(self) -> None:
+        """Process received bytes; called by the loop."""
+        try:
+            received_count = self._socket.recv_into(self._buffer)
+        except (BlockingIOError, InterruptedError):
+            return
+        except OSError as error:
+            self._end(self._wire.describe_end(error))
+            return
+        if not received_count:
+            self._end(self._wire.describe_end())
+            return
+        try:
+            self._wire.receive(self._buffer[:received_count].tobytes())
+        except WireError as error:
+            self._flush()  # sends the TLS alert with the reason
+            self._end(str(error), error)
+            return
+        if self.http2.output or not self.http2.is_ready:
+            self._flush()
+        if not self._greeted.done() and self.http2.is_ready:
+            self._greeted.set_result(None)
+        if not self.http2.is_open:
+            self._leave()
+        if self.http2.progressed:
+            self._notify(at_once=True)
+
+    def _keep_alive(self) -> None:
+        if self.http2.closed:
+            return
+        try:
+            wait_s = self.http2.keep_alive(now())
+        except WireError as error:
+            self._end(str(error))
+            return
+        if self.http2.output:
+            self._flush()
+        self._look = self._loop.call_later(wait_s, self._keep_alive)
+
+    def _flush(self) -> None:
+        """Send pending output.  The loop calls it again when the socket's buffer has room for the rest."""
+        output = self._unsent + self._wire.take_output()
+        if not output or self.http2.closed:
+            return
+        was_full = bool(self._unsent)
+        try:
+            self._unsent = output[self._socket.send(output) :]
+        except (BlockingIOError, InterruptedError):
+            self._unsent = output
+        except OSError:
+            self._unsent = b""  # _read() finds the reason, perhaps after the server's last frames
+        if was_full != bool(self._unsent):
+            if self._unsent:
+                self._loop.add_writer(self._socket, self._flush)
+            else:
+                self._loop.remove_writer(self._socket)
+
+    def _end(self, reason: str, fault: WireError | None = None) -> None:
+        if self.http2.closed:
+            return
+        self.http2.close(reason)
+        if self._loop.is_closed():
+            self._socket.close()
+            return
+        self._leave()
+        self._notify()
+        for timer in (self._look, self._drain_end):
+            if timer is not None:
+                timer.cancel()
+        if not self._greeted.done():
+            self._greeted.set_exception(fault or WireError(reason))
+            self._greeted.exception()  # marks it as retrieved: connect() may have been cancelled
+        self._loop.remove_reader(self._socket)
+        self._loop.remove_writer(self._socket)
+        self._socket.close()
+
+    def _leave(self) -> None:
+        if not self._leaving.done():
+            self._leaving.set_result(None)
+
+    def _notify(self, *, at_once: bool = False) -> None:
+        """Wake the tasks whose calls have progressed."""
+        progressed, self.http2.progressed = self.http2.progressed, []
+        if self._waiting:
+            for call in progressed:
+                turn = self._waiting.get(call)
+                if turn is not None:
+                    turn.end(at_once=at_once)
+        if self._is_draining and not self.http2.calls:
+            self._end("the connection was closed by the client")
+
+
+async def _connect(endpoint: Endpoint) -> socket.socket:
+    loop = asyncio.get_running_loop()
+    if endpoint.port is None:
+        return await _connected(unix_family(), endpoint.host)
+    try:  # an address needs no thread that asks DNS
+        found = socket.getaddrinfo(
+            endpoint.host, endpoint.port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST | socket.AI_NUMERICSERV
+        )
+    except socket.gaierror:
+        found = await loop.getaddrinfo(endpoint.host, endpoint.port, type=socket.SOCK_STREAM)
+    failure: OSError | None = None
+    for family, _, _, _, address in found:
+        try:
+            plug = await _connected(family, address)
+        except OSError as error:
+            failure = failure or error
+        else:
+            plug.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            return plug
+    raise failure or OSError(f"{endpoint.host} has no address")
+
+
+async def _connected(family: int, address: Any) -> socket.socket:  # as the family has it
+    plug = socket.socket(family, socket.SOCK_STREAM)
+    try:
+        plug.setblocking(False)
+        await asyncio.get_running_loop().sock_connect(plug, address)
+    except BaseException:
+        plug.close()
+        raise
+    return plug

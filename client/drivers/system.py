@@ -1,0 +1,24 @@
+"""The clock and the sockets of this operating system, for both forms of the client."""
+
+from __future__ import annotations
+
+import socket
+import time
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+READ_BYTES: Final = 262_144
+
+_BOOTTIME: Final = getattr(time, "CLOCK_BOOTTIME", None)
+now: Final[Callable[[], float]] = time.monotonic if _BOOTTIME is None else partial(time.clock_gettime, _BOOTTIME)
+"""Monotonic seconds.  On Linux they include suspensions of the machine, during which leases expire, too."""
+
+
+def unix_family() -> int:
+    """Return the address family of Unix sockets; raises ValueError on Windows."""
+    if not hasattr(socket, "AF_UNIX"):
+        raise ValueError("this system has no Unix sockets")
+    return socket.AF_UNIX
