@@ -12,7 +12,7 @@ COMPILE_BEHIND = $(BIN)/python -m tools.compiled background
 # Earlier versions put compiled modules next to their sources, where Python prefers them even if they are outdated.
 REMOVE_OLD = find $(addprefix actcd/,actors/ core/ net/ services/ storage/ wal/) -name '*.so' -delete
 
-.PHONY: run cluster pure compiled test test-busy test-archive test-console test-programs test-pythons check lint types fast proto lock reference interop examples bench profile fuzz fuzz-decoders fuzz-wire sim nemesis clean
+.PHONY: run cluster pure compiled test test-busy test-archive test-client test-console test-programs test-pythons test-torchrun check lint types fast proto lock reference interop examples bench profile fuzz fuzz-decoders fuzz-wire sim nemesis clean
 
 # ACTCD_PURE skips compiling during the installation; "make run" and "make test" compile later (tools/compiled.py).
 $(VENV)/run.stamp: pyproject.toml constraints.txt
@@ -107,8 +107,8 @@ reference/%/etcd: tools/reference/%/go.mod tools/reference/%/go.sum
 
 # Tests programs that store their state in etcd. Kubernetes' API server is built from its Go modules, which takes two
 # processors ten minutes, once. micromamba, which must be installed, installs CoreDNS, Patroni with PostgreSQL, Traefik and
-# Vault from conda-forge.
-test-programs: $(VENV)/dev.stamp reference/kubernetes/kube-apiserver build/programs/bin/patroni
+# Vault from conda-forge, and PyTorch.
+test-programs: $(VENV)/dev.stamp reference/kubernetes/kube-apiserver build/programs/bin/patroni test-torchrun
 	$(BIN)/pytest -n 3 tests/e2e/test_programs.py
 
 reference/kubernetes/kube-apiserver: tests/interop/kubernetes/go.mod
@@ -117,6 +117,19 @@ reference/kubernetes/kube-apiserver: tests/interop/kubernetes/go.mod
 build/programs/bin/patroni:
 	micromamba create --yes --quiet --prefix build/programs --channel conda-forge coredns pip postgresql traefik vault
 	build/programs/bin/python -m pip install --quiet 'patroni[etcd3]' 'psycopg[binary]'
+
+test-torchrun: $(VENV)/dev.stamp build/torch/bin/torchrun
+	build/torch/bin/python -m pip install --quiet ./packaging/client
+	ACTCD_TEST_TORCH=1 $(BIN)/pytest tests/e2e/python_client/test_torchrun.py
+
+build/torch/bin/torchrun:
+	micromamba create --yes --quiet --prefix build/torch --channel conda-forge python=3.11 pip pytorch-cpu
+
+# Tests the Python client as it is deployed: with clusters behind nginx and HAProxy (Debian's packages), under gevent and
+# eventlet, and installed as actcd-client. After "make reference" it uses the newest etcd.
+test-client: $(VENV)/dev.stamp
+	$(BIN)/uv pip install --quiet --python $(BIN)/python --target build/green eventlet gevent
+	ACTCD_TEST_CLIENT=1 $(BIN)/pytest -n 2 -m 'not reference' -k '$(ONLY)' tests/e2e/python_client
 
 # Tests archives in a bucket, while it and the members are killed. micromamba, which must be installed, installs the S3
 # server SeaweedFS from conda-forge; npm installs Azurite, the emulator of Azure Storage.

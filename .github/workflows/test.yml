@@ -33,6 +33,8 @@ jobs:
         with:
           go-version: stable
       - run: make interop
+      - run: sudo apt-get update && sudo apt-get install --yes haproxy nginx
+      - run: make test-client
   programs:
     runs-on: ubuntu-24.04
     steps:

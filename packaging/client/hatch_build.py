@@ -1,0 +1,48 @@
+"""Build hook: adds the client's modules from the repository.
+
+They are installed as the package ``actcd`` in a folder of their own, which a .pth file appends to Python's path.  So no
+file belongs to both actcd and actcd-client, and the full package takes precedence while it is installed.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any, Final
+
+from hatchling.builders.hooks.plugin.interface import BuildHookInterface
+
+LIB: Final = "actcd_client/lib/actcd"
+MODULES: Final = (
+    "actcd/__init__.py",
+    "actcd/moved.py",
+    "actcd/py.typed",
+    "client/**/*.py",
+    "core/__init__.py",
+    "core/watch_position.py",
+    "net/__init__.py",
+    "net/dns_srv.py",
+    *(f"net/tls/{name}.py" for name in ("__init__", "chains", "constraints", "decision", "leniency", "pem", "session")),
+    "proto/__init__.py",
+    "proto/descriptor_pool.py",
+    *(f"proto/{name}_pb2.py*" for name in ("auth", "columns", "election", "kv", "lock", "rpc")),
+)
+
+
+class SourcesHook(BuildHookInterface):  # type: ignore[type-arg]  # the hook has no configuration
+    """Adds the modules to a wheel, or to a source package, from which a wheel is then built without the repository."""
+
+    PLUGIN_NAME = "custom"
+
+    def initialize(self, version: str, build_data: dict[str, Any]) -> None:  # noqa: ARG002 - hatchling's interface
+        """List the files of the repository, and their places in the distribution."""
+        if Path(self.root, LIB).is_dir():
+            return
+        repository = Path(self.root).resolve().parents[1]
+        build_data["force_include"][str(repository / "LICENSE")] = "actcd_client/LICENSE"
+        for pattern in MODULES:
+            paths = sorted(repository.glob(pattern))
+            if not paths:
+                raise FileNotFoundError(f"{repository} has no {pattern}: actcd-client is built in actcd's repository")
+            for path in paths:
+                name = path.relative_to(repository).as_posix().removeprefix("actcd/")
+                build_data["force_include"][str(path)] = f"{LIB}/{name}"
