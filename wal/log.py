@@ -178,13 +178,14 @@ class WriteAheadLog:
         if_committed: bool = False,
         segment_size_bytes: int = SEGMENT_SIZE_BYTES,
         max_wals: int = 0,
+        check: Callable[[Replay], None] | None = None,
     ) -> tuple[Self, Replay]:
         """Open the log, and read the entries after the snapshot (index, term), or all for (0, 0).
 
         A tail torn by a crash is cut off, saved in ``<file>.broken`` if there is space, and reported in the result.
         Everything that was read is durable afterwards, even if it was only in the page cache. Raises WalCorrupt for any
         other damage, SnapshotNotFound (with *if_committed* also for a snapshot that is not committed), WalLocked,
-        DiskFull and WalFailed. No file is changed before the first two.
+        DiskFull and WalFailed. No file is changed before the first two, or before *check* has returned.
         """
         index, term = from_snapshot
         replayer = Replayer(index, term, if_committed=if_committed)
@@ -192,7 +193,7 @@ class WriteAheadLog:
             names = segment_names(folder, fs)
             names = names[first_needed(names, index, term) :]
             expect_consecutive(names)
-            segments, replay = _read_segments(folder, fs, names, replayer, segment_size_bytes)
+            segments, replay = _read_segments(folder, fs, names, replayer, segment_size_bytes, check)
             for each in (folder, folder.parent):
                 fs.fsync_folder(each)
         except OSError as error:
@@ -381,7 +382,12 @@ class WriteAheadLog:
 
 
 def _read_segments(
-    folder: Path, fs: FileSystem, names: list[SegmentName], replayer: Replayer, segment_size_bytes: int
+    folder: Path,
+    fs: FileSystem,
+    names: list[SegmentName],
+    replayer: Replayer,
+    segment_size_bytes: int,
+    check: Callable[[Replay], None] | None,
 ) -> tuple[list[Segment], Replay]:
     """Lock and read the segments, and prepare the last one for writes. All files are closed after an error."""
     with ExitStack() as opened:
@@ -397,6 +403,8 @@ def _read_segments(
             end = replayer.read(str(name), data, is_last=name is names[-1])
             segments.append(Segment(file, name, end))
         replay = replayer.finish()
+        if check is not None:
+            check(replay)
         if replay.cut is not None:
             _cut_off(folder, fs, files[-1], replay.cut)
         if segments[-1].end.offset < segment_size_bytes:

@@ -15,6 +15,7 @@ from actcd.wal.log import WriteAheadLog, valid_snapshots
 from actcd.wal.segment import SEGMENT_SIZE_BYTES
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from pathlib import Path
 
     from actcd.core.raft.messages import Snapshot
@@ -39,13 +40,23 @@ def recover(
     *,
     segment_size_bytes: int = SEGMENT_SIZE_BYTES,
     max_wals: int = 0,
+    check: Callable[[Index, Index], None] = lambda _start, _last: None,
 ) -> Recovered:
-    """Open the log in *folder* at the latest snapshot. Raises the errors of `WriteAheadLog.open`."""
+    """Open the log in *folder* at the latest snapshot. Raises the errors of `WriteAheadLog.open`.
+
+    Before any file is changed, *check* is called with the index of the snapshot and that of the last entry.
+    """
 
     def open_at(snapshot: Snapshot | None, *, if_committed: bool = False) -> Recovered:
         start = (Index(0), Term(0)) if snapshot is None else (snapshot.metadata.index, snapshot.metadata.term)
         log, replay = WriteAheadLog.open(
-            folder, fs, start, if_committed=if_committed, segment_size_bytes=segment_size_bytes, max_wals=max_wals
+            folder,
+            fs,
+            start,
+            if_committed=if_committed,
+            segment_size_bytes=segment_size_bytes,
+            max_wals=max_wals,
+            check=lambda replay: check(start[0], replay.entries[-1].index if replay.entries else start[0]),
         )
         return Recovered(log, replay, start, snapshot)
 
@@ -56,6 +67,7 @@ def recover(
         recovered = open_at(snapshots.newest(valid_snapshots(folder, fs)))
     with ExitStack() as opened:
         opened.callback(recovered.log.close)
+        snapshots.set_damaged_aside()
         snapshots.forget_after(*recovered.start)
         opened.pop_all()
     return recovered

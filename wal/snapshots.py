@@ -43,6 +43,7 @@ class Snapshotter:
         self._folder = folder
         self._fs = fs
         self._max_snapshots = max_snapshots
+        self._damaged: set[Path] = set()
 
     def save(self, snapshot: Snapshot) -> None:
         """Write the snapshot's file durably and atomically. Raises DiskFull or WalFailed."""
@@ -59,7 +60,7 @@ class Snapshotter:
     def newest(self, valid: AbstractSet[tuple[Index, Term]] | None = None) -> Snapshot | None:
         """Return the latest readable snapshot, or None. *valid* limits the choice to these pairs of index and term.
 
-        Damaged files are renamed to ``<file>.broken``. Raises WalFailed or DiskFull.
+        Damaged files are skipped. Raises WalFailed or DiskFull.
         """
         for name in reversed(self._names()):
             if valid is not None and (name.snapshot_index, name.term) not in valid:
@@ -67,12 +68,21 @@ class Snapshotter:
             path = self._folder / str(name)
             try:
                 snapshot = self._read(path, name)
-                if snapshot is not None:
-                    return snapshot
+            except OSError as error:
+                raise failure(str(path), error) from error
+            if snapshot is not None:
+                return snapshot
+            self._damaged.add(path)
+        return None
+
+    def set_damaged_aside(self) -> None:
+        """Rename the files that newest() has skipped to ``<file>.broken``. Raises WalFailed or DiskFull."""
+        while self._damaged:
+            path = self._damaged.pop()
+            try:
                 self._fs.rename(path, path.with_name(f"{path.name}.broken"))
             except OSError as error:
                 raise failure(str(path), error) from error
-        return None
 
     def purge(self, recorded: Snapshot) -> None:
         """Delete the oldest files beyond *max_snapshots*, once the log has a durable record of the snapshot *recorded*.

@@ -73,6 +73,8 @@ def test_a_damaged_snapshot_is_set_aside(fs: MemoryFileSystem, offset: int) -> N
     name = "0000000000000001-0000000000000014.snap"
     damage(fs, name, offset, b"\xee")
     assert snapshots.newest(at((10, 1), (20, 1))) == snapshot(10)
+    assert name in fs.list(FOLDER)
+    snapshots.set_damaged_aside()
     assert fs.list(FOLDER) == ["0000000000000001-000000000000000a.snap", f"{name}.broken"]
 
 
@@ -82,6 +84,7 @@ def test_a_snapshot_under_another_name_is_set_aside(fs: MemoryFileSystem) -> Non
     snapshots.save(snapshot(10))
     fs.rename(FOLDER / "0000000000000001-000000000000000a.snap", FOLDER / "0000000000000001-000000000000000b.snap")
     assert snapshots.newest(at((11, 1))) is None
+    snapshots.set_damaged_aside()
     assert fs.list(FOLDER) == ["0000000000000001-000000000000000b.snap.broken"]
 
 
@@ -164,5 +167,6 @@ def test_other_failures_are_final(fs: MemoryFileSystem) -> None:
     fs.changes_left = 0
     with pytest.raises(WalFailed, match="power failed"):
         snapshots.purge(snapshot(30))
+    assert snapshots.newest(at((30, 1))) is None
     with pytest.raises(WalFailed, match="power failed"):
-        snapshots.newest(at((30, 1)))
+        snapshots.set_damaged_aside()
