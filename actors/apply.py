@@ -138,6 +138,7 @@ class ApplyActor(NodeActor[_Message]):
             lambda pause_s: later(pause_s, Delivery(self.actor_ref, _WriteDue())),
             self._resume,
             clock,
+            logger,
         )
         self._snapshots = SnapshotTrigger(
             applier, snapshot, wal, worker, self._replies, discard_received, self._writer.sync
@@ -160,6 +161,10 @@ class ApplyActor(NodeActor[_Message]):
     def setup(self) -> None:
         """Continue background work that is not finished."""
         self._compaction.resume()
+
+    def teardown(self) -> None:
+        """End the workers' long jobs, so that the member stops promptly."""
+        self._applier.store.backend.cancel_jobs()
 
     @override
     def handle(self, message: _Message) -> None:

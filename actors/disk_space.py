@@ -132,12 +132,12 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         )
         self._resize_reserve(held_bytes, space.reserve_bytes)
         self._measured_after_failure = self._log_failed
-        entries_bytes = 0 if self._log_is_full else space.entries_bytes
+        entries_bytes = 0 if self._log_is_full or self._store.lacks_space else space.entries_bytes
         # otherwise the core has subtracted entries from the limit since then
         if entries_bytes != self._log_space_reported or 0 < entries_bytes < BOUNDLESS_BYTES:
             self._log_space_reported = entries_bytes
             self._raft.tell(LogSpaceUpdate(entries_bytes))
-        now = DiskSpaceUpdate(space.growth_bytes if entries_bytes else 0, entries_bytes)
+        now = DiskSpaceUpdate(space.growth_bytes if entries_bytes else 0, space.deletion_bytes if entries_bytes else 0)
         if now != self._reported or 0 < now.growth_bytes < BOUNDLESS_BYTES:
             self._report(now, free_bytes)
 
@@ -179,11 +179,8 @@ def report_store_size(address: Address[StoreSizeUpdate], is_scarce: bool, applie
     If space is scarce, measure it now, because fast writes fill a disk within a second.
     """
     backend = applier.store.backend
-    address.tell(
-        StoreSizeUpdate(backend.size_bytes(), backend.rewriting_bytes())
-        if is_scarce
-        else StoreSizeUpdate(applier.allocated_bytes, 0)
-    )
+    sizes = (backend.size_bytes(), backend.rewriting_bytes()) if is_scarce else (applier.allocated_bytes, 0)
+    address.tell(StoreSizeUpdate(*sizes, applier.lacks_space))
 
 
 def report_unapplied(address: Address[UnappliedEntries], node: RaftNode) -> None:

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from actcd.core.mvcc.backend import Find
     from actcd.core.mvcc.open_snapshots import SnapshotHandle
     from actcd.storage import plyvel
+    from actcd.storage.gate import Gate
     from actcd.storage.records.log import RecordLog
     from actcd.storage.records.reader import RecordReader
 
@@ -36,7 +37,6 @@ class LevelDbReader:
     def __init__(self, source: plyvel.DB) -> None:
         self._source = source
         self.log: RecordLog
-        self._has_log = False
         self._has_old_records = False
         """Whether LevelDB contains records of the first layout. They are older than all in the log."""
 
@@ -128,8 +128,9 @@ class LevelDbReader:
 class LevelDbSnapshot:
     """Rows and records at one point in time. All reads, on any thread, use the same iterator."""
 
-    def __init__(self, rows: Any, log_start: int, records: RecordReader, hold: SnapshotHandle) -> None:
+    def __init__(self, rows: Any, log_start: int, records: RecordReader, hold: SnapshotHandle, gate: Gate) -> None:
         self._rows = rows
+        self._gate = gate
         self.log_start = log_start
         self.records = records
         self._hold = hold
@@ -142,7 +143,7 @@ class LevelDbSnapshot:
         return self.records.get(key) if self._get_row(DEAD + key[1:]) is None else None
 
     def _get_row(self, key: bytes) -> bytes | None:
-        with self._moving:
+        with self._gate, self._moving:
             self._rows.seek(key)
             found = next(self._rows, None)
         return found[1] if found is not None and found[0] == key else None
@@ -192,7 +193,7 @@ class LevelDbSnapshot:
     def _rows_between(self, start: bytes, stop: bytes) -> list[tuple[bytes, bytes]]:
         """Return the first rows of a range. It reads only one beyond *stop*, because many deleted ones may follow."""
         some: list[Any] = []
-        with self._moving:
+        with self._gate, self._moving:
             self._rows.seek(start)
             for item in islice(self._rows, _ROWS_AT_A_TIME):
                 key: bytes = item[0]
@@ -202,7 +203,7 @@ class LevelDbSnapshot:
         return some
 
     def _row_before(self, stop: bytes) -> tuple[bytes, bytes] | None:
-        with self._moving:
+        with self._gate, self._moving:
             self._rows.seek(stop)
             return next(iter(self._rows.prev, None), None)
 

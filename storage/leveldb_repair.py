@@ -1,12 +1,12 @@
-"""Repair LevelDB's write-ahead log after a power loss, so that it contains a clean prefix again.
+"""Check LevelDB's files before it opens them, and cut its logs to a clean prefix after a power loss.
 
-The log is not synced, so its end may be missing, zero or garbage. LevelDB then refuses to open it with paranoid checks,
-and drops records from its middle without them. Instead, this module cuts the log at the first invalid record, and
-empties all later logs. The result is the state after some earlier entry, and the raft log contains the rest.
+Logs are not synced, so the end of each may be missing, zero or garbage. LevelDB refuses some of these ends with
+paranoid checks, and replays the next log over the others. Instead, this module cuts the logs at the first invalid
+record or gap in the sequence numbers. The result is the state after some earlier entry, and the raft log contains the
+rest.
 
-Format (LevelDB's doc/log_format.md): blocks of 32 KiB. A record consists of crc (4 bytes, masked CRC-32C of type and
-data), length (2), type (1: full, 2: first, 3: middle, 4: last) and data. Numbers are little-endian. If the rest of a
-block is too short for a header, it is zero.
+LevelDB writes a change to its MANIFEST before it syncs the names of the new tables. If one of these is lost, the change
+is cut off, too. The files that it has replaced still exist then.
 """
 
 from __future__ import annotations
@@ -14,17 +14,12 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING, NamedTuple
 
-import google_crc32c
-
+from actcd.storage.leveldb_files import BATCH_HEADER, LiveFiles, live_files, logs_in, sound_records
+from actcd.storage.schema import StorageError
 from actcd.wal.datasync import full_sync
 
 if TYPE_CHECKING:
     from pathlib import Path
-
-_BLOCK_SIZE_BYTES = 32768
-_HEADER_SIZE_BYTES = 7
-_FULL, _FIRST, _MIDDLE, _LAST = 1, 2, 3, 4
-_MASK_DELTA = 0xA282EAD8
 
 
 class Cut(NamedTuple):
@@ -35,47 +30,93 @@ class Cut(NamedTuple):
     dropped_bytes: int
 
 
-def cut_torn_logs(directory: Path) -> list[Cut]:
-    """Cut the logs in *directory* to a prefix of complete records. Return the removed parts, the oldest log first."""
+def repair(directory: Path) -> None:
+    """Undo what a power loss has torn. Raises StorageError if a file is missing or short for another reason.
+
+    LevelDB would create a new database without CURRENT, and delete the tables that a short MANIFEST does not name.
+    """
+    current = directory / "CURRENT"
+    if not current.exists():
+        if _has_data(directory):
+            raise _damaged(current, "is missing")
+        return
+    name = current.read_bytes()
+    if not (name.startswith(b"MANIFEST-") and name[9:-1].isdigit() and name.endswith(b"\n")):
+        raise _damaged(current, "does not name a MANIFEST")
+    manifest = directory / name[:-1].decode()
+    try:
+        content = manifest.read_bytes()
+        files = live_files(content)
+    except FileNotFoundError:
+        raise _damaged(manifest, "is missing") from None
+    except LookupError:
+        raise _damaged(manifest, "was not written by LevelDB") from None
+    logs = [int(path.stem) for path in logs_in(directory)]
+    fault = _table_fault(directory, files)
+    if fault is not None:
+        cut_at, files = files.last_change_at, live_files(content[: files.last_change_at])
+        if files.log_number not in logs or _table_fault(directory, files) is not None:
+            raise fault
+        _truncate(manifest, cut_at)
+    if files.log_number not in logs and files.log_number < max(logs, default=0) and _has_data(directory):
+        raise _damaged(manifest, "has lost its end, or the log that it names is missing")
+    cut_torn_logs(directory, files.log_number)
+
+
+def cut_torn_logs(directory: Path, first_number: int = 0) -> list[Cut]:
+    """Cut the logs from *first_number* on to a prefix of complete batches. Return the removed parts, oldest first.
+
+    Nothing after an empty log is kept, because it may have lost any number of batches.
+    """
     cuts: list[Cut] = []
-    for path in sorted(directory.glob("*.log"), key=lambda log: int(log.stem) if log.stem.isdigit() else 0):
-        size = path.stat().st_size
-        kept = 0 if cuts else sound_length(path.read_bytes())
-        if kept < size:
-            _truncate(path, kept)
-            cuts.append(Cut(path, kept, size - kept))
+    sequence = 0
+    is_whole = True
+    for path in logs_in(directory):
+        if int(path.stem) >= first_number:
+            log = path.read_bytes()
+            kept, sequence = _sound_prefix(log, sequence) if is_whole else (0, 0)
+            is_whole = 0 < kept == len(log)
+            if kept < len(log):
+                cuts.append(Cut(path, kept, len(log) - kept))
+    for cut in reversed(cuts):  # so that a crash in between cannot hide the gap
+        _truncate(cut.path, cut.kept_bytes)
     return cuts
 
 
-def sound_length(log: bytes) -> int:
-    """Return the end of the last complete record before which all records are valid."""
-    at = sound = 0
-    inside = False
-    while True:
-        left = _BLOCK_SIZE_BYTES - at % _BLOCK_SIZE_BYTES
-        if left < _HEADER_SIZE_BYTES:
-            at += left
-        if at + _HEADER_SIZE_BYTES > len(log):
-            return sound
-        length = int.from_bytes(log[at + 4 : at + 6], "little")
-        kind = log[at + 6]
-        end = at + _HEADER_SIZE_BYTES + length
-        if end > len(log) or end > at - at % _BLOCK_SIZE_BYTES + _BLOCK_SIZE_BYTES:
-            return sound
-        starts = kind in {_FULL, _FIRST}
-        if starts == inside or kind not in {_FULL, _FIRST, _MIDDLE, _LAST}:
-            return sound
-        if _masked(google_crc32c.value(log[at + 6 : end])) != int.from_bytes(log[at : at + 4], "little"):
-            return sound
-        inside = kind in {_FIRST, _MIDDLE}
-        at = end
-        if not inside:
-            sound = at
+def _sound_prefix(log: bytes, sequence: int) -> tuple[int, int]:
+    """Return the end of the batches that continue at *sequence* (0: anywhere), and the next sequence number."""
+    kept = 0
+    for batch, end in sound_records(log):
+        if len(batch) < BATCH_HEADER.size:
+            break
+        first, count = BATCH_HEADER.unpack_from(batch)
+        if sequence and first != sequence:
+            break
+        kept, sequence = end, first + count
+    return kept, sequence
 
 
-def _masked(crc: int) -> int:
-    """Return *crc* as stored by LevelDB: rotated and shifted, because CRCs of data that contains CRCs are weak."""
-    return ((crc >> 15 | crc << 17) + _MASK_DELTA) & 0xFFFFFFFF
+def _has_data(directory: Path) -> bool:
+    return any(path.stat().st_size for pattern in ("*.ldb", "*.log", "*/*.records") for path in directory.glob(pattern))
+
+
+def _table_fault(directory: Path, files: LiveFiles) -> StorageError | None:
+    for number, size_bytes in files.table_sizes.items():
+        path = directory / f"{number:06d}.ldb"
+        try:
+            found_bytes = path.stat().st_size
+        except FileNotFoundError:
+            return _damaged(path, "is missing")
+        if found_bytes != size_bytes:
+            return _damaged(path, f"has {found_bytes} bytes instead of {size_bytes}")
+    return None
+
+
+def _damaged(path: Path, fault: str) -> StorageError:
+    return StorageError(
+        f"the store in {path.parent} is damaged: {path.name} {fault}. Put the file back, remove this member from the "
+        "cluster and add it again, or restore a snapshot"
+    )
 
 
 def _truncate(path: Path, size: int) -> None:

@@ -7,7 +7,10 @@ much longer than the call takes. So the loop runs at its normal speed only while
 from __future__ import annotations
 
 import time
-from typing import Final
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
 
 WORK_S: Final = 0.001
 REST_PER_WORK: Final = 2
@@ -18,11 +21,14 @@ REST_S_MAX: Final = 0.02
 class Pace:
     """Limits one job to a third of the time."""
 
-    def __init__(self) -> None:
+    def __init__(self, check: Callable[[], None] = lambda: None) -> None:
+        """*check* is called at each rest, and raises an exception if the job is cancelled."""
+        self._check = check
         self._since_s = time.monotonic()
 
     def rest(self) -> None:
         """Sleep if the job has worked for WORK_S. Call it at least that often."""
+        self._check()
         worked_s = time.monotonic() - self._since_s
         if worked_s >= WORK_S:
             time.sleep(min(REST_PER_WORK * worked_s, REST_S_MAX))

@@ -51,7 +51,7 @@ MODULES: Final = {
     "services": "decode",
     "services/interceptors": "availability request_duration",
     "services/rpc": "kv watch",
-    "storage": "leveldb leveldb_reader",
+    "storage": "gate leveldb leveldb_reader leveldb_writer",
     "storage/bbolt": "builder",
     "storage/records": "cache cleaning frame log omitted places reader segment",
     "wal": "codec log record segment write_scheduler",

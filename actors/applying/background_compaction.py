@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -36,6 +37,9 @@ REST_S: Final = 0.003
 REST_PER_DELAY: Final = 4
 EXTRA_REST_S_MAX: Final = 0.03
 """A step that ends late has competed with requests or other threads. The pause grows with that delay, up to this."""
+
+HASHES_WAITING_MAX: Final = 3
+"""With more compactions behind the one that is being hashed, the oldest gets no hash. Each keeps a view open."""
 
 INDEX_KEYS_AT_ONCE: Final = 250
 """Number of keys added to the index between two checks of the time."""
@@ -79,6 +83,8 @@ class BackgroundCompaction:
         """Requests that wait until the revisions are removed."""
         self._scheduled = False
         self._due_s = 0.0
+        self._unhashed: deque[tuple[View, ScheduledCompaction, CompactionHashes]] = deque(maxlen=HASHES_WAITING_MAX)
+        self._is_hashing = False
 
     def resume(self) -> None:
         """Continue with the remaining work, which can be that of a compaction before the start."""
@@ -96,9 +102,8 @@ class BackgroundCompaction:
             self._waited_for.append(scheduled.asked)
             self._subscribers.defer(scheduled.asked)
         # Members compare this hash. Its view must be created before the first step removes anything.
-        hashes = self._applier.compaction_hashes
-        job = partial(hash_compaction, self._applier.store.view().pin(), scheduled)
-        self._replies.run_in_worker(self._checker, job, partial(self._keep_hash, hashes))
+        self._unhashed.append((self._applier.store.view().pin(), scheduled, self._applier.compaction_hashes))
+        self._hash_next()
         self.resume()
 
     def step(self) -> None:
@@ -143,6 +148,13 @@ class BackgroundCompaction:
             self._due_s = self._clock.monotonic_s() + pause_s
             self._step_after(pause_s)
 
+    def _hash_next(self) -> None:
+        if self._unhashed and not self._is_hashing:
+            self._is_hashing = True
+            view, scheduled, hashes = self._unhashed.popleft()
+            job = partial(hash_compaction, view, scheduled)
+            self._replies.run_in_worker(self._checker, job, partial(self._keep_hash, hashes))
+
     def _keep_hash(self, hashes: CompactionHashes, made: HashKv) -> None:
         # If the store has been replaced in the meantime, this is the list of the previous one, which has no effect.
         hashes.add(made)
@@ -152,6 +164,8 @@ class BackgroundCompaction:
             compact_revision=made.compact_revision,
             hash=made.hash,
         )
+        self._is_hashing = False
+        self._hash_next()
 
 
 def hash_compaction(view: View, scheduled: ScheduledCompaction) -> HashKv:

@@ -6,6 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.actors.messages.serve import Reply
+from actcd.wal.errors import finds_space
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -97,10 +98,10 @@ class StoreMaintenance:
         self._replies.run_in_worker(self._janitor, job, self._end_purge)
         if not self._collecting:  # may take seconds, for which new files must not stay without a second name
             self._collecting = True
-            collect = self._applier.store.backend.collect_garbage
+            collect = partial(finds_space, self._applier.store.backend.collect_garbage)
             self._replies.run_in_worker(self._defragmenter, collect, self._end_collection)
 
-    def _end_collection(self, _: None) -> None:
+    def _end_collection(self, _: bool) -> None:
         self._collecting = False
 
     def _end_purge(self, size_bytes: int | None) -> None:
@@ -162,7 +163,7 @@ def purge_files(backend: Backend, *, measures: bool) -> int | None:
 
 
 def defragment_store(backend: Backend) -> Defragmented:
-    """Free the space of everything that was deleted."""
+    """Free the space of everything that was deleted, as far as the disk has room for the rewriting."""
     before_bytes = backend.size_bytes()
-    backend.compact()
+    finds_space(backend.compact)
     return Defragmented(before_bytes, backend.size_bytes())

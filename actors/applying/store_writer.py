@@ -4,6 +4,8 @@ Changes are readable as soon as they are applied. The raft log contains them, so
 for a tenth of a second, as in etcd, or until there are enough for a batch. A thread writes them, and may wait for the
 disk or for LevelDB's merges. The size of unwritten changes is limited: beyond UNWRITTEN_BYTES_MAX, no further entries
 are applied, and writing clients are slowed down long before that (actors/serving/proposal_queue.py).
+
+A batch for which the disk has no space stays in memory, and is tried again until it is written.
 """
 
 from __future__ import annotations
@@ -12,9 +14,12 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from actcd.storage.pace import Pace
+from actcd.wal.errors import finds_space
 
 if TYPE_CHECKING:
     from collections.abc import Callable
+
+    import structlog
 
     from actcd.actors.messages.worker import Work
     from actcd.actors.pending_replies import PendingReplies
@@ -27,6 +32,9 @@ if TYPE_CHECKING:
 
 GATHER_S: Final = 0.1
 """Maximum time between a change and its write."""
+
+RETRY_S: Final = 0.5
+"""Pause after a write that has found the disk full."""
 
 BATCH_BYTES: Final = 4 << 20
 """A batch of this size is written immediately."""
@@ -47,6 +55,7 @@ class StoreWriter:
         write_after: Callable[[float], None],
         written: Callable[[], None],
         clock: Clock,
+        logger: structlog.stdlib.BoundLogger,
     ) -> None:
         """*write_after* schedules a call of due() after a delay in seconds. *written* is called after each batch."""
         self._applier = applier
@@ -56,7 +65,10 @@ class StoreWriter:
         self._write_after = write_after
         self._written = written
         self._clock = clock
+        self._logger = logger
         self._scheduled = False
+        self._postponed: Callable[[], None] | None = None
+        """The write that is tried again next."""
         self.token = 0
         """Token of the reply that ends the latest write."""
         self._syncs: list[Callable[[], None]] = []
@@ -82,7 +94,12 @@ class StoreWriter:
     def due(self) -> None:
         """Write the accumulated changes."""
         self._scheduled = False
-        self.write()
+        postponed, self._postponed = self._postponed, None
+        if postponed is None:
+            self.write()
+        else:
+            self._applier.store.backend.reopen()
+            self._start(postponed)
 
     def sync(self, then: Callable[[], None]) -> None:
         """Make everything applied so far durable, then call *then*."""
@@ -102,13 +119,20 @@ class StoreWriter:
         store = self._applier.store
         if (store.unsealed or self._syncs) and not store.staging.writing:
             self._syncing, self._syncs = self._syncs, []
-            job = partial(write_batch, store.seal(), self._clock.monotonic_s, sync=bool(self._syncing))
-            if store.emptied:
-                job, store.emptied = partial(_write_and_merge, job, store.backend, store.emptied), []
-            self._replies.run_in_worker(self._worker, job, self._end)
-            self.token = self._replies.last_token
+            emptied, store.emptied = store.emptied, []
+            self._start(partial(_write, store.seal(), store.backend, emptied, sync=bool(self._syncing)))
 
-    def _end(self, took_s: float) -> None:
+    def _start(self, write: Callable[[], None]) -> None:
+        job = partial(_timed, write, self._clock.monotonic_s)
+        self._replies.run_in_worker(self._worker, job, partial(self._end, write))
+        self.token = self._replies.last_token
+
+    def _end(self, write: Callable[[], None], took_s: float | None) -> None:
+        self._report_space(lacks=took_s is None)
+        if took_s is None:
+            self._postponed = write
+            self._write_after(RETRY_S)
+            return
         self._numbers.commit_times.observe(took_s)
         generations = self._applier.store.settle()
         if len(generations) > 1:
@@ -122,13 +146,23 @@ class StoreWriter:
             self.applied()
         self._written()  # last, because it may lend the store to another thread
 
+    def _report_space(self, *, lacks: bool) -> None:
+        applier = self._applier
+        if lacks and not applier.lacks_space:
+            self._logger.error(
+                "the disk has no space for the store's changes; they wait in memory",
+                size_bytes=applier.store.staging.unwritten_bytes,
+            )
+        elif applier.lacks_space and not lacks:
+            self._logger.info("the store's changes are written again")
+        applier.lacks_space = lacks
 
-def _write_and_merge(write: Callable[[], float], backend: Backend, emptied: list[tuple[bytes, bytes]]) -> float:
+
+def _write(batch: Batch, backend: Backend, emptied: list[tuple[bytes, bytes]], *, sync: bool) -> None:
     """Write a batch, and remove the marks of its deletions. A scan would take 0.2 s for each million of them."""
-    took_s = write()
+    batch.write(sync=sync)
     for start, stop in emptied:
-        backend.compact(start, stop)
-    return took_s
+        finds_space(partial(backend.compact, start, stop))
 
 
 def _free(generations: list[Generation]) -> None:
@@ -142,8 +176,7 @@ def _free(generations: list[Generation]) -> None:
         rows.clear()
 
 
-def write_batch(batch: Batch, now_s: Callable[[], float], *, sync: bool) -> float:
-    """Write *batch*, and return the duration in seconds."""
+def _timed(write: Callable[[], None], now_s: Callable[[], float]) -> float | None:
+    """Return the duration of *write* in seconds, or None if the disk is full."""
     started_s = now_s()
-    batch.write(sync=sync)
-    return now_s() - started_s
+    return now_s() - started_s if finds_space(write) else None

@@ -38,6 +38,8 @@ class StoreSizeUpdate(NamedTuple):
 
     size_bytes: int
     rewriting_bytes: int
+    lacks_space: bool = False
+    """Whether its changes cannot be written."""
 
 
 SpaceMessage = ObserveDiskSpace | StoreSizeUpdate | DiskFullUpdate | UnappliedEntries | Reply | Tick | Collect

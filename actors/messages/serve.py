@@ -94,7 +94,7 @@ class DiskSpaceUpdate(NamedTuple):
     growth_bytes: int
     """For requests that make the store grow."""
     entries_bytes: int
-    """For any other requests."""
+    """For any other requests, including the tombstones that they cause."""
 
     @property
     def takes_entries(self) -> bool:

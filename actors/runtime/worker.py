@@ -8,13 +8,15 @@ from actcd.actors.messages.serve import Reply
 from actcd.actors.messages.worker import Work
 from actcd.actors.runtime.actor import NodeActor
 from actcd.core.errors import EtcdError, without_traceback
+from actcd.core.mvcc.backend import JobCancelled
 
 
 @final
 class WorkerActor(NodeActor[Work]):
     """Runs long jobs on its own thread, such as large range reads and hashes of the store.
 
-    Owns: nothing. Tells: the senders of jobs. Fails when: a job raises anything but an EtcdError.
+    Owns: nothing. Tells: the senders of jobs. Fails when: a job raises anything but an EtcdError or
+    JobCancelled.
     """
 
     def handle(self, message: Work) -> None:
@@ -22,4 +24,6 @@ class WorkerActor(NodeActor[Work]):
             outcome = message.job()
         except EtcdError as error:
             outcome = without_traceback(error)
+        except JobCancelled:
+            return
         message.reply_to.tell(Reply(message.token, outcome))

@@ -99,7 +99,7 @@ class ServerWrites:
 
     def check_deletions(self, call: Call, request: DeleteRangeRequest | TxnRequest) -> bool:
         space_bytes = self._disk.entries_bytes
-        key_index = None if space_bytes >= BOUNDLESS_BYTES else self._reads.key_index_for(self._reads.view)
+        key_index = self._reads.key_index_for(self._reads.view)
         if key_index is None or deletion_cost(request, key_index) <= max(space_bytes, ACCEPTED_DELETION_BYTES):
             return True
         self._refuse_growth(call, raise_alarm=False)

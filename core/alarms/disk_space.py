@@ -29,6 +29,8 @@ class DiskSpaceLimits(NamedTuple):
     """For entries of any kind. 0 if the log accepts none."""
     reserve_bytes: int
     """Target size of the reserve."""
+    deletion_bytes: int
+    """For the tombstones of one request, which may be many times larger than its entry."""
 
 
 class DiskSpaceMonitor:
@@ -82,7 +84,15 @@ class DiskSpaceMonitor:
             _entries_size(growth_bytes) if self._grows and self._takes_entries else 0,
             _entries_size(entries_bytes) if self._takes_entries else 0,
             reserve_bytes,
+            _deletion_size(entries_bytes),
         )
+
+
+def _deletion_size(room_bytes: int) -> int:
+    """Return the size of the tombstones that fit into *room_bytes*. With plenty, it changes only in large steps."""
+    if room_bytes > PLENTY_BYTES:
+        room_bytes -= room_bytes % (PLENTY_BYTES // 4)
+    return max(1, room_bytes // WRITTEN_PER_BYTE)
 
 
 def _entries_size(room_bytes: int) -> int:

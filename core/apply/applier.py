@@ -125,6 +125,8 @@ class Applier:
         """Encoded size of the request that is being applied."""
         self._persist_checkpoints = persist_checkpoints
         self._learners_max = learners_max
+        self.lacks_space = False
+        """Set by the owner while the disk has no space for the store's changes."""
         self.is_lent = False
         """Set by the owner while another thread applies an entry. The state is incomplete during this time."""
         self.stopped_before = RequestId(0)

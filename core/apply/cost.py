@@ -50,7 +50,7 @@ def txn_cost(request: TxnRequest) -> int:
 def deletion_cost(request: DeleteRangeRequest | TxnRequest, key_index: KeyIndex) -> int:
     """Return what the deletions of *request* add to the disk until a compaction. The quota does not count it."""
     if isinstance(request, DeleteRangeRequest):
-        count = key_index.count(request.key, request.range_end)
+        count = key_index.count(request.key, request.range_end) if request.range_end else 0  # one key always fits
         if not count:
             return 0
         [first] = key_index.first(request.key, 1)

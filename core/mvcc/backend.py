@@ -25,6 +25,10 @@ if TYPE_CHECKING:
     Find = Callable[[bytes, bytes], tuple[bytes, bytes] | None]
 
 
+class JobCancelled(Exception):
+    """Long work on a backend has ended early, because the member stops. The next start can do it again."""
+
+
 class Reader(Protocol):
     """Read access to a map. Ranges include *start* and exclude *stop*. A reverse scan starts just below *stop*."""
 
@@ -89,7 +93,8 @@ class Batch(Protocol):
     def write(self, *, sync: bool = False) -> None:
         """Write the changes: all of them or, after an error or a crash, none.
 
-        With *sync*, this and all earlier batches are durable when the method returns.
+        With *sync*, this and all earlier batches are durable when the method returns. After an OSError for a full disk,
+        it can be called again.
         """
 
 
@@ -102,6 +107,17 @@ class Backend(Reader, Protocol):
 
     open_snapshots: OpenSnapshots
     """The snapshots that are still in use."""
+    has_failed: bool
+    """Whether a write has found the disk full in a way that needs reopen()."""
+
+    def accept(self) -> None:
+        """End the trial of a start. Until then, no record may be written, and close() undoes all changes."""
+
+    def reopen(self) -> None:
+        """Try to clear `has_failed`. This needs free space, and that no snapshot is open and no job is running."""
+
+    def cancel_jobs(self) -> None:
+        """Make running and later calls of write(), clear(), compact() and collect_garbage() raise JobCancelled soon."""
 
     def snapshot(self) -> Reader:
         """Return a snapshot of the map, for any threads. Later writes do not change it."""
@@ -146,7 +162,7 @@ class Backend(Reader, Protocol):
         """Free some space of deleted keys, where that is worth the work. Slow. Call it regularly, on one thread."""
 
     def close(self) -> None:
-        """Close all files. No reader may be in use in another thread, or be used afterwards."""
+        """Cancel the jobs of other threads, wait for them, and close all files. No reader may be used afterwards."""
 
 
 class MemoryReader(Reader):
@@ -249,6 +265,19 @@ class MemoryBackend(MemoryReader, Backend):
         self._durable: SortedDict[bytes, bytes] = SortedDict()
         self._shared = False
         self.open_snapshots = OpenSnapshots()
+        self.has_failed = False
+
+    @override
+    def accept(self) -> None:
+        pass
+
+    @override
+    def reopen(self) -> None:
+        pass
+
+    @override
+    def cancel_jobs(self) -> None:
+        pass
 
     @override
     def scan_keys(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[bytes]:

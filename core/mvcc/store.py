@@ -12,6 +12,7 @@ revision 1. Each transaction that changes a key adds one; its changes have sub r
 
 from __future__ import annotations
 
+from contextlib import suppress
 from itertools import islice
 from typing import TYPE_CHECKING, Final, Protocol
 
@@ -143,7 +144,7 @@ class Store:
             self.settle()
 
     def close(self) -> None:
-        """Write the remaining changes, and close the backend. No other thread may use it any more.
+        """Write the remaining changes, and close the backend.
 
         After a failed write, nothing more may be written. The next start applies the missing entries again.
         """
@@ -151,7 +152,8 @@ class Store:
             if self.staging.follows_a_write:
                 if self.staging.writing:
                     self.settle()
-                self.flush()
+                with suppress(OSError):
+                    self.flush()
         finally:
             self.backend.close()
 

@@ -24,6 +24,7 @@ from actcd.core.membership.cluster import Cluster, cluster_id_of
 from actcd.core.membership.force_new_cluster import Applied, ForceNewClusterError, entries_of, force_new_cluster
 from actcd.core.membership.member import MalformedMember, Member
 from actcd.core.membership.version import MalformedVersion, Version
+from actcd.core.mvcc.key_encoding import APPLIED_INDEX
 from actcd.core.mvcc.rebuild import needs_rebuild, rebuild_in_place
 from actcd.core.mvcc.revived_rows import needs_check, remove_revived
 from actcd.core.mvcc.store import Store
@@ -78,7 +79,7 @@ class BootstrapEnv(NamedTuple):
 
     fs: FileSystem
     open_backend: Callable[[Path, Callable[[], None]], Backend]
-    """Opens the store.  The second argument is a function that frees space on a full disk."""
+    """Opens the store on trial (Backend.accept).  The second argument is a function that frees space on a full disk."""
     random: Random
     segment_size_bytes: int = SEGMENT_SIZE_BYTES
     found: RemoteCluster | None = None
@@ -128,26 +129,30 @@ def bootstrap_storage(
 ) -> BootstrappedServer:
     """Open or create everything in *directory*.
 
-    Raises BootstrapError, WalError or StorageError if the data is unusable.
+    Raises BootstrapError, WalError or StorageError if the data is unusable.  After a missing or damaged file, all
+    others are unchanged.
     """
     reserve = BallastFile(directory.reserve, env.fs)
     reserve.give_up()  # on a full disk, the start needs this space
     snapshots = Snapshotter(directory.snap, env.fs, config.member.max_snapshots)
-    snapshots.clear_unfinished()
     restarted = exists(directory.wal, env.fs)
-    if restarted:
-        recovered = _recover(directory.wal, env, snapshots, config.member.max_wals, logger)
-    else:
-        if env.fs.exists(directory.db):
-            raise BootstrapError(
-                f"{directory.db} contains a store, but {directory.wal} contains no write-ahead log: it was lost or "
-                "moved, or a restore was interrupted. Put the log back, or start with an empty data directory"
-            )
-        recovered = _begin(config, directory.wal, env)
+    if not restarted and env.fs.exists(directory.db):
+        raise BootstrapError(
+            f"{directory.db} contains a store, but {directory.wal} contains no write-ahead log: it was lost or "
+            "moved, or a restore was interrupted. Put the log back, or start with an empty data directory"
+        )
     with ExitStack() as opened:
-        opened.callback(recovered.wal.close)
+        recovered = None if restarted else _begin(config, directory.wal, env)
+        if recovered is not None:
+            opened.callback(recovered.wal.close)
         backend = env.open_backend(directory.db, reserve.give_up)
         opened.callback(backend.close)
+        if recovered is None:
+            check = partial(_check_continuity, backend, directory, env.fs)
+            recovered = _recover(directory.wal, env, snapshots, config.member.max_wals, check, logger)
+            opened.callback(recovered.wal.close)
+        backend.accept()
+        snapshots.clear_unfinished()
         defragment(backend, config.features.bootstrap_defrag_threshold_megabytes, logger)
         try:
             booted = _stand_up(
@@ -175,7 +180,6 @@ def _stand_up(
     restarted: bool,
 ) -> BootstrappedServer:
     store = _taken_over(Store.open(backend), recovered, directory.snap, env.fs, logger)
-    _check_continuity(store, recovered, directory)
     discard_received(directory.snap, fs=env.fs)
     if needs_check(backend):
         logger.info("checking a store that has the first layout")
@@ -300,10 +304,15 @@ def _new_log(
 
 
 def _recover(
-    folder: Path, env: BootstrapEnv, snapshots: Snapshotter, max_wals: int, logger: structlog.stdlib.BoundLogger
+    folder: Path,
+    env: BootstrapEnv,
+    snapshots: Snapshotter,
+    max_wals: int,
+    check: Callable[[Index, Index], None],
+    logger: structlog.stdlib.BoundLogger,
 ) -> _Recovered:
     wal, replay, start, newest = recover(
-        folder, env.fs, snapshots, segment_size_bytes=env.segment_size_bytes, max_wals=max_wals
+        folder, env.fs, snapshots, segment_size_bytes=env.segment_size_bytes, max_wals=max_wals, check=check
     )
     if replay.cut is not None:
         logger.warning(
@@ -390,18 +399,20 @@ def _check_cluster(cluster: Cluster, server_version: str) -> None:
         )
 
 
-def _check_continuity(store: Store, recovered: _Recovered, directory: DataDirectory) -> None:
-    if is_unfinished(store.backend):
+def _check_continuity(backend: Backend, directory: DataDirectory, fs: FileSystem, first: Index, last: Index) -> None:
+    """Check that the log, with a snapshot at *first* and entries up to *last*, continues the store."""
+    applied = int.from_bytes(backend.get(APPLIED_INDEX) or b"")
+    if applied < first and fs.exists(snapshot_path(directory.snap, first)):
+        return  # that snapshot replaces the store
+    if is_unfinished(backend):
         raise BootstrapError(
             f"the store {directory.db} is incomplete: the process ended while it installed a snapshot, which is no "
             f"longer in {directory.snap}. Restore the data directory, or remove the member from the cluster and add "
             "it again"
         )
-    first, _ = recovered.snapshot
-    last = recovered.entries[-1].index if recovered.entries else first
-    if not first <= store.applied_index <= last:
+    if not first <= applied <= last:
         raise BootstrapError(
-            f"the store {directory.db} has applied entries up to {store.applied_index}, but the write-ahead log "
+            f"the store {directory.db} has applied entries up to {applied}, but the write-ahead log "
             f"{directory.wal} holds {first + 1} to {last}: they do not match, or part of one was lost. Restore both "
             "from the same backup"
         )

@@ -157,7 +157,10 @@ class ThreadActorSystem:
     def stop(self) -> None:
         """Stop all actors in reverse order, then their loops."""
         for ref in reversed(self._refs):
-            ref.stop(timeout=STOP_TIMEOUT_S)
+            try:
+                ref.stop(timeout=STOP_TIMEOUT_S)
+            except pykka.Timeout as error:  # it still uses what the caller would close
+                self.crashed(ref.actor_class.__name__, error)
             self.exit_if_crashed()
         for loop in self._loops.values():
             loop.close()

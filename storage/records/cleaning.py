@@ -8,19 +8,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from actcd.storage.pace import Pace
 from actcd.storage.records.omitted import Omitted
 from actcd.storage.records.segment import READ_SIZE_BYTES_MAX, SEGMENT_SIZE_BYTES, SPAN_MAX, RecordSegment, segment_path
 from actcd.wal.datasync import sync_path
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Sequence
+    from collections.abc import Callable, Collection, Iterator, Sequence
 
     from actcd.storage.records.log import RecordLog
 
 GARBAGE_SHARE_MIN: Final = 0.5
-"""A file is rewritten when at least this fraction of its records is deleted. So each byte is copied once at most, on
-average."""
+"""A file is rewritten when at least this fraction of its bytes is removed. So the files have at most twice the live
+bytes, and each byte is copied once at most, on average."""
 DYING_GARBAGE_SHARE_MIN: Final = 0.9
 """The same for a file from which a compaction is removing records, because those that are copied may be next."""
 SMALL_SIZE_BYTES: Final = 1 << 20
@@ -43,7 +42,7 @@ def choose(segments: Sequence[RecordSegment], garbage_share: float, dying: Colle
     live_bytes = 0
     for segment in segments:
         share = DYING_GARBAGE_SHARE_MIN if segment.number in dying else garbage_share
-        is_garbage = segment.dead_count > 0 and segment.dead_count >= share * len(segment)
+        is_garbage = segment.dead.records_count > 0 and segment.live_bytes <= (1 - share) * segment.size_bytes
         is_wanted = segment.is_complete and (is_garbage or segment.live_bytes < SMALL_SIZE_BYTES)
         if run and not (
             is_wanted
@@ -60,30 +59,34 @@ def choose(segments: Sequence[RecordSegment], garbage_share: float, dying: Colle
     return run if worthwhile else []
 
 
-def rewrite(log: RecordLog, run: Sequence[RecordSegment], dead: Iterator[tuple[int, int]]) -> RecordSegment:
+def rewrite(
+    log: RecordLog, run: Sequence[RecordSegment], dead: Iterator[tuple[int, int]], rest: Callable[[], None]
+) -> RecordSegment:
     """Return a new, durable file with the live records of the files in *run*. Raises OSError or DamagedRecord.
 
-    *dead* yields main revision and place of the deleted records, in ascending order.
+    *dead* yields main revision and place of the deleted records, in ascending order. *rest* is called at short
+    intervals, and may raise an exception that ends the work.
     """
     number, first, deleted = log.next_number(), run[0].first, Omitted(dead)
     try:
         made = RecordSegment.create(log.folder, number, first)
         for segment in run:
-            _copy_live(segment, made, deleted, durable=log.durable)
+            _copy_live(segment, made, deleted, rest, durable=log.durable)
         if log.durable:
             made.sync()
             sync_path(log.folder)
-    except OSError:
+    except Exception:
         segment_path(log.folder, number, first).unlink(missing_ok=True)
         raise
     made.finish()
     return made
 
 
-def _copy_live(source: RecordSegment, target: RecordSegment, deleted: Omitted, *, durable: bool) -> None:
+def _copy_live(
+    source: RecordSegment, target: RecordSegment, deleted: Omitted, rest: Callable[[], None], *, durable: bool
+) -> None:
     """Append the live frames of *source* to *target*."""
-    pace, count = Pace(), len(source)
-    begin = 0
+    begin, count = 0, len(source)
     while begin < count:
         end = source.position_after(begin, READ_SIZE_BYTES_MAX, min(count, begin + _POSITIONS_BETWEEN_RESTS))
         live = deleted.drop(list(range(begin, end)), source, begin, end)
@@ -93,4 +96,4 @@ def _copy_live(source: RecordSegment, target: RecordSegment, deleted: Omitted, *
             if durable and target.end // PIECE_SIZE_BYTES > before // PIECE_SIZE_BYTES:
                 target.sync()
         begin = end
-        pace.rest()
+        rest()

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 INDEX_SUFFIX: Final = ".index"
+BYTES_PER_FRAME: Final = 12
 _HEADER: Final = Struct("=II")
 
 
@@ -34,7 +35,7 @@ def map_index(path: Path) -> tuple[memoryview, memoryview] | None:
     try:
         with path.open("rb", buffering=0) as file:
             header, content = file.read(_HEADER.size), file.readall()
-            count = len(content) // 12
+            count = len(content) // BYTES_PER_FRAME
             if header != _HEADER.pack(count, google_crc32c.value(content)):
                 return None
             data = memoryview(mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ))[_HEADER.size :]

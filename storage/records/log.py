@@ -80,7 +80,7 @@ class RecordLog:
     """
 
     def __init__(self, folder: Path, manifest: Iterable[ManifestRow], *, durable: bool) -> None:
-        """Open the files of *manifest*, and delete all others. Raises OSError or DamagedRecord."""
+        """Open the files of *manifest*. Call tidy() before any write. Raises OSError or DamagedRecord."""
         folder.mkdir(mode=0o700, exist_ok=True)
         self.folder = folder
         self.durable = durable
@@ -94,11 +94,19 @@ class RecordLog:
         self._active: SegmentPlan | None = None
         self._planning = Condition()
         """Protects the numbers and the active plan. It is never held during I/O."""
-        self._obsolete: list[Path] = []
-        known = {segment.path.stem for segment in segments}
-        for path in folder.iterdir():
+        self._retired: dict[int, tuple[Path, int]] = {}
+        """Path and size of the files that have left the log, by number."""
+        self._obsolete: list[int] = []
+        """Those of them whose readers have ended."""
+
+    def tidy(self) -> None:
+        """Delete the files that the manifest does not name, and write missing indexes."""
+        known = {segment.path.stem for segment in self.segments}
+        for path in self.folder.iterdir():
             if path.stem not in known:
                 path.unlink()
+        for segment in self.segments:
+            segment.save_index()
 
     @property
     def segments(self) -> list[RecordSegment]:
@@ -181,21 +189,23 @@ class RecordLog:
     def retire(self, segments: Sequence[RecordSegment]) -> None:
         """Allow the deletion of files that have durably left the manifest."""
         for segment in segments:
+            self._retired[segment.number] = segment.path, segment.size_bytes
             segment.obsolete = self._obsolete
 
     def delete_obsolete(self) -> None:
         """Delete the retired files whose readers have ended. Slow; one thread at a time."""
         while self._obsolete:
-            path = self._obsolete.pop()
+            path, _ = self._retired.pop(self._obsolete.pop())
             path.with_suffix(INDEX_SUFFIX).unlink(missing_ok=True)
             delete_in_chunks(path, missing_ok=True)
 
     def size_bytes(self) -> int:
-        """Return the size of the records on disk."""
-        return sum([segment.end for segment in self.segments])
+        """Return the size of all files, including those that only old readers use."""
+        retired_bytes = sum([size_bytes for _, size_bytes in self._retired.copy().values()])
+        return retired_bytes + sum([segment.size_bytes for segment in self.segments])
 
     def size_in_use_bytes(self) -> int:
-        """Return the approximate size of the records that are not deleted."""
+        """Return the size of the records that are not removed."""
         return sum([segment.live_bytes for segment in self.segments])
 
     def close(self) -> None:

@@ -8,12 +8,13 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.record import POINTER_SIZE_BYTES, RECORD_TAG
 from actcd.storage.records.frame import CHECKSUM_SIZE_BYTES, decode_frames
+from actcd.storage.records.manifest import Garbage
 from actcd.storage.records.omitted import Omitted
 from actcd.storage.records.places import KEY_SIZE_BYTES, key_of_place, place_of_key
 from actcd.storage.records.segment import READ_SIZE_BYTES_MAX, DamagedRecord, RecordSegment
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterable, Iterator
 
     from actcd.storage.records.cache import RecordCache
 
@@ -167,6 +168,16 @@ class RecordReader:
             if begin < end:
                 spans.append((segment, begin, end))
         return spans
+
+    def garbage_of(self, places: Iterable[tuple[int, int]]) -> dict[RecordSegment, Garbage]:
+        """Return the number and size of the records at *places* in each file. Missing ones are ignored."""
+        sizes: dict[RecordSegment, list[int]] = {}
+        for main, place in places:
+            segment = self.segment_of(main)
+            position = -1 if segment is None else segment.find(main, place)
+            if segment is not None and position >= 0:
+                sizes.setdefault(segment, []).append(segment.start_of(position + 1) - segment.start_of(position))
+        return {segment: Garbage(len(some), sum(some)) for segment, some in sizes.items()}
 
     def segment_of(self, main: int) -> RecordSegment | None:
         """Return the file that contains the records of revision *main*, or None."""

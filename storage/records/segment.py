@@ -23,8 +23,8 @@ from actcd.storage.records.frame import (
     kv_size_in,
     split_frames,
 )
-from actcd.storage.records.index import INDEX_SUFFIX, map_index, write_index
-from actcd.storage.records.manifest import ManifestRow
+from actcd.storage.records.index import BYTES_PER_FRAME, INDEX_SUFFIX, map_index, write_index
+from actcd.storage.records.manifest import Garbage, ManifestRow
 from actcd.storage.records.places import KEY_SIZE_BYTES, place_of_key
 from actcd.wal.datasync import datasync
 
@@ -62,7 +62,7 @@ class RecordSegment:
     __slots__ = (
         "_data",
         "_descriptor",
-        "dead_count",
+        "dead",
         "ends",
         "first",
         "is_complete",
@@ -83,11 +83,10 @@ class RecordSegment:
         """For each frame: its main revision relative to *first*, shifted left by 32, plus its place."""
         self.ends: Any = array("I")
         """The end of each frame."""
-        self.dead_count = 0
-        """Number of deleted records, which still use space."""
+        self.dead = Garbage()
         self.is_complete = False
-        self.obsolete: list[Path] | None = None
-        """Set when the file has left the log: the list that receives its path after the last reader has ended."""
+        self.obsolete: list[int] | None = None
+        """Set when the file has left the log: the list that receives its number after the last reader has ended."""
 
     @classmethod
     def create(cls, folder: Path, number: int, first: int) -> RecordSegment:
@@ -99,7 +98,7 @@ class RecordSegment:
 
     @classmethod
     def open(cls, folder: Path, row: ManifestRow) -> RecordSegment:
-        """Open an existing file for reading. Raises OSError or DamagedRecord."""
+        """Open an existing file, and change nothing. Raises OSError or DamagedRecord."""
         path = segment_path(folder, row.number, row.first)
         try:
             descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
@@ -111,7 +110,7 @@ class RecordSegment:
             raise DamagedRecord(f"{path} ends at offset {size} instead of {row.end}")
         if os.pread(descriptor, HEADER_SIZE_BYTES, 0) != HEADER.pack(MAGIC, row.number, 0, row.first):
             raise DamagedRecord(f"{path} is not a record file, or does not match its name")
-        segment.dead_count = row.dead_count
+        segment.dead = row.dead
         segment.is_complete = True
         segment._load_index(row.end)
         return segment
@@ -124,11 +123,11 @@ class RecordSegment:
         with suppress(OSError):
             os.close(self._descriptor)
         if self.obsolete is not None:
-            self.obsolete.append(self.path)
+            self.obsolete.append(self.number)
 
-    @property
-    def row(self) -> ManifestRow:
-        return ManifestRow(self.first, self.number, self.end, self.dead_count)
+    def row(self, dying: Garbage | None = None) -> ManifestRow:
+        """Return the file's row in the manifest, as it is after the removal of *dying* records."""
+        return ManifestRow(self.first, self.number, self.end, self.dead if dying is None else self.dead.plus(dying))
 
     @property
     def end(self) -> int:
@@ -138,10 +137,14 @@ class RecordSegment:
         return end
 
     @property
+    def size_bytes(self) -> int:
+        """The size of the file and its index."""
+        return self.end + BYTES_PER_FRAME * len(self)
+
+    @property
     def live_bytes(self) -> int:
-        """The approximate size without deleted records."""
-        count = len(self)
-        return self.end * max(count - self.dead_count, 0) // count if count else 0
+        """The same without removed records."""
+        return self.size_bytes - self.dead.size_bytes - BYTES_PER_FRAME * self.dead.records_count
 
     @property
     def last(self) -> int:
@@ -187,7 +190,7 @@ class RecordSegment:
             self.is_complete = True
             with suppress(OSError):  # the rest is a hole
                 os.ftruncate(self._descriptor, self.end)
-            self._save_index()
+            self.save_index()
 
     def _load_index(self, end: int) -> None:
         """Map the index, or derive it from the frames up to *end*. Raises DamagedRecord."""
@@ -201,13 +204,13 @@ class RecordSegment:
                 start = kv_end + CHECKSUM_SIZE_BYTES
                 self.ends.append(HEADER_SIZE_BYTES + start)
                 self.keys.append((main - self.first) << 32 | place)
-            self._save_index()
 
-    def _save_index(self) -> None:
-        """Move the index from memory to its file, unless the disk is full."""
-        with suppress(OSError):
-            write_index(self.path.with_suffix(INDEX_SUFFIX), self.keys, self.ends)
-            self._map_index()
+    def save_index(self) -> None:
+        """Move the index of a complete file from memory to the disk, unless it is there or the disk is full."""
+        if isinstance(self.keys, array):
+            with suppress(OSError):
+                write_index(self.path.with_suffix(INDEX_SUFFIX), self.keys, self.ends)
+                self._map_index()
 
     def _map_index(self) -> None:
         mapped = map_index(self.path.with_suffix(INDEX_SUFFIX))

@@ -628,9 +628,9 @@ def test_compactions_are_hashed_for_comparison(machine: Machine) -> None:
         machine.apply(machine.log.put(b"a"), machine.log.request(compaction=CompactionRequest(revision=revision))[0])
     machine.dispatcher.later.advance(1.0)
     machine.dispatcher.run()
-    for work in cast("list[Work]", machine.checker.take()):
-        work.reply_to.tell(Reply(work.token, work.job()))
-    machine.dispatcher.run()
+    for _ in range(2):
+        [work] = machine.checker.take()
+        machine.tell(Reply(work.token, work.job()))
     newest, older = machine.applier.compaction_hashes.newest_first()
     assert newest[1:] == (3, 2)
     assert older[1:] == (2, -1)

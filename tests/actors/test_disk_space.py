@@ -38,7 +38,7 @@ class Positive:
 SOME = Positive()
 FOLDER = Path("/data/member")
 RESERVE_BYTES = 1000
-PLENTY = DiskSpaceUpdate(BOUNDLESS_BYTES, BOUNDLESS_BYTES)
+PLENTY = DiskSpaceUpdate(BOUNDLESS_BYTES, SOME)
 
 
 class Disk:
@@ -52,7 +52,9 @@ class Disk:
         self.wal, self.apply, self.raft, self.worker, self.listener = Told(), Told(), Told(), Told(), Told()
         self.measured_bytes = self.store_bytes = 10 * RESERVE_BYTES
         self.unapplied_bytes = 0
+        self.lacks_space = False
         self.reserve = BallastFile(FOLDER / "reserve", self.fs)
+        self.fs.capacity_bytes = 1 << 40
         if free_bytes is not None:
             self.leave(free_bytes)
         self.actor = self.dispatcher.spawn(
@@ -85,6 +87,7 @@ class Disk:
         for question in self.apply.take():
             applier: Any = SimpleNamespace(
                 allocated_bytes=self.measured_bytes,
+                lacks_space=self.lacks_space,
                 store=SimpleNamespace(
                     backend=SimpleNamespace(size_bytes=lambda: self.store_bytes, rewriting_bytes=lambda: 0)
                 ),
@@ -107,6 +110,16 @@ def disk() -> Disk:
     disk = Disk()
     assert disk.listener.take() == [PLENTY]
     return disk
+
+
+def test_a_store_that_waits_for_space_stops_all_writes(disk):
+    """Its batch may be larger than the free space, however large that is."""
+    disk.lacks_space = True
+    disk.tick()
+    assert disk.listener.take() == [DiskSpaceUpdate(0, entries_bytes=0)]
+    disk.lacks_space = False
+    disk.tick()
+    assert disk.listener.take() == [PLENTY]
 
 
 def test_the_first_listener_is_notified_of_a_full_disk_before_it_serves() -> None:

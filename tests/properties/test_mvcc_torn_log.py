@@ -13,7 +13,8 @@ from hypothesis import strategies as st
 
 from actcd.core.mvcc.store import Store
 from actcd.storage.leveldb import open_leveldb
-from actcd.storage.leveldb_repair import Cut, cut_torn_logs, sound_length
+from actcd.storage.leveldb_files import sound_records
+from actcd.storage.leveldb_repair import Cut, cut_torn_logs
 
 ENTRY_COUNT = 60
 KEYS_PER_ENTRY = 3
@@ -63,6 +64,10 @@ def _check_whole(directory: Path) -> int:
     _apply(store, index + 1)
     backend.close()
     return index
+
+
+def sound_length(log):
+    return max([end for _, end in sound_records(log)], default=0)
 
 
 def _log(directory: Path) -> Path:
@@ -120,6 +125,18 @@ def test_a_log_after_a_torn_one_is_emptied(crashed: Path, tmp_path: Path) -> Non
     ]
     assert (first.stat().st_size, second.stat().st_size) == (sound, 0)
     assert cut_torn_logs(tmp_path) == []
+
+
+@pytest.mark.parametrize("lost_count", [0, 1, 5, 10])
+def test_a_log_after_a_gap_is_emptied(tmp_path, lost_count):
+    """The earlier log ends at a boundary between batches, so only the sequence numbers show what it has lost."""
+    batches = [_record(1, (1 + 3 * number).to_bytes(8, "little") + b"\3\0\0\0rows") for number in range(12)]
+    first, second = tmp_path / "000007.log", tmp_path / "000012.log"
+    first.write_bytes(b"".join(batches[: 10 - lost_count]))
+    second.write_bytes(b"".join(batches[10:]))
+    assert cut_torn_logs(tmp_path, 12) == [], "a log that is in a table already does not count"
+    cut_torn_logs(tmp_path, 7)
+    assert second.read_bytes() == (b"" if lost_count else b"".join(batches[10:]))
 
 
 def _record(kind: int, data: bytes) -> bytes:

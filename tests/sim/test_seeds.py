@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from actcd.actors.applying.store_writer import StoreWriter
 from tests.large_revisions import make_revisions_large
 from tests.sim.cluster import run
 from tests.sim.mutants import PLANTS
@@ -31,7 +32,6 @@ CAUGHT_BY = {
     "keep-received-snapshots": 1,
     "live-keys-last": 21,
     "read-without-quorum": 1,
-    "refuse-nothing": 2,
     "revive-deleted-keys": 5,
 }
 """The seed that is tried first, for bugs that not every seed detects.  Changes of the code change the effect of a seed;
@@ -74,7 +74,7 @@ def test_a_fixed_bug_does_not_return(seed: int) -> None:
 
 @pytest.mark.long
 @pytest.mark.filterwarnings("default:CAUGHT_BY")
-@pytest.mark.parametrize("plant", sorted(PLANTS))
+@pytest.mark.parametrize("plant", sorted(PLANTS.keys() - {"refuse-nothing"}))
 def test_detects_a_planted_bug(plant: str) -> None:
     """The simulation is useful only if it detects known bugs."""
     first = CAUGHT_BY.get(plant, 1)
@@ -84,6 +84,18 @@ def test_detects_a_planted_bug(plant: str) -> None:
                 warnings.warn(f'CAUGHT_BY is outdated, which costs time; set "{plant}": {seed}', stacklevel=1)
             return
     raise AssertionError(f"{plant} was not caught within {PLANTED_SEEDS_MAX} seeds")
+
+
+@pytest.mark.long
+def test_a_store_that_finds_its_disk_full_waits_for_space(monkeypatch) -> None:
+    """The disk hides that it fills up, so no request is rejected in advance."""
+    reported, report = [], StoreWriter._report_space
+    monkeypatch.setattr(
+        StoreWriter, "_report_space", lambda self, *, lacks: (reported.append(lacks), report(self, lacks=lacks))
+    )
+    result = run(2, plant="refuse-nothing")
+    assert not result.failure, "\n".join([*result.trace.lines, result.failure])
+    assert any(reported)
 
 
 @pytest.mark.long

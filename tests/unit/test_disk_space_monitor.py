@@ -41,7 +41,13 @@ def update(
 def test_with_plenty_of_space_there_are_no_limits() -> None:
     """Most members never reach a limit."""
     space = update(DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES), PLENTY_BYTES + RESERVE_BYTES)
-    assert space == (BOUNDLESS_BYTES, BOUNDLESS_BYTES, RESERVE_BYTES)
+    assert space[:3] == (BOUNDLESS_BYTES, BOUNDLESS_BYTES, RESERVE_BYTES)
+
+
+def test_deletions_are_limited_with_any_free_space() -> None:
+    """A request of a few bytes can write gigabytes of tombstones."""
+    space = update(DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES), 6 * PLENTY_BYTES)
+    assert space.deletion_bytes == 2 * PLENTY_BYTES
 
 
 @pytest.mark.parametrize("alone", [True, False])
@@ -101,7 +107,7 @@ def test_the_log_accepts_nothing_when_little_space_is_left(alone: bool, kept_byt
     """Entries from other members make the store grow. Processing them needs more space than deletes do."""
     guard = DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES)
     assert update(guard, kept_bytes + 1, 0, alone=alone).entries_bytes > 0
-    assert update(guard, kept_bytes, 0, alone=alone) == (0, 0, QUARTER_BYTES)
+    assert update(guard, kept_bytes, 0, alone=alone)[:3] == (0, 0, QUARTER_BYTES)
     assert update(guard, kept_bytes + QUARTER_BYTES, 0, alone=alone).entries_bytes == 0
     assert update(guard, kept_bytes + QUARTER_BYTES + 1, 0, alone=alone).entries_bytes > 0
 

@@ -1,0 +1,47 @@
+"""Counts the threads that are inside LevelDB, because closing it under one of them would crash the process."""
+
+from __future__ import annotations
+
+from threading import Condition, Lock
+from typing import TYPE_CHECKING
+
+from actcd.core.mvcc.backend import JobCancelled
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+
+class Gate:
+    """A context manager around each use of the database on a worker. Uses may be nested."""
+
+    def __init__(self) -> None:
+        self._lock = Lock()
+        self._left = Condition(self._lock)
+        self._count = 0
+        self._is_closed = False
+
+    def __enter__(self) -> None:
+        """Raise JobCancelled after close()."""
+        with self._lock:
+            if self._is_closed:
+                raise JobCancelled
+            self._count += 1
+
+    def __exit__(self, _kind: object, _error: object, _traceback: object) -> None:
+        with self._lock:
+            self._count -= 1
+            if self._is_closed:
+                self._left.notify_all()
+
+    def close(self) -> None:
+        """Admit no more threads, and wait for those inside."""
+        with self._lock:
+            self._is_closed = True
+            while self._count:
+                self._left.wait()
+
+    def run_alone(self, work: Callable[[], None]) -> None:
+        """Call *work* if no thread is inside, and keep all out until it returns."""
+        with self._lock:
+            if not self._count:
+                work()

@@ -1,0 +1,217 @@
+"""Writing the store on disk: batches of rows for LevelDB, and of frames for the record log.
+
+A batch that finds the disk full raises OSError, and can be written again. LevelDB accepts no writes after one of its
+own has failed, until it is opened again. So the free space is checked first, which fails only if another program takes
+it at that moment.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+from contextlib import suppress
+from threading import Lock
+from typing import TYPE_CHECKING, Any, Final
+
+from actcd.core.mvcc.backend import JobCancelled
+from actcd.core.mvcc.key_encoding import DEAD
+from actcd.storage import plyvel
+from actcd.storage.gate import Gate
+from actcd.storage.leveldb_files import logs_in
+from actcd.storage.leveldb_reader import RECORDS_PREFIX, LevelDbReader
+from actcd.storage.records.places import place_of_key
+from actcd.wal.datasync import sync_path
+from actcd.wal.errors import DISK_FULL_ERRNOS
+from actcd.wal.filesystem import DISK
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+    from pathlib import Path
+
+    from actcd.storage.records.log import FrameBatch
+    from actcd.storage.records.segment import RecordSegment
+
+BEHIND_LAST_KEY: Final = b"\xff" * 8
+
+_COPIES_OF_A_ROW: Final = 2
+"""A row is in LevelDB's log and in its first table at the same time."""
+_SLACK_BYTES: Final = 64 << 10
+"""Space for partly used blocks and for the MANIFEST."""
+
+
+class LevelDbBatch:
+    """Rows for LevelDB, and frames for the record log."""
+
+    def __init__(self, backend: LevelDbWriter, rows: Any) -> None:
+        self.written = False
+        self.frames: list[FrameBatch] = []
+        """Those that are not written yet."""
+        self.removed: list[tuple[int, int]] = []
+        """The places of removed records."""
+        self._backend = backend
+        self.rows = rows
+        self._put_row = rows.put
+
+    def put(self, key: bytes, value: bytes) -> None:
+        """Set *key*."""
+        if key[0] == RECORDS_PREFIX:
+            self.put_record(key, value)
+        else:
+            self._put_row(key, value)
+
+    def put_record(self, at: bytes, kv: bytes) -> bytes:
+        """Set the record key *at*, and return the live row that refers to it."""
+        return self._backend.log.add(self.frames, at, kv)
+
+    def delete(self, key: bytes) -> None:
+        """Delete *key*."""
+        if key[0] == RECORDS_PREFIX and (place := place_of_key(key))[0] >= self._backend.log_start:
+            self._put_row(DEAD + key[1:], b"")
+            self.removed.append(place)
+        else:
+            self.rows.delete(key)
+
+    def write(self, *, sync: bool = False) -> None:
+        """Write the changes: all of them or, after an error or a crash, none."""
+        if not self.written:
+            self._backend.write_batch(self)
+            self.written = True
+        if sync:
+            self._backend.sync()
+
+    def move(self, rows: Any) -> None:
+        """Continue in the empty batch *rows* of a database that was opened again."""
+        rows.append(self.rows)
+        self.rows, self._put_row = rows, rows.put
+
+
+class LevelDbWriter(LevelDbReader):
+    """Writes the store in *directory*."""
+
+    def __init__(self, database: plyvel.DB, directory: Path, make_room: Callable[[], None], *, durable: bool) -> None:
+        super().__init__(database)
+        self.has_failed = False
+        self._durable = durable
+        self._directory = directory
+        self._make_room = make_room
+        self._gate = Gate()
+        self._is_cancelled = False
+        self._writing = Lock()
+        """Held during each write, so that the files of the record log and their manifest change together."""
+        self._unwritten: set[LevelDbBatch] = set()
+        self._unlisted: set[RecordSegment] = set()
+        """Record files with frames that the manifest does not cover, because the rest of their batch is unwritten."""
+        self._dying: set[int] = set()
+        """Numbers of the record files that have lost records since the last collection of garbage."""
+        self._unmerged_count = 0
+        """Number of history rows that were deleted since the history was last merged."""
+
+    def batch(self) -> LevelDbBatch:
+        """Return an empty batch."""
+        batch = LevelDbBatch(self, self._source.write_batch())
+        self._unwritten.add(batch)
+        return batch
+
+    def write(self, changes: Iterable[tuple[bytes, bytes | None]], *, sync: bool = False) -> None:
+        """Write *changes* as one batch. Raises OSError if the disk is full."""
+        self.check_cancelled()
+        with self._gate:
+            batch = LevelDbBatch(self, self._source.write_batch())
+            for key, value in changes:
+                if value is None:
+                    batch.delete(key)
+                else:
+                    batch.put(key, value)
+            batch.write(sync=sync)
+
+    def write_batch(self, batch: LevelDbBatch) -> None:
+        """Write the records first, so that after a power loss no row refers to a missing one."""
+        with self._gate, self._writing:
+            rows = batch.rows
+            frames_bytes = sum([len(each.frames) for each in batch.frames])
+            self._expect_room(frames_bytes + _COPIES_OF_A_ROW * rows.approximate_size())
+            while batch.frames:
+                self._unlisted.add(self._write_frames(batch.frames[0]))
+                del batch.frames[0]
+            died = self.log.reader.garbage_of(batch.removed)
+            for segment in self._unlisted | died.keys():
+                for key, value in segment.row(died.get(segment)).encode().items():
+                    rows.put(key, value)
+            self._write_rows(rows)
+            for segment, garbage in died.items():
+                segment.dead = segment.dead.plus(garbage)
+                self._dying.add(segment.number)
+            self._unmerged_count += len(batch.removed)
+            self._unlisted.clear()
+            self._unwritten.discard(batch)
+
+    def sync(self) -> None:
+        """See Backend. Syncs all logs, and the names of all files.
+
+        A synced write of LevelDB covers only its current log. If it has just started a new one, the previous log is
+        needed until its contents are in a table, and nothing has synced it.
+        """
+        if self._durable:
+            logs = logs_in(self._directory)
+            if any(_is_empty(log) for log in logs[:-1]):  # a start would drop the later ones
+                self._write_tables()
+                self._write_rows(self._source.write_batch())  # raises the error of that write
+            for log in logs:
+                with suppress(FileNotFoundError):  # its contents are in a table now, which LevelDB has synced
+                    sync_path(log)
+            sync_path(self._directory)
+
+    def cancel_jobs(self) -> None:
+        """Make long work raise JobCancelled."""
+        self._is_cancelled = True
+
+    def check_cancelled(self) -> None:
+        """Raise JobCancelled after cancel_jobs()."""
+        if self._is_cancelled:
+            raise JobCancelled
+
+    def _expect_room(self, size_bytes: int) -> None:
+        if not self._has_room(size_bytes):
+            self._make_room()
+        if self.has_failed or not self._has_room(size_bytes):
+            raise _disk_full(self._directory)
+
+    def _has_room(self, size_bytes: int) -> bool:
+        return DISK.free_bytes(self._directory) >= size_bytes + _SLACK_BYTES
+
+    def _write_frames(self, frames: FrameBatch) -> RecordSegment:
+        try:
+            return self.log.write(frames)
+        except OSError as error:
+            if error.errno not in DISK_FULL_ERRNOS:
+                raise
+            self._make_room()
+            return self.log.write(frames)
+
+    def _write_rows(self, rows: Any) -> None:
+        if self.has_failed:  # the log may end with a part of a batch, after which nothing could be read
+            raise _disk_full(self._directory)
+        try:
+            rows.write()
+        except plyvel.IOError as error:
+            if not any(os.strerror(number) in str(error) for number in DISK_FULL_ERRNOS):
+                raise
+            self.has_failed = True
+            self._make_room()
+            raise _disk_full(self._directory) from error
+
+    def _write_tables(self) -> None:
+        """Make LevelDB write its log to a table, and delete replaced files that were still in use before."""
+        with self._gate:
+            self._source.compact_range(start=BEHIND_LAST_KEY, stop=BEHIND_LAST_KEY)
+
+
+def _disk_full(directory: Path) -> OSError:
+    return OSError(errno.ENOSPC, os.strerror(errno.ENOSPC), str(directory))
+
+
+def _is_empty(log: Path) -> bool:
+    try:
+        return not log.stat().st_size
+    except FileNotFoundError:
+        return False

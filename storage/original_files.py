@@ -1,0 +1,83 @@
+"""LevelDB's files as they were before a start, so that a start that is refused leaves them unchanged.
+
+LevelDB cannot be opened read-only: it turns its logs into a table, replaces its MANIFEST, and deletes what it no longer
+needs. Only then is it known whether the store matches the raft log. If it does not, the operator may still have the
+missing file, which only fits the others as they were.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final
+
+from actcd.storage.hard_links import FOLDER_NAME
+from actcd.storage.listing import TABLE_SUFFIX
+from actcd.wal.datasync import sync_path
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+_CURRENT: Final = "CURRENT"
+_WITHOUT_DATA: Final = frozenset({"LOCK", "LOG", "LOG.old", FOLDER_NAME})
+
+
+class OriginalFiles:
+    """Tables never change, and are kept by second names. The other files are small, and are kept in memory."""
+
+    def __init__(self, directory: Path) -> None:
+        """Keep the files that are in *directory* now, and create it if it is missing. Raises OSError."""
+        self._directory = directory
+        self._links = directory / FOLDER_NAME
+        self._existed = directory.exists()
+        directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+        self._names = self._names_now()
+        self._tables = [name for name in self._names if name.endswith(TABLE_SUFFIX)]
+        self._contents = {
+            name: (directory / name).read_bytes()
+            for name in self._names
+            if name == _CURRENT or name.startswith("MANIFEST-") or name.endswith(".log")
+        }
+        self.release()
+        with suppress(OSError):  # without hard links, restore() fails if LevelDB has merged tables by then
+            self._links.mkdir(mode=0o700)
+            for name in self._tables:
+                os.link(directory / name, self._links / name)
+
+    def release(self) -> None:
+        """Delete all second names, including those of earlier processes."""
+        shutil.rmtree(self._links, ignore_errors=True)
+
+    def restore(self) -> None:
+        """Put the files back, after LevelDB was closed. If that fails, they stay as LevelDB has left them."""
+        with suppress(OSError):
+            self._restore()
+        self.release()
+
+    def _restore(self) -> None:
+        directory = self._directory
+        if not self._existed:
+            shutil.rmtree(directory)
+            return
+        for name in self._tables:
+            if not (directory / name).exists():
+                os.link(self._links / name, directory / name)
+        for name in sorted(self._contents, key=lambda name: name == _CURRENT):  # CURRENT switches to all others
+            self._write(directory / name, self._contents[name])
+        for name in self._names_now() - self._names:
+            if (directory / name).is_dir():
+                (directory / name).rmdir()
+            else:
+                (directory / name).unlink()
+
+    def _write(self, path: Path, content: bytes) -> None:
+        if not path.exists() or path.read_bytes() != content:
+            unfinished = path.with_name("000000.dbtmp")  # LevelDB deletes it after a crash
+            unfinished.write_bytes(content)
+            sync_path(unfinished)
+            unfinished.replace(path)
+            sync_path(self._directory)
+
+    def _names_now(self) -> set[str]:
+        return {path.name for path in self._directory.iterdir()} - _WITHOUT_DATA
