@@ -15,12 +15,16 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, closing, contextmanager, suppress
 from itertools import count
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Final
 
 import pytest
 
+from actcd.core.mvcc.key_encoding import record_key
+from actcd.core.mvcc.record import tagged
 from actcd.proto import rpc_pb2
 from actcd.storage.leveldb import open_leveldb
+from actcd.wal.errors import finds_space
 from tests.e2e.client import CALL_TIMEOUT_S, Stubs, connect
 from tests.e2e.cluster import Cluster
 from tests.e2e.differential import Failure, outcome
@@ -236,10 +240,7 @@ def test_a_server_starts_on_a_full_disk(tmp_path: Path) -> None:
 
 
 def test_a_store_continues_after_a_write_without_space(tmp_path: Path) -> None:
-    """After a write fails for lack of space, the store continues and keeps all later writes.
-
-    LevelDB's log then has half a write, and everything after it in the same log would be lost with the process.
-    """
+    """A write that finds the disk full frees the reserve, and the store keeps all later writes."""
     with small_disk(tmp_path / "disk", 64 << 20) as disk:
         backend = open_leveldb(disk / "db", (disk / "ballast").unlink)
         written = {}
@@ -255,6 +256,55 @@ def test_a_store_continues_after_a_write_without_space(tmp_path: Path) -> None:
         backend.close()
         with closing(open_leveldb(tmp_path / "killed")) as found:
             assert {key: found.get(key) for key in written} == written
+
+
+@pytest.mark.parametrize("sees_it", [True, False])
+def test_a_batch_without_space_is_written_later(tmp_path, monkeypatch, sees_it):
+    """If the check before it does not see the full disk, LevelDB's own write fails, and it has to be opened again."""
+    with small_disk(tmp_path / "disk", 64 << 20) as disk, closing(open_leveldb(disk / "db")) as backend:
+        backend.write([(b"c0", b"before")])
+        failing, following = backend.batch(), backend.batch()
+        failing.put(b"c1", bytes(3 << 20))
+        row = failing.put_record(record_key(2, 0), b"record")
+        ballast = fill(disk)
+        with monkeypatch.context() as patched:
+            if not sees_it:
+                patched.setattr("actcd.storage.leveldb_writer.DISK", SimpleNamespace(free_bytes=lambda _: 1 << 40))
+            assert not finds_space(failing.write)
+        assert backend.has_failed != sees_it
+        backend.reopen()
+        assert not finds_space(failing.write)
+        following.put(b"c2", b"after")
+        ballast.unlink()
+        backend.reopen()
+        failing.write()
+        following.write()
+        shutil.copytree(disk / "db", tmp_path / "killed")
+    with closing(open_leveldb(tmp_path / "killed")) as found:
+        assert list(found.scan_values(b"c", b"d")) == [b"before", bytes(3 << 20), b"after"]
+        assert found.resolve([row]) == [tagged(b"record")]
+
+
+def test_an_expiry_without_space_for_its_tombstones_waits(tmp_path: Path) -> None:
+    """Nobody can reject it, like a deletion through another member. The member stays up, also after a kill."""
+    with small_disk(tmp_path / "disk") as disk:
+        settings = {**SHORT_TIMEOUTS, "data-dir": str(disk / "data")}
+        with running(Server(actcd(), tmp_path / "server", settings)) as server, connect(server.endpoint) as client:
+            lease = client.lease.LeaseGrant(rpc_pb2.LeaseGrantRequest(TTL=500), timeout=CALL_TIMEOUT_S).ID
+            for _ in range(10):
+                puts = [{"request_put": {"key": b"full/" + os.urandom(5000), "lease": lease}} for _ in range(100)]
+                client.kv.Txn(rpc_pb2.TxnRequest(success=puts), timeout=CALL_TIMEOUT_S)
+            ballast = fill(disk)
+            wait_for(lambda: page(server, "/health")[0] == 503, 10.0, "it says that it has no room")
+            client.lease.LeaseRevoke(rpc_pb2.LeaseRevokeRequest(ID=lease), timeout=CALL_TIMEOUT_S)
+            wait_for(lambda: "no space for the store's changes" in server.log_tail(), 30.0, "the write fails")
+            assert stale(client) == {}
+            server.kill()
+            server.launch()
+            wait_for(lambda: page(server, "/livez")[0] == http.HTTPStatus.OK, 60.0, "it has started")
+            ballast.unlink()
+            wait_for(lambda: accepts_a_put(server), CALL_TIMEOUT_S, "writes work again")
+            assert revisions(client) == {}
 
 
 @pytest.mark.parametrize("last_step_bytes", [1 << 20, 1 << 12])

@@ -11,7 +11,7 @@ from threading import Event
 import google_crc32c
 import pytest
 
-from actcd.core.mvcc.backend import MemoryBackend
+from actcd.core.mvcc.backend import JobCancelled, MemoryBackend
 from actcd.core.mvcc.hashing import hash_kv
 from actcd.core.mvcc.integrity_check import check_integrity
 from actcd.core.mvcc.store import Store
@@ -19,6 +19,8 @@ from actcd.core.mvcc.write_buffer import BULK_KEYS_MIN
 from actcd.storage import leveldb
 from actcd.storage.bbolt.export import Export, export
 from actcd.storage.leveldb import open_leveldb
+from actcd.storage.records.frame import encode_frame
+from actcd.storage.records.manifest import GARBAGE, GARBAGE_END
 
 KEYS = [b"key%d" % number for number in range(12)]
 STEPS = 120
@@ -202,6 +204,88 @@ def test_a_file_that_is_losing_records_is_rewritten_later_unless_few_remain(over
     pair.backend.collect_garbage()
     assert pair.backend.log.segments[0].number != first
     pair.backend.close()
+
+
+def files_bytes(folder):
+    """Return the size of the record files and their indexes, without the hole at the end of the last."""
+    return sum(len(path.read_bytes().rstrip(b"\0")) for path in (folder / "records").iterdir())
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_files_hold_at_most_twice_the_live_bytes_for_any_sizes_and_lifetimes(seed, tmp_path, monkeypatch):
+    """Sizes and lifetimes are skewed, and related: either the large values die young, or the small ones."""
+    file_bytes, random = 40_000, Random(seed)
+    for module in ("segment", "log", "cleaning"):
+        monkeypatch.setattr(f"actcd.storage.records.{module}.SEGMENT_SIZE_BYTES", file_bytes)
+    store = Store.open(open_leveldb(tmp_path, durable=False))
+    for number in range(1, 601):
+        size = min(int(random.paretovariate(0.5) * 20), 20_000)
+        dies_young = (size > 500) == (seed % 2 == 0)
+        transaction = store.transaction()
+        transaction.put(b"%d" % (random.randrange(3) if dies_young else number), b"v" * size)
+        if random.random() < 0.1:
+            transaction.delete_range(b"%d" % random.randrange(number), b"")
+        transaction.end()
+        store.advance(number, 1)
+        if number % 100 == 0:
+            store.begin_compaction(store.revision)
+            while not store.compaction_step(100):
+                pass
+            store.flush()
+            if number % 200 == 0:  # an earlier version has not counted the sizes
+                store.backend.write([(key, None) for key in store.backend.scan_keys(GARBAGE, GARBAGE_END)])
+                store.close()
+                store = Store.open(open_leveldb(tmp_path, durable=False))
+            log = store.backend.log
+            for _ in range(len(log.segments) + 1):
+                store.backend.collect_garbage()
+            frames = [encode_frame(b"r" + at, kv) for at, kv in store.view().revisions()]
+            live_bytes = sum(map(len, frames)) + 12 * len(frames) + 24 * len(log.segments)
+            assert log.size_in_use_bytes() == live_bytes
+            assert log.size_bytes() == pytest.approx(files_bytes(tmp_path), rel=0.02, abs=12 * len(log.segments[-1]))
+            assert log.size_bytes() <= 2 * live_bytes + file_bytes + 20_000
+    store.close()
+
+
+def test_files_that_only_a_view_keeps_count_in_the_size(tmp_path):
+    pair = Pair(tmp_path / "db", Random(1))
+    for _ in range(20):
+        pair.changes = [(b"key", b"v" * 1000)]
+        pair.change()
+    pair.disk.flush()
+    view, log = pair.disk.view().pin(), pair.backend.log
+    pair.disk.begin_compaction(pair.disk.revision)
+    pair.disk.compaction_step(100)
+    pair.disk.flush()
+    pair.backend.compact()
+    assert log.size_in_use_bytes() * 10 < log.size_bytes()
+    del view
+    pair.backend.collect_garbage()
+    assert log.size_bytes() == log.size_in_use_bytes()
+    pair.backend.close()
+
+
+def test_closing_cancels_a_job_and_waits_for_it(tmp_path, monkeypatch):
+    """LevelDB would crash the process if it were closed under the job."""
+    pair, is_rewriting = Pair(tmp_path / "db", Random(1)), Event()
+    churn(pair, 50)
+    pair.disk.flush()
+    view = pair.disk.view().pin()
+
+    def endless(_log, _run, dead, rest):
+        is_rewriting.set()
+        while True:
+            next(dead, None)
+            rest()
+
+    monkeypatch.setattr(leveldb, "rewrite", endless)
+    with ThreadPoolExecutor(1) as pool:
+        job = pool.submit(pair.backend.compact)
+        assert is_rewriting.wait(60)
+        pair.backend.close()
+        assert isinstance(job.exception(), JobCancelled)
+    with pytest.raises(JobCancelled):
+        view.range(b"key", b"kez")
 
 
 def test_views_stay_readable_while_other_threads_write_and_clean(tmp_path, monkeypatch):
