@@ -83,6 +83,7 @@ MESSAGES: Final = {
     "disk-full": "the disk is full; no writes are accepted until there is space",
     "disk-full-for-log": "the disk is too full for the log",
     "disk-nearly-full": "the disk is nearly full; only requests that free space are accepted",
+    "store-lacks-space": "the disk has no space for the store's changes; they wait in memory",
     "disk-recovered": "the disk responds again",
     "disk-stalled": "the disk does not respond",
     "extension-abandoned": "an extension did not stop in time and is abandoned",
