@@ -26,6 +26,22 @@ NOW = datetime(2026, 12, 23, 12, 0, tzinfo=timezone(timedelta(hours=1)))
         ("1.5h ago", "2026-12-23T09:30"),
         ("2 days ago", "2026-12-21T11:00"),
         ("30 sec ago", "2026-12-23T10:59:30"),
+        ("yesterday", "2026-12-22T11:00"),
+        ("1h30m ago", "2026-12-23T09:30"),
+        ("1 hour and 30 minutes ago", "2026-12-23T09:30"),
+        ("2 hrs ago", "2026-12-23T09:00"),
+        ("an hour ago", "2026-12-23T10:00"),
+        ("10:15 UTC", "2026-12-23T10:15"),
+        ("Yesterday 9:15pm UTC", "2026-12-22T21:15"),
+        ("2026-12-23 9:15 +01", "2026-12-23T08:15"),
+        ("2026-07-23 10:15 CEST", "2026-07-23T08:15"),
+        ("2026-12-23 10:15:30,123456789+00:00", "2026-12-23T10:15:30.123"),
+        ("Wed Dec 23 10:15:30 CET 2026", "2026-12-23T09:15:30"),
+        ("Thu Dec  3 12:15:30 AM UTC 2026", "2026-12-03T00:15:30"),
+        ("Wed 23 Dec 10:15:30 GMT 2026", "2026-12-23T10:15:30"),
+        ("Wed 23 Dec 2026 10:15:30 PM EST", "2026-12-24T03:15:30"),
+        ("Wed, 23 Dec 2026 10:15:30 +0100", "2026-12-23T09:15:30"),
+        ("2026-12-23 UTC", "2026-12-23T00:00"),
         ("now", "2026-12-23T11:00"),
     ],
 )
@@ -37,6 +53,7 @@ def test_times_with_a_zone(text, expected):
 def test_a_time_without_a_zone_is_local():
     local = datetime(2026, 12, 23, 10, 15).astimezone()
     assert read_moment("2026-12-23 10:15", NOW) == local.timestamp() * 1000
+    assert read_moment("2026-12-23 10:15", NOW) == read_moment("10:15", local)
 
 
 @pytest.mark.parametrize(
@@ -44,7 +61,16 @@ def test_a_time_without_a_zone_is_local():
     [
         "",
         "soon",
-        "10:15",
+        "10.15",
+        "2026-12-23 10.15",
+        "2026-12-23 10:15.5",
+        "500ms ago",
+        "1 month ago",
+        "13:15 pm",
+        "03/04/2026 10:15",
+        "Mon Dec 23 10:15:30 UTC 2026",
+        "2026-10-25 02:30 Europe/Berlin",
+        "2026-03-29 02:30 Europe/Berlin",
         "2026-13-01",
         "2026-12-23 10:15 Mars/Base",
         "99999999999 weeks ago",
