@@ -5,6 +5,7 @@ and receives their results and the requests of clients as messages, whose types 
 """
 
 from actcd.actors.extensions.api import ExtensionActor, NodeApi
+from actcd.actors.extensions.founding import Founding, FoundingRefused
 from actcd.actors.messages.extension import (
     Actors,
     Caller,
@@ -40,6 +41,8 @@ __all__ = [
     "Code",
     "Distribution",
     "ExtensionActor",
+    "Founding",
+    "FoundingRefused",
     "Metrics",
     "NodeApi",
     "ObservedCalls",

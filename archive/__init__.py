@@ -12,12 +12,19 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from actcd.archive.catalog import NotCovered
     from actcd.archive.errors import ArchiveError
-    from actcd.archive.reading import Archive, Change, Difference, Moment, Point
+    from actcd.archive.lineage import ChoiceNeeded
+    from actcd.archive.points import Point
+    from actcd.archive.reading import Archive, Change, Difference, Moment
     from actcd.client.items import Item
 
-__all__ = ["Archive", "ArchiveError", "Change", "Difference", "Item", "Moment", "NotCovered", "Point"]
+__all__ = ["Archive", "ArchiveError", "Change", "ChoiceNeeded", "Difference", "Item", "Moment", "NotCovered", "Point"]
 
-_HOMES: Final = {"ArchiveError": "archive.errors", "Item": "client.items", "NotCovered": "archive.catalog"}
+_HOMES: Final = {
+    "ArchiveError": "archive.errors",
+    "ChoiceNeeded": "archive.lineage",
+    "Item": "client.items",
+    "NotCovered": "archive.catalog",
+}
 
 
 def __getattr__(name: str) -> object:

@@ -4,6 +4,7 @@
     0001/base/FIRST-LAST-TIME.seg                 timeline 1: the whole state, at any revision from FIRST to LAST
     0001/changes/FIRST-LAST-TIME.seg              all changes of these revisions
     0001/auth/LAST-LAST-TIME.seg                  users and roles after a change
+    0001/timeline.json, 0001/writer.json          its origin (origin.py), and its writer (writer_lock.py)
     0002/...                                      the cluster after it was restored to an earlier state
 
 TIME is that of LAST. Segments may overlap: small ones remain for a while after a merged one has replaced them.
@@ -28,6 +29,7 @@ BASE = "base"
 CHANGES = "changes"
 AUTH = "auth"
 _NAME = re.compile(r"(\d{4,})/(base|changes|auth)/(\d{20})-(\d{20})-(\d{8}T\d{6})(\d{3})Z\.seg")
+_ORIGIN = re.compile(r"(\d{4,})/timeline\.json")
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
@@ -85,6 +87,16 @@ class Timeline:
         self.auth = tuple(each for each in ordered if each.kind == AUTH)
         self.spans = self._spans()
         """First and last revision of each unbroken range of states that can be restored, in order."""
+
+    @property
+    def entries(self) -> tuple[Entry, ...]:
+        """All segments."""
+        return (*self.changes, *self.auth, *self.bases)
+
+    @property
+    def last_revision(self) -> int:
+        """The last revision in any base or changes, whether or not it can be restored."""
+        return max((each.last_revision for each in (*self.bases, *self.changes)), default=0)
 
     @property
     def gaps(self) -> tuple[Gap, ...]:
@@ -145,7 +157,7 @@ class Timeline:
 
     def without(self, entries: Container[Entry]) -> Timeline:
         """Return this timeline without some of its segments."""
-        return Timeline(self.number, (each for each in (*self.bases, *self.changes, *self.auth) if each not in entries))
+        return Timeline(self.number, (each for each in self.entries if each not in entries)) if entries else self
 
     def _chain(self, after: int, until: int) -> tuple[Entry, ...] | None:
         """Return the changes after *after* up to *until*, as few as possible; None if any is missing."""
@@ -181,16 +193,21 @@ class Timeline:
 class Catalog:
     """All timelines of an archive. The methods are those of the newest."""
 
-    def __init__(self, entries: Iterable[Entry]) -> None:
-        numbered: dict[int, list[Entry]] = {}
+    def __init__(self, entries: Iterable[Entry], begun: Iterable[int] = ()) -> None:
+        """*begun* are numbers of timelines that may have no segments yet."""
+        numbered: dict[int, list[Entry]] = {number: [] for number in begun}
         for entry in entries:
             numbered.setdefault(entry.timeline, []).append(entry)
         self.timelines = tuple(Timeline(number, numbered[number]) for number in sorted(numbered))
 
     @classmethod
     def of(cls, objects: Iterable[tuple[str, int]]) -> Catalog:
-        """Create a catalog from the paths and sizes of objects. Others than segments are ignored."""
-        return cls(entry for path, size_bytes in objects if (entry := parse(path, size_bytes)) is not None)
+        """Create a catalog from the paths and sizes of objects. Unknown ones are ignored."""
+        listed = list(objects)
+        return cls(
+            (entry for path, size_bytes in listed if (entry := parse(path, size_bytes)) is not None),
+            (int(found[1]) for path, _ in listed if (found := _ORIGIN.fullmatch(path))),
+        )
 
     @property
     def newest(self) -> Timeline:
@@ -240,6 +257,12 @@ def parse(path: str, size_bytes: int = 0) -> Entry | None:
         return None
     time_ms = (date - _EPOCH) // timedelta(milliseconds=1) + int(found[6])
     return Entry(int(found[3]), int(found[4]), time_ms, int(found[1]), found[2], size_bytes)
+
+
+def changes_from(timeline: int, revision: int) -> tuple[str, str]:
+    """Return the arguments of `Objects.list` for the segments of changes that begin at *revision* or later."""
+    folder = f"{timeline:04}/{CHANGES}"
+    return folder, f"{folder}/{revision:020}"
 
 
 def time_text(time_ms: int) -> str:

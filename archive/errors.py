@@ -19,9 +19,25 @@ class ObjectExists(ObjectsError):
     """An object of this name exists, and was not replaced."""
 
 
+class Denied(ObjectsError):
+    """The credentials or the bucket's rules do not permit this request."""
+
+
+class MissingKey(ArchiveError):
+    """A segment is encrypted, and the reader has no matching secret key."""
+
+
 class MissingPackages(ArchiveError):
     """The packages of the extra ``archive`` are not installed."""
 
 
 class DamagedSegment(ArchiveError):
     """A segment is not as it was written: it is cut off, or a checksum does not match."""
+
+
+class OtherHistory(ArchiveError):
+    """The store does not continue the timeline, for example because an older state was restored."""
+
+
+class BrokenTimeline(OtherHistory):
+    """The timeline cannot be continued even by its own store, for example because two stores have written it."""

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import json
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.archive.catalog import IDENTITY
+from actcd.archive.catalog import IDENTITY, Catalog
 from actcd.archive.errors import ArchiveError, NoSuchObject, ObjectExists
 from actcd.archive.layout import FORMAT
 
@@ -52,9 +53,7 @@ def claim(objects: Objects, cluster_id: int, created: str, *, may_create: bool =
         found = read_identity(objects)
     except NoSuchObject:
         if not may_create:
-            raise NoSuchObject(
-                f"{objects.url} has lost its {IDENTITY}: bring it back, or restart the writer for a new archive"
-            ) from None
+            raise NoSuchObject(f"{objects.url} has no {IDENTITY}") from None
         try:
             objects.put_new(IDENTITY, json.dumps(new._asdict(), indent=1).encode())
         except ObjectExists:  # another writer was faster
@@ -66,3 +65,20 @@ def claim(objects: Objects, cluster_id: int, created: str, *, may_create: bool =
             "another folder or prefix for it. Nothing was changed"
         )
     return False
+
+
+def keep_claim(objects: Objects, cluster_id: int, now_ms: int, *, is_first: bool = False) -> bool:
+    """Like `claim`, for a writer. A missing object is written again, because expiry rules remove it first.
+
+    Raises NoSuchObject if all bases are gone as well, unless this *is_first* attempt: a share may have been unmounted.
+    """
+    created = datetime.fromtimestamp(now_ms // 1000, UTC).isoformat()
+    try:
+        return claim(objects, cluster_id, created, may_create=is_first)
+    except NoSuchObject:
+        if not any(each.bases for each in Catalog.of(objects.list()).timelines):
+            raise NoSuchObject(
+                f"{objects.url} has lost its {IDENTITY} and all bases: bring them back, or restart the writer for a "
+                "new archive"
+            ) from None
+        return claim(objects, cluster_id, created)

@@ -14,7 +14,7 @@ from array import array
 from itertools import accumulate, pairwise
 from struct import Struct
 from sys import byteorder
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from actcd.archive.errors import MissingPackages
 from actcd.core.mvcc.record import key_of
@@ -23,7 +23,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
 
 FORMAT = 1
-"""Version of this layout. Readers reject newer ones."""
+"""Version of an archive, and of segments that are not encrypted. Readers reject newer ones."""
+ENCRYPTED_FORMAT = 2
 MAGIC = b"actcdseg"
 BLOCK_SIZE_BYTES = 1 << 20
 """A block of rows ends when its keys and values have this size."""
@@ -84,6 +85,50 @@ class Lease(NamedTuple):
 
     id: int
     ttl_s: int
+
+
+class Position(NamedTuple):
+    """A point in a store's raft log, by which the store is recognized (recognition.py)."""
+
+    log_index: int = 0
+    """Of a committed entry; 0 if it is unknown."""
+    revision: int = 0
+    """The store's revision at that entry, or a later one."""
+
+
+class AuthVersion(NamedTuple):
+    """Identifies a state of users and roles. Enabling authentication does not raise the revision."""
+
+    revision: int
+    is_enabled: bool
+
+
+UNREADABLE_AUTH = AuthVersion(0, is_enabled=True)
+"""The source refuses to report its version to the writer, so it has authentication."""
+
+
+class AuthMark(NamedTuple):
+    """The source was found to have this version of users and roles, whether or not they could be archived."""
+
+    revision: int
+    time_ms: int
+    version: AuthVersion
+
+    @classmethod
+    def of(cls, fields: Sequence[Any]) -> AuthMark:
+        """Convert the JSON form. Raises TypeError and ValueError."""
+        revision, time_ms, (auth_revision, is_enabled) = fields
+        return cls(int(revision), int(time_ms), AuthVersion(int(auth_revision), bool(is_enabled)))
+
+
+class Stamp(NamedTuple):
+    """The source of a segment."""
+
+    chain: int = 0
+    """Only segments with the same number follow each other. A writer that cannot compare the archive with its store
+    begins another chain, whose number is the time."""
+    position: Position = Position()
+    auth: tuple[AuthMark, ...] = ()
 
 
 class Block(NamedTuple):

@@ -1,13 +1,15 @@
 """Objects of an archive: files in a folder, or objects in a bucket of S3, Google Cloud Storage or Azure.
 
 Buckets are accessed by the library obstore, with the settings of the clouds' own tools: AWS_ACCESS_KEY_ID, AWS_REGION,
-AWS_ENDPOINT and so on. Folders do not use obstore, because its files are world-readable and not synced.
+AWS_ENDPOINT and so on (bucket_settings.py has more). Folders do not use obstore, because its files are world-readable
+and not synced.
 """
 
 from __future__ import annotations
 
 import os
 import re
+import secrets
 import shutil
 from abc import ABC, abstractmethod
 from contextlib import contextmanager, suppress
@@ -16,16 +18,24 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn, final
 from urllib.parse import unquote, urlsplit
 
-from actcd.archive.errors import ArchiveError, MissingPackages, NoSuchObject, ObjectExists, ObjectsError
+from actcd.archive.bucket_settings import aws_profile, open_endpoint, private_ca, timeout_of
+from actcd.archive.errors import ArchiveError, Denied, MissingPackages, NoSuchObject, ObjectExists, ObjectsError
 from actcd.archive.segment import Segment
 from actcd.override import override
 from actcd.wal.datasync import full_sync, sync_path
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
+    from collections.abc import Callable, Iterable, Iterator, Mapping
+
+    from actcd.archive.encryption import Identities
 
 TIMEOUT_S = 30.0
 """Limit for a request with its repetitions. Large uploads consist of many requests."""
+LARGE_BYTES = 512 << 10
+PATIENCE = 10
+"""Requests of LARGE_BYTES and more get this multiple of the limit."""
+PARTS_AT_ONCE = 2
+"""Parts of an upload, 5 MiB each. They share the link, so with the default limit it needs 0.3 Mbit/s."""
 CONNECT_TIMEOUT_S = 5.0
 RETRIES_MAX = 3
 PART = ".part"
@@ -35,11 +45,14 @@ _ANSWER = re.compile(r"<Code>(.*?)</Code>\s*<Message>(.*?)</Message>", re.DOTALL
 """The error in a response of S3 and Azure."""
 _ENDPOINT = re.compile(r"(https?://[^/\s]+)")
 _CAUSE = re.compile(r'(?:message|error|Error)[:(] ?"(.*?)"')
-_DENIED = re.compile(r"status code: 40[13] ")
+_DENIED = re.compile(r"status code: 40[13] |Immutab")
+_NO_CONDITIONS = re.compile(r"status code: (?:501|400 .*(?:If-None-Match|[Cc]ondition|NotImplemented))", re.DOTALL)
+_NEEDS_CHECKSUM = re.compile(r"status code: 400 .*(?:Content-MD5|x-amz-checksum)", re.DOTALL | re.IGNORECASE)
+"""S3's response to an upload without a checksum, if the bucket has Object Lock."""
 _MISSING_BUCKETS = ("NoSuchBucket", "ContainerNotFound", "The specified bucket does not exist")
 
 
-def open_objects(url: str, *, timeout_s: float = TIMEOUT_S, options: Mapping[str, str] | None = None) -> Objects:
+def open_objects(url: str, *, timeout_s: float = 0, options: Mapping[str, str] | None = None) -> Objects:
     """Return the objects below *url*: a folder's path, `file:/folder`, `s3://bucket/prefix`, `gs://` or `az://`.
 
     *options* are obstore's settings for this kind of bucket, such as `endpoint` or `region`. The others come from the
@@ -56,17 +69,32 @@ def open_objects(url: str, *, timeout_s: float = TIMEOUT_S, options: Mapping[str
         from obstore import exceptions, store
     except ImportError:
         raise MissingPackages("an archive in a bucket needs obstore: pip install 'actcd[archive]'") from None
-    client: Any = {
-        "allow_http": True,
-        "connect_timeout": timedelta(seconds=CONNECT_TIMEOUT_S),
-        "timeout": timedelta(seconds=timeout_s),
+    timeout_s = timeout_s or timeout_of(os.environ, TIMEOUT_S)
+    trusted = private_ca(os.environ, scheme)
+    given = {
+        name.lower().removeprefix("aws_") if scheme == "s3" else name: each for name, each in (options or {}).items()
     }
-    retry: Any = {"max_retries": RETRIES_MAX, "retry_timeout": timedelta(seconds=timeout_s)}
-    config: Any = dict(options or {})
+    profile, credentials = aws_profile(os.environ) if scheme == "s3" and "access_key_id" not in given else ({}, None)
+    # Objects are deleted one by one anyway, and not all servers have the request for many.
+    config = {**({"disable_bulk_delete": "true"} if scheme == "s3" else {}), **profile, **given}
+
+    def connect(patience: int, more: Mapping[str, str]) -> Any:
+        limit = timedelta(seconds=timeout_s * patience)
+        client = {"allow_http": True, "connect_timeout": timedelta(seconds=CONNECT_TIMEOUT_S), "timeout": limit}
+        settings: Any = {
+            "config": {**config, **more},
+            "client_options": {**client, **trusted},
+            "retry_config": {"max_retries": RETRIES_MAX, "retry_timeout": limit},
+            "credential_provider": credentials,
+        }
+        return store.from_url(url, **settings)
+
     try:
-        return Bucket(store.from_url(url, config=config, client_options=client, retry_config=retry), url)
+        bucket = Bucket(connect(1, {}), url, connect)
     except (exceptions.BaseError, ValueError) as error:
         raise ArchiveError(f"{url} cannot be used: {_summary(error)}") from error
+    bucket.open_endpoint = open_endpoint(os.environ, scheme, config)
+    return bucket
 
 
 class Objects(ABC):
@@ -77,10 +105,14 @@ class Objects(ABC):
 
     def __init__(self, url: str) -> None:
         self.url = url
+        self.identities: Identities | None = None
+        """The keys for encrypted segments."""
+        self.open_endpoint = ""
+        """The endpoint if it is another host, and is reached without TLS."""
 
     @abstractmethod
-    def list(self, folder: str = "") -> list[tuple[str, int]]:
-        """Return the names of all objects below *folder*, and their sizes in bytes, in any order."""
+    def list(self, folder: str = "", after: str = "") -> list[tuple[str, int]]:
+        """Return names and sizes in bytes of the objects below *folder* that sort behind *after*, in any order."""
 
     @abstractmethod
     def size(self, path: str) -> int:
@@ -109,23 +141,49 @@ class Objects(ABC):
     def segment(self, path: str, size_bytes: int = 0) -> Segment:
         """Open a segment. If its size is unknown (0), it is requested first. Raises DamagedSegment, too."""
         return Segment(
-            lambda start, size: self.get_range(path, start, size), size_bytes or self.size(path), f"{self.url}: {path}"
+            lambda start, size: self.get_range(path, start, size),
+            size_bytes or self.size(path),
+            f"{self.url}: {path}",
+            self.identities,
         )
+
+    def put_segment(self, path: str, data: bytes | Path) -> None:
+        """Like `put`, but an object that must not be replaced is accepted: an earlier attempt has written it."""
+        try:
+            self.put(path, data)
+        except Denied:
+            with suppress(ObjectsError):
+                self.size(path)
+                return
+            raise
+
+    def _put_unless_there(self, path: str, data: bytes) -> None:
+        """Replace `put_new` where it is not supported. Two writers at the same moment may both succeed."""
+        with suppress(NoSuchObject):
+            self.size(path)
+            raise ObjectExists(f"{self.url}: {path} exists")
+        self.put(path, data)
+        if self.get(path) != data:
+            raise ObjectExists(f"{self.url}: {path} exists")
 
 
 @final
 class Bucket(Objects):
     """Objects in a bucket."""
 
-    def __init__(self, store: Any, url: str) -> None:  # each kind of bucket has its own class
-        """Use obstore's *store*."""
+    def __init__(self, store: Any, url: str, connect: Callable[[int, Mapping[str, str]], Any] | None = None) -> None:
+        """Use obstore's *store*. *connect* returns another one, for a multiple of the time limit and more settings."""
         super().__init__(url)
+        self._connect = connect
         self._store = store
+        self._patient_store = connect(PATIENCE, {}) if connect else store
+        self._has_conditions = True
 
     @override
-    def list(self, folder: str = "") -> list[tuple[str, int]]:
+    def list(self, folder: str = "", after: str = "") -> list[tuple[str, int]]:
         with self._errors():
-            return [(each["path"], each["size"]) for page in self._store.list(folder or None) for each in page]
+            pages = self._store.list(folder or None, offset=after or None)
+            return [(each["path"], each["size"]) for page in pages for each in page if each["path"] > after]
 
     @override
     def size(self, path: str) -> int:
@@ -140,23 +198,48 @@ class Bucket(Objects):
     @override
     def get_range(self, path: str, start: int, size_bytes: int) -> bytes:
         with self._errors(path):
-            return bytes(self._store.get_range(path, start=start, length=size_bytes))
+            return bytes(self._store_for(size_bytes).get_range(path, start=start, length=size_bytes))
 
     @override
     def put(self, path: str, data: bytes | Path) -> None:
         with self._errors(path):
-            self._store.put(path, data)
+            self._upload(path, data, "overwrite")
 
     @override
     def put_new(self, path: str, data: bytes) -> None:
-        with self._errors(path):
-            self._store.put(path, data, mode="create")
+        if self._has_conditions:
+            try:
+                with self._errors(path):
+                    self._upload(path, data, "create")
+            except ObjectsError as error:
+                if not _NO_CONDITIONS.search(str(error.__cause__)):
+                    raise
+                self._has_conditions = False
+            else:
+                return
+        self._put_unless_there(path, data)
 
     @override
     def delete(self, paths: Iterable[str]) -> None:
         for path in paths:
             with suppress(NoSuchObject), self._errors(path):
                 self._store.delete(path)
+
+    def _store_for(self, size_bytes: int) -> Any:
+        return self._patient_store if size_bytes >= LARGE_BYTES else self._store
+
+    def _upload(self, path: str, data: bytes | Path, mode: str) -> None:
+        from obstore import exceptions
+
+        size_bytes = data.stat().st_size if isinstance(data, Path) else len(data)
+        try:
+            self._store_for(size_bytes).put(path, data, mode=mode, max_concurrency=PARTS_AT_ONCE)
+        except exceptions.BaseError as error:
+            if self._connect is None or not _NEEDS_CHECKSUM.search(str(error)):
+                raise
+            checksums = {"checksum_algorithm": "SHA256"}  # only on request, because some servers reject them
+            self._store, self._patient_store = self._connect(1, checksums), self._connect(PATIENCE, checksums)
+            self._store_for(size_bytes).put(path, data, mode=mode, max_concurrency=PARTS_AT_ONCE)
 
     @contextmanager
     def _errors(self, path: str = "") -> Iterator[None]:
@@ -179,7 +262,7 @@ class Bucket(Objects):
             raise ObjectExists(f"{where} exists") from error
         denials = (exceptions.UnauthenticatedError, exceptions.PermissionDeniedError, PermissionError)
         if isinstance(error, denials) or _DENIED.search(str(error)):
-            raise ObjectsError(f"{self.url} refuses access: check the credentials: {_summary(error)}") from error
+            raise Denied(f"{self.url} refuses access: check the credentials: {_summary(error)}") from error
         raise ObjectsError(f"{self.url} cannot be reached: {_summary(error)}") from error
 
 
@@ -192,15 +275,15 @@ class Folder(Objects):
         self._folder = folder
 
     @override
-    def list(self, folder: str = "") -> list[tuple[str, int]]:
+    def list(self, folder: str = "", after: str = "") -> list[tuple[str, int]]:
         found = []
         with self._errors():
             for place, _, names in os.walk(self._folder / folder, onerror=_raise_unless_missing):
+                below = "".join(f"{part}/" for part in Path(place).relative_to(self._folder).parts)
                 for name in names:
-                    path = Path(place, name)
-                    with suppress(FileNotFoundError):  # deleted since the listing
-                        if not name.endswith(PART):
-                            found.append((path.relative_to(self._folder).as_posix(), path.stat().st_size))
+                    if below + name > after and not name.endswith(PART):
+                        with suppress(FileNotFoundError):  # deleted since the listing
+                            found.append((below + name, Path(place, name).stat().st_size))
         return found
 
     @override
@@ -231,6 +314,8 @@ class Folder(Objects):
                 (self._folder / path).hardlink_to(part)
             except FileExistsError as error:
                 raise ObjectExists(f"{self.url}: {path} exists") from error
+            except OSError:  # many SMB and FUSE mounts have no hard links
+                self._put_unless_there(path, data)
 
     @override
     def delete(self, paths: Iterable[str]) -> None:
@@ -243,9 +328,9 @@ class Folder(Objects):
         """Write a temporary file durably. The block gives it its final name."""
         target = self._folder / path
         _make_folder(target.parent)
-        part = target.with_name(f"{target.name}.{os.getpid()}{PART}")
+        part = target.with_name(f"{target.name}.{secrets.token_hex(8)}{PART}")  # containers have equal process ids
         try:
-            with os.fdopen(os.open(part, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600), "wb") as file:
+            with os.fdopen(os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600), "wb") as file:
                 if isinstance(data, Path):
                     with data.open("rb") as source:
                         shutil.copyfileobj(source, file, 1 << 20)
@@ -265,6 +350,8 @@ class Folder(Objects):
             yield
         except FileNotFoundError as error:
             raise NoSuchObject(f"{where} does not exist") from error
+        except PermissionError as error:
+            raise Denied(f"{where}: {error.strerror}") from error
         except OSError as error:
             raise ObjectsError(f"{where}: {error.strerror}") from error
 

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+if TYPE_CHECKING:
+    from actcd.archive.retention import Policy
 
 EVERY_S: Final = 1.0
 BASE_EVERY_S: Final = 3600.0
@@ -18,6 +21,10 @@ class Options(NamedTuple):
     base_every_s: float = BASE_EVERY_S
     folder: str = ""
     """For temporary files, which have the size of a snapshot. By default, the system's."""
+    encrypt_to: tuple[str, ...] = ()
+    """Public keys of age, or files with them."""
+    prune: Policy | None = None
+    """What the writer keeps. None: everything."""
 
 
 class Status(NamedTuple):
@@ -32,11 +39,29 @@ class Status(NamedTuple):
     """The last one in the archive."""
     error: str = ""
     """Why the archive or the cluster cannot be used at the moment."""
+    failing_count: int = 0
+    """Number of jobs whose last attempt has failed."""
+    failure_count: int = 0
+    """Number of failed attempts since the start."""
+    timeline: int = 0
+    """That of this writer's store; 0 if it has none."""
+    base_age_s: float = 0.0
+    """Age of the newest base. Only the process that writes knows this and the next one."""
+    users_age_s: float = 0.0
+    """Time since the archive was last seen to have the current users and roles."""
 
     def metrics(self) -> list[tuple[str, float]]:
         """Return names and values of metrics."""
+        ages = [
+            ("actcd_archive_base_age_seconds", self.base_age_s),
+            ("actcd_archive_users_age_seconds", self.users_age_s),
+        ]
         return [
+            *(ages if self.writing else ()),
+            ("actcd_archive_failing_jobs", self.failing_count),
+            ("actcd_archive_failures_total", self.failure_count),
             ("actcd_archive_lag_revisions", self.lag_revisions),
             ("actcd_archive_lag_seconds", self.lag_s),
+            ("actcd_archive_timeline", self.timeline),
             ("actcd_archive_writer", self.writing),
         ]

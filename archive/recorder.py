@@ -9,21 +9,20 @@ from __future__ import annotations
 
 import io
 from collections import deque
-from itertools import takewhile
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.archive.errors import ArchiveError
-from actcd.archive.layout import ClockJump, Compaction, Late, Row
+from actcd.archive.digests import window
+from actcd.archive.errors import BrokenTimeline
+from actcd.archive.layout import ClockJump, Compaction, Late
 from actcd.archive.segment_writer import SegmentWriter
-from actcd.core.mvcc.record import encode_key_only
-from actcd.core.tuples import make_tuple
-from actcd.proto.kv_pb2 import Event
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from actcd.archive.layout import Lease
-    from actcd.archive.puts import Puts
+    from actcd.archive.digests import Digests
+    from actcd.archive.encryption import Recipients
+    from actcd.archive.events import Received
+    from actcd.archive.layout import Lease, Row, Stamp
 
 BUFFER_SIZE_BYTES_MAX = 64 << 20
 """Memory for changes that are not in the archive yet."""
@@ -35,10 +34,6 @@ JUMP_MS = 1000
 """Smaller changes of the clock are usual, and are not recorded."""
 _LEASES_MAX = 100_000
 """Number of leases that are remembered. Others are recorded again."""
-
-
-class OtherHistory(ArchiveError):
-    """The store does not continue the timeline, for example because an older state was restored."""
 
 
 class Now(NamedTuple):
@@ -82,11 +77,16 @@ class Cut(NamedTuple):
     jumps: Sequence[ClockJump]
     late: Sequence[Late]
     compactions: Sequence[Compaction]
+    before: Digests
+    """Of the revisions before the first one."""
+    stamp: Stamp
 
-    def encode(self, leases: Iterable[Lease]) -> bytes:
+    def encode(self, leases: Iterable[Lease], recipients: Recipients | None = None) -> bytes:
         """Return the segment."""
         out = io.BytesIO()
-        writer = SegmentWriter(out.write, compact_revision=0, first_revision=self.first_revision)
+        writer = SegmentWriter(out.write, compact_revision=0, first_revision=self.first_revision, recipients=recipients)
+        writer.stamp = self.stamp
+        writer.add_digests(self.before)
         writer.extend(self.rows)
         for revision, time_ms in self.times:
             writer.add_time(revision, time_ms)
@@ -134,10 +134,8 @@ class _Part(NamedTuple):
 class Recorder:
     """The changes between a watch and an archive. Used by one thread at a time."""
 
-    def __init__(
-        self, archived_revision: int, last_rows: Iterable[Row], clock: SteadyClock, *, has_base: bool = True
-    ) -> None:
-        """Continue after *archived_revision*, whose changes are *last_rows*: they reveal another history.
+    def __init__(self, archived_revision: int, digests: Digests, clock: SteadyClock, *, has_base: bool = True) -> None:
+        """Continue after *archived_revision*, up to which the archive has these last *digests*.
 
         *has_base*: whether the archive has the state at this revision.
         """
@@ -149,7 +147,8 @@ class Recorder:
         """Leases of received changes whose TTL is not in the archive yet, in the order of their first use."""
         self.received_revision = archived_revision
         """The last one that was received, or skipped."""
-        self._last_rows = frozenset((row.tombstone, row.kv) for row in last_rows)
+        self._cut_digests = digests
+        """The last ones up to the end of the last segment."""
         self._clock = clock
         self._parts: deque[_Part] = deque()
         self._buffered_bytes = 0
@@ -170,8 +169,14 @@ class Recorder:
 
     @property
     def next_revision(self) -> int:
-        """The revision from which to watch. The last received one is repeated, and compared."""
-        return self.received_revision if self._last_rows else self.received_revision + 1
+        """The revision from which to watch."""
+        return self.received_revision + 1
+
+    @property
+    def digests(self) -> Digests:
+        """Of the last received revisions. A store must have the same before a watch is resumed."""
+        rows = (row for part in reversed(self._parts) for row in reversed(part.rows))
+        return window(self._cut_digests, rows, self.received_revision)
 
     @property
     def needs_base(self) -> bool:
@@ -187,10 +192,6 @@ class Recorder:
     def has_room(self) -> bool:
         """Whether the watch can be resumed. Half of the buffer is free then, so that it does not end at once."""
         return self._buffered_bytes <= BUFFER_SIZE_BYTES_MAX // 2
-
-    def has_confirmed(self, revision: int) -> bool:
-        """Return whether the watch is open, and has reached *revision*."""
-        return self._connected and self.received_revision >= revision
 
     def connect(self, store_revision: int, now: Now) -> None:
         """Note that a watch has begun from `next_revision`, and the store is at *store_revision*."""
@@ -211,7 +212,6 @@ class Recorder:
     def skip(self, compact_revision: int) -> None:
         """Continue after *compact_revision*, because the store has compacted changes that were not received."""
         self.received_revision = max(self.received_revision, compact_revision)
-        self._last_rows = frozenset()
         self._gap_revision = self.received_revision
         if self._baseless_ms is None:
             self._baseless_ms = self._complete_ms
@@ -220,17 +220,18 @@ class Recorder:
         """Note a compaction that was noticed at the store's *revision*. It goes into the next segment."""
         self._compactions.append(Compaction(max(revision, compact_revision), compact_revision))
 
-    def take(self, events: Iterable[Event], store_revision: int, now: Now) -> None:
-        """Take the events of a response, which are whole revisions. Raises OtherHistory."""
-        self._add(*self._new_rows(events), store_revision, now)
-
-    def take_puts(self, puts: Puts, now: Now) -> None:
-        """Take a response whose revisions all follow `received_revision`."""
-        for lease in puts.leases:
+    def take(self, received: Received, now: Now) -> None:
+        """Take the whole revisions in a response. Raises BrokenTimeline unless they follow the last received one."""
+        rows, size_bytes = received.rows, received.size_bytes + len(received.rows) * _ROW_SIZE_BYTES
+        if rows and rows[0].revision > self.next_revision and not self.digests:
+            self.skip(rows[0].revision - 1)  # older etcds drop a deletion at their compacted revision
+        if rows and (rows[0].revision, rows[-1].revision) != (
+            self.next_revision,
+            self.received_revision + received.revision_count,
+        ):
+            raise BrokenTimeline(f"the revisions after {self.received_revision} do not follow each other in the watch")
+        for lease in received.leases:
             self._note_lease(lease)
-        self._add(puts.rows, puts.size_bytes + len(puts.rows) * _ROW_SIZE_BYTES, puts.store_revision, now)
-
-    def _add(self, rows: list[Row], size_bytes: int, store_revision: int, now: Now) -> None:
         time_ms = self._clock.read(now)
         first = self.received_revision + 1
         if rows:
@@ -244,8 +245,7 @@ class Recorder:
             self._buffered_bytes += size_bytes
             self._parts_bytes += size_bytes
             self.received_revision = rows[-1].revision
-            self._last_rows = frozenset((row.tombstone, row.kv) for row in _last(rows))
-        self.store_revision = max(self.store_revision, store_revision)
+        self.store_revision = max(self.store_revision, received.store_revision)
         if self._is_complete:
             self._complete_ms = time_ms
 
@@ -253,29 +253,8 @@ class Recorder:
     def _is_complete(self) -> bool:
         return self._connected and self.received_revision >= self._missed_revision
 
-    def _new_rows(self, events: Iterable[Event]) -> tuple[list[Row], int]:
-        """Return the rows of new events, and their size in memory."""
-        rows: list[Row] = []
-        size_bytes = revision = sub = 0
-        received, delete = self.received_revision, Event.DELETE
-        for event in events:
-            kv = event.kv
-            lease, before, revision = kv.lease, revision, kv.mod_revision
-            sub = sub + 1 if revision == before else 0
-            tombstone = event.type == delete
-            data = encode_key_only(kv.key) if tombstone else kv.SerializeToString()
-            if revision <= received:
-                if revision == received and (tombstone, data) not in self._last_rows:
-                    raise OtherHistory(f"revision {revision} of the store is not that of the archive")
-                continue
-            rows.append(make_tuple(Row, (revision, sub, tombstone, data)))
-            size_bytes += len(data) + _ROW_SIZE_BYTES
-            if lease:
-                self._note_lease(lease)
-        return rows, size_bytes
-
     def _note_lease(self, lease: int) -> None:
-        if lease not in self._leases:
+        if lease and lease not in self._leases:
             if len(self._leases) >= _LEASES_MAX:
                 self._leases.clear()
             self._leases.add(lease)
@@ -298,7 +277,7 @@ class Recorder:
         """Whether all received changes are in the archive."""
         return not self._parts and not self._segments
 
-    def cut(self) -> Cut:
+    def cut(self, stamp: Stamp) -> Cut:
         """Return the changes of the next segment."""
         parts = [self._parts.popleft()]
         size_bytes = parts[0].size_bytes
@@ -312,22 +291,27 @@ class Recorder:
         self._parts_bytes -= size_bytes
         self._segments.append(_Segment(parts[-1].last_revision, parts[0].since_ms, size_bytes))
         compactions, self._compactions = self._compactions, []
+        rows = [row for part in parts for row in part.rows]
+        before = window(self._cut_digests, (), parts[0].first_revision - 1)
+        self._cut_digests = window(before, reversed(rows), parts[-1].last_revision)
         return Cut(
             parts[0].first_revision,
             parts[-1].last_revision,
             parts[-1].time_ms,
-            [row for part in parts for row in part.rows],
+            rows,
             [(part.first_revision, part.time_ms) for part in parts],
             [part.jump for part in parts if part.jump is not None],
             [part.late for part in parts if part.late is not None],
             compactions,
+            before,
+            stamp,
         )
 
-    def packed(self, size_bytes: int) -> None:
-        """Note that the last segment was compressed to this size."""
-        last = self._segments.pop()
-        self._segments.append(last._replace(size_bytes=size_bytes))
-        self._buffered_bytes += size_bytes - last.size_bytes
+    def packed(self, last_revision: int, size_bytes: int) -> None:
+        """Note that the segment up to *last_revision* was compressed to this size."""
+        number = next(number for number, each in enumerate(self._segments) if each.last_revision == last_revision)
+        self._buffered_bytes += size_bytes - self._segments[number].size_bytes
+        self._segments[number] = self._segments[number]._replace(size_bytes=size_bytes)
 
     def archived(self) -> None:
         """Note that the oldest segment is in the archive."""
@@ -361,8 +345,3 @@ class Recorder:
     def lag_revisions(self) -> int:
         """The number of known revisions that are not in the archive."""
         return max(self.store_revision - self.archived_revision, 0)
-
-
-def _last(rows: Sequence[Row]) -> Iterable[Row]:
-    """Return the rows of the last revision."""
-    return takewhile(lambda row: row.revision == rows[-1].revision, reversed(rows))

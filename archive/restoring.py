@@ -1,7 +1,7 @@
 """Restore a state of an archive as a snapshot file, which etcdutl and `actcd snapshot restore` accept.
 
 All segments are read and checked before anything is written. Memory does not depend on the size of the store; segments
-in a bucket are copied to a temporary folder first, because they are read twice.
+are copied to a temporary folder first (copies.py).
 """
 
 from __future__ import annotations
@@ -10,11 +10,14 @@ import os
 from hashlib import sha256
 from typing import TYPE_CHECKING, BinaryIO, Final, NamedTuple
 
-from actcd.archive.catalog import NotCovered, Timeline
+from actcd.archive.base import auth_version_in
+from actcd.archive.catalog import AUTH, NotCovered, Timeline
 from actcd.archive.copies import Copies
-from actcd.archive.errors import ArchiveError, DamagedSegment, NoSuchObject
-from actcd.archive.layout import AUTH_BUCKETS
+from actcd.archive.errors import ArchiveError, DamagedSegment
+from actcd.archive.joins import sound_cover
+from actcd.archive.layout import AUTH_BUCKETS, UNREADABLE_AUTH
 from actcd.archive.moments import show_moment
+from actcd.archive.points import auth_mark
 from actcd.archive.state import Size, State, measure
 from actcd.storage.bbolt.writer import write_buckets
 from actcd.wal.datasync import full_sync
@@ -24,8 +27,8 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from actcd.archive.catalog import Entry
-    from actcd.archive.reading import Archive, Point
-    from actcd.archive.segment import Segment
+    from actcd.archive.points import Point
+    from actcd.archive.reading import Archive
     from actcd.archive.state import Items
 
     Progress = Callable[[str, int], None]
@@ -41,57 +44,83 @@ class Plan(NamedTuple):
     state: State
     size: Size
     warnings: tuple[str, ...]
-    """Descriptions of damaged segments that others could replace."""
+    """Descriptions of damaged segments that others could replace, and of what is less exact than usual."""
 
 
-def prepare(archive: Archive, point: Point, folder: Path, progress: Progress) -> Plan:
+class OldUsers(ArchiveError):
+    """The keys of a state can be restored, but not its users and roles."""
+
+
+def prepare(
+    archive: Archive, point: Point, folder: Path, progress: Progress, *, accepts_old_users: bool = False
+) -> Plan:
     """Read and check the segments of the state at *point*, with temporary copies in *folder*.
 
     Other segments with the same revisions replace damaged ones. Raises ArchiveError, which names the damage and
     the last state before it, if there are none.
     """
-    timeline = archive.timeline(point.timeline)
     copies = Copies(archive.objects, folder)
-    damage: dict[Entry, str] = {}
-    while True:
-        sound = timeline.without(damage)
-        try:
-            cover = sound.cover(point.revision)
-        except NotCovered as error:
-            if not damage:
-                raise
-            raise ArchiveError("; ".join((*damage.values(), _last_before(archive, sound, point)))) from error
-        segments: list[Segment] = []
-        size = Size(0, 0, 0)
-        for entry in (cover.base, *cover.changes):
-            try:
-                segment = copies.segment(entry)
-                segment.check()
-                if (segment.first_revision, segment.last_revision) != entry[:2]:
-                    damage[entry] = f"{segment.name} contains other revisions than its name says"
-                    break
-                after = segments[-1].last_revision if segments else 0
-                size = measure(segment, after + 1, point.revision, size, progress)
-            except (DamagedSegment, NoSuchObject) as error:
-                damage[entry] = str(error)
-                break
-            segments.append(segment)
-        else:
-            warnings = [f"{each}; other segments contain the same revisions" for each in damage.values()]
-            auth = _auth(archive, sound, point, warnings)
-            return Plan(point, State(point.revision, segments[0], segments[1:], auth), size, tuple(warnings))
+    plan, old_users = archive.listing.again(lambda: _prepare(archive, point, copies, progress))
+    if old_users and not accepts_old_users:
+        raise OldUsers(
+            f"{old_users}. With --accept-old-users, the keys are restored with earlier users and roles, and "
+            "authentication may be off"
+        )
+    if old_users:
+        warning = f"{old_users}; users, roles and whether authentication is on are those of an earlier moment"
+        return plan._replace(warnings=(*plan.warnings, warning))
+    return plan
 
 
-def _auth(archive: Archive, timeline: Timeline, point: Point, warnings: list[str]) -> dict[str, Items]:
-    """Return the buckets of users and roles at *point*. A damaged segment adds to *warnings*."""
+def _prepare(archive: Archive, point: Point, copies: Copies, progress: Progress) -> tuple[Plan, str]:
+    timeline = archive.timeline(point.timeline)
+    faults: dict[Entry, str] = {}
+    try:
+        cover = sound_cover(timeline, point.revision, copies.segment, faults)
+    except NotCovered as error:
+        if not faults:
+            raise
+        raise ArchiveError(
+            "; ".join((*faults.values(), _last_before(archive, timeline.without(faults), point)))
+        ) from error
+    warnings = [f"{each}; other segments contain the same revisions" for each in faults.values()]
+    if cover.base.last_revision > point.revision:
+        warnings.append(
+            f"revision {point.revision} is only in the history of a later base: leases, users and roles are those of "
+            f"revision {cover.base.last_revision}"
+        )
+        auth, old_users = dict[str, "Items"](), ""
+    else:
+        auth, old_users = _auth(archive, timeline, point, copies)
+    segments = [copies.segment(each) for each in (cover.base, *cover.changes)]
+    size, after = Size(0, 0, 0), 0
+    for segment in segments:
+        size, after = measure(segment, after + 1, point.revision, size, progress), segment.last_revision
+    return Plan(point, State(point.revision, segments[0], segments[1:], auth), size, tuple(warnings)), old_users
+
+
+def _auth(archive: Archive, timeline: Timeline, point: Point, copies: Copies) -> tuple[dict[str, Items], str]:
+    """Return the buckets of users and roles at *point*, and why they are older ones, if they are."""
+    mark = auth_mark(archive.listing, archive.listing.line(point.timeline), point.revision, point.requested_ms)
+    damage = ""
     while entry := timeline.auth_at(point.revision, point.requested_ms):
         try:
-            segment = archive.objects.segment(entry.path, entry.size_bytes)
-            return {name: list(segment.bucket(name)) for name in AUTH_BUCKETS}
-        except (DamagedSegment, NoSuchObject) as error:
-            warnings.append(f"{error}; users, roles and whether authentication is on are those of an earlier moment")
+            segment = copies.segment(entry)
+        except DamagedSegment as error:
+            if entry.kind == AUTH:  # a base does not mean that they were changed
+                damage = damage or str(error)
             timeline = timeline.without({entry})
-    return {}
+            continue
+        buckets: dict[str, Items] = {name: list(segment.bucket(name)) for name in AUTH_BUCKETS}
+        if damage or mark is None or mark[:2] < entry[1:3]:
+            return buckets, damage
+        if UNREADABLE_AUTH != mark.version <= auth_version_in(segment):  # a snapshot may be later than the poll
+            return buckets, damage
+        return buckets, (
+            f"the users and roles that the source had since revision {mark.revision} of {show_moment(mark.time_ms)} "
+            "are not in the archive"
+        )
+    return {}, damage
 
 
 def _last_before(archive: Archive, sound: Timeline, point: Point) -> str:

@@ -42,7 +42,7 @@ def _expendable(timeline: Timeline, now_ms: int, policy: Policy) -> Iterator[Ent
     old = [base for base in timeline.bases if now_ms - base.time_ms > policy.detail * DAY_MS]
     if not old:
         return
-    first = max(old, key=lambda base: base.last_revision)  # later moments are restored from it
+    first = max(old, key=lambda base: (base.last_revision, base.time_ms))  # later moments are restored from it
     yield from (entry for entry in timeline.changes if entry.last_revision <= first.last_revision)
     yield from (entry for entry in timeline.auth if entry.last_revision < first.last_revision)
     kept = {first}

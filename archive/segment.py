@@ -9,19 +9,24 @@ from typing import TYPE_CHECKING, Any
 
 import google_crc32c
 
-from actcd.archive.errors import DamagedSegment
+from actcd.archive.digests import WINDOW, digests_of
+from actcd.archive.encryption import IDENTITY_VARIABLE
+from actcd.archive.errors import DamagedSegment, MissingKey
 from actcd.archive.layout import (
     BLOCK_SIZE_BYTES,
-    FORMAT,
+    ENCRYPTED_FORMAT,
     MAGIC,
     TRAILER,
+    AuthMark,
     Block,
     Checkpoint,
     ClockJump,
     Compaction,
     Late,
     Lease,
+    Position,
     Row,
+    Stamp,
     codecs,
     decode_array,
     decode_list,
@@ -33,9 +38,13 @@ from actcd.core.mvcc.varint import varint
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
+    from actcd.archive.encryption import Identities
+
 _DIGEST_SIZE_BYTES = 32
 _TAIL_SIZE_BYTES = 64 << 10
 """The reader requests the end of a segment first: it usually contains the directory, and often the whole segment."""
+_READ_AHEAD_BYTES = 256 << 10
+"""For encrypted rows: merges cannot join their blocks, so there may be thousands of small ones."""
 
 
 class Segment:
@@ -44,8 +53,12 @@ class Segment:
     *read* returns the bytes from an offset (first argument) of a length (second), and may raise other errors.
     """
 
-    def __init__(self, read: Callable[[int, int], bytes], size_bytes: int, name: str) -> None:
-        """Read the directory. *name* is for messages."""
+    def __init__(
+        self, read: Callable[[int, int], bytes], size_bytes: int, name: str, identities: Identities | None = None
+    ) -> None:
+        """Read the directory. *name* is for messages. Encrypted keys, values and users need *identities*."""
+        self._identities = identities
+        self._ahead = 0, b""
         self._decompress, _ = codecs()
         self._read_range = read
         self.size_bytes = size_bytes
@@ -64,9 +77,10 @@ class Segment:
             raise self._damaged("its end is not that of a segment: it is cut off, or no segment")
         try:
             directory: dict[str, Any] = json.loads(self._content(Block(at, length, crc)))
-            if directory["format"] > FORMAT:
+            if directory["format"] > ENCRYPTED_FORMAT:
                 raise DamagedSegment(
-                    f"{name} has format {directory['format']}, and this actcd reads up to {FORMAT}: use a newer version"
+                    f"{name} has format {directory['format']}, and this actcd reads up to {ENCRYPTED_FORMAT}: use a "
+                    "newer version"
                 )
             self.first_revision: int = directory["first_revision"]
             """The first revision that it covers. A base contains the whole state at this and each later revision."""
@@ -78,6 +92,14 @@ class Segment:
             self.clock_jumps = tuple(ClockJump(*each) for each in directory["clock_jumps"])
             self.compactions = tuple(Compaction(*each) for each in directory.get("compactions", ()))
             self.late = tuple(Late(*each) for each in directory["late"])
+            self.encrypted: str = directory.get("encrypted", "")
+            """The fingerprint of its recipients; empty if it is not encrypted."""
+            self.stamp = Stamp(
+                directory.get("chain", 0),
+                Position(*directory.get("position", ())),
+                tuple(map(AuthMark.of, directory.get("auth", ()))),
+            )
+            self._digest_blocks = _blocks(directory["digests"]) if "digests" in directory else None
             self._row_blocks = _blocks(directory["rows"])
             self._key_blocks = _blocks(directory["keys"])
             self._time_blocks = _blocks(directory["times"])
@@ -128,16 +150,37 @@ class Segment:
         found: set[int] = set()
         for block in self._key_blocks:
             first_there, last_there = str(block.first).encode("latin-1"), str(block.last).encode("latin-1")
-            if last_there < key or (first_there > key and (last is not None or not first_there.startswith(key))):
+            is_later = first_there > key and (last is not None or not first_there.startswith(key))
+            if (last_there < key or is_later) and not self.encrypted:
                 continue
-            pieces = decode_list(self._content(block))
+            pieces = decode_list(self._secret(block))
             for each, numbers in zip(pieces[::2], pieces[1::2], strict=True):
                 if each == key or (last is None and each.startswith(key)):
                     found.update(decode_array("I", numbers))
         return sorted(found)
 
     def _block_rows(self, block: Block) -> Iterator[Row]:
-        return decode_rows(self._content(block))
+        return decode_rows(self._secret(block))
+
+    def stored_rows(self) -> Iterator[tuple[Block, bytes]]:
+        """Yield the blocks of rows as they are stored."""
+        return ((block, self._stored(block, _READ_AHEAD_BYTES)) for block in self._row_blocks)
+
+    def digests(self, first_revision: int, last_revision: int) -> dict[int, int]:
+        """Return the digests that the segment has of these revisions. Segments of the first release get them here."""
+        if self._digest_blocks is None:
+            return digests_of(self.rows(first_revision, last_revision))
+        return {
+            revision: digest
+            for block in self._digest_blocks
+            if int(block.first) <= last_revision and int(block.last) >= first_revision
+            for revision, digest in self._pairs([block])
+            if first_revision <= revision <= last_revision
+        }
+
+    def window(self, revision: int) -> dict[int, int]:
+        """Return the last digests up to *revision*, without compacted revisions, which may be incomplete."""
+        return self.digests(max(revision - WINDOW, self.compact_revision) + 1, revision)
 
     # -- everything else ---------------------------------------------------------------------------------------------
 
@@ -149,7 +192,7 @@ class Segment:
     def bucket(self, name: str) -> Iterator[tuple[bytes, bytes]]:
         """Yield the keys and values of another bucket; none if it does not exist."""
         for block in self._bucket_blocks.get(name, ()):
-            pieces = decode_list(self._content(block))
+            pieces = decode_list(self._secret(block))
             yield from zip(pieces[::2], pieces[1::2], strict=True)
 
     @property
@@ -169,8 +212,9 @@ class Segment:
         """Read the whole segment, and compare its SHA-256. Raises DamagedSegment."""
         digest = sha256()
         end = self.size_bytes - _DIGEST_SIZE_BYTES
-        for at in range(0, end, 8 * BLOCK_SIZE_BYTES):
-            digest.update(self._read_range(at, min(8 * BLOCK_SIZE_BYTES, end - at)))
+        for at in range(0, self._tail_at, 8 * BLOCK_SIZE_BYTES):
+            digest.update(self._read_range(at, min(8 * BLOCK_SIZE_BYTES, self._tail_at - at)))
+        digest.update(self._tail[: end - self._tail_at])
         if digest.hexdigest() != self.sha256:
             raise self._damaged(f"expected sha256 {self.sha256}, as its end says, found {digest.hexdigest()}")
 
@@ -183,14 +227,32 @@ class Segment:
         return [(first % (1 << 64), second % (1 << 64)) for first, second in pairs]
 
     def _content(self, block: Block) -> bytes:
+        return self._decompress(self._stored(block))
+
+    def _secret(self, block: Block) -> bytes:
+        """Return the content of a block with keys, values or users."""
+        if not self.encrypted:
+            return self._content(block)
+        if self._identities is None:
+            raise MissingKey(
+                f"{self.name} is encrypted: name the file with the secret key by --identity or {IDENTITY_VARIABLE}"
+            )
+        return self._decompress(self._identities.decrypt(self._stored(block, _READ_AHEAD_BYTES), self.name))
+
+    def _stored(self, block: Block, ahead_bytes: int = 0) -> bytes:
         at = block.offset
         if at >= self._tail_at:
             data = self._tail[at - self._tail_at : at - self._tail_at + block.size_bytes]
+        elif block.size_bytes < ahead_bytes:
+            start, ahead = self._ahead
+            if not start <= at <= start + len(ahead) - block.size_bytes:
+                start, ahead = self._ahead = at, self._read_range(at, min(ahead_bytes, self.size_bytes - at))
+            data = ahead[at - start : at - start + block.size_bytes]
         else:
             data = self._read_range(at, block.size_bytes)
         if len(data) != block.size_bytes or google_crc32c.value(data) != block.crc:
             raise self._damaged(f"the checksum of the {block.size_bytes} bytes at offset {at} does not match")
-        return self._decompress(data)
+        return data
 
     def _damaged(self, reason: str) -> DamagedSegment:
         return DamagedSegment(f"{self.name} is damaged: {reason}")

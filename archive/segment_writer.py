@@ -13,19 +13,23 @@ from typing import TYPE_CHECKING, NamedTuple
 import google_crc32c
 
 from actcd.archive import layout
-from actcd.archive.layout import Block, Row, encode_array, encode_list, encode_pairs, encode_rows
+from actcd.archive.digests import Digester
+from actcd.archive.layout import Block, Row, Stamp, encode_array, encode_list, encode_pairs, encode_rows
 from actcd.core.mvcc.record import key_of
 from actcd.core.tuples import make_tuple
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
+    from actcd.archive.digests import Digests
+    from actcd.archive.encryption import Recipients
     from actcd.archive.layout import Checkpoint, ClockJump, Compaction, Late, Lease
 
 KEYS_BLOCK_SIZE_BYTES = 64 << 10
 """Size of the keys in a block of the index. One is read for each lookup."""
 _INDEXED_BLOCKS = 64
 """An index follows after this many blocks of rows, so that the writer keeps the keys of no more than these."""
+_DIGESTS_PER_BLOCK = 1 << 15
 
 
 class Finished(NamedTuple):
@@ -48,11 +52,20 @@ class SegmentWriter:
         compact_revision: int,
         first_revision: int | None = None,
         block_size_bytes: int = layout.BLOCK_SIZE_BYTES,
+        recipients: Recipients | None = None,
     ) -> None:
         """Begin a segment. *compact_revision* is the source's in a base, and 0 in changes.
 
-        *first_revision* is the first one that the segment covers: by default, that of its first row.
+        *first_revision* is the first one that the segment covers: by default, that of its first row. Keys, values and
+        the other buckets are encrypted to *recipients*.
         """
+        self.stamp = Stamp()
+        """Can be set until the segment is finished."""
+        self._recipients = recipients
+        self._encrypted = recipients.fingerprint if recipients else ""
+        self._digester = Digester()
+        self._digests: list[tuple[int, int]] = []
+        self._digest_blocks: list[Block] = []
         _, self._compress = layout.codecs()
         self._write = write
         self._digest = sha256()
@@ -95,6 +108,18 @@ class SegmentWriter:
             if self._rows_size_bytes >= self._block_size_bytes:
                 self._end_rows()
 
+    def add_digests(self, digests: Digests) -> None:
+        """Add the digests of revisions before the first row, or of rows that were added in encrypted form."""
+        self._add_digests(sorted(digests.items()))
+
+    def add_encrypted(self, blocks: Iterable[tuple[Block, bytes]], row_count: int, fingerprint: str) -> None:
+        """Add blocks of rows as another segment stores them. They get no index, because their keys cannot be read."""
+        for block, data in blocks:
+            self._row_blocks.append(block._replace(offset=self._offset))
+            self._put(data)
+        self._row_count += row_count
+        self._encrypted = fingerprint
+
     def add_bucket(self, name: str, items: Iterable[tuple[bytes, bytes]]) -> None:
         """Add another bucket of etcd with its keys and values."""
         blocks = self._buckets.setdefault(name, [])
@@ -104,11 +129,11 @@ class SegmentWriter:
             pieces += (key, value)
             size_bytes += len(key) + len(value)
             if size_bytes >= self._block_size_bytes:
-                blocks.append(self._block(encode_list(pieces)))
+                blocks.append(self._block(encode_list(pieces), is_secret=True))
                 pieces.clear()
                 size_bytes = 0
         if pieces:
-            blocks.append(self._block(encode_list(pieces)))
+            blocks.append(self._block(encode_list(pieces), is_secret=True))
 
     def add_time(self, revision: int, time_ms: int) -> None:
         """Record that this revision, and those up to the next recorded one, were made at *time_ms* since 1970."""
@@ -143,12 +168,18 @@ class SegmentWriter:
             self._end_rows()
         if len(self._row_blocks) > 1:
             self._end_keys()
+        self._digests += self._digester.finish()
+        self._end_digests()
         last = self._last[0] if last_revision is None else last_revision
         first = last if self._first is None else self._first
         times = [self._block(encode_pairs(self._times))] if self._times else []
         leases = [self._block(encode_pairs(sorted(self._leases.items())))] if self._leases else []
         directory = {
-            "format": layout.FORMAT,
+            "format": layout.ENCRYPTED_FORMAT if self._encrypted else layout.FORMAT,
+            "encrypted": self._encrypted,
+            "chain": self.stamp.chain,
+            "position": self.stamp.position,
+            "auth": self.stamp.auth,
             "first_revision": first,
             "last_revision": last,
             "compact_revision": self._compact_revision,
@@ -159,6 +190,7 @@ class SegmentWriter:
             "late": self._late,
             "rows": self._row_blocks,
             "keys": self._key_blocks,
+            "digests": self._digest_blocks,
             "times": times,
             "leases": leases,
             "buckets": self._buckets,
@@ -176,18 +208,31 @@ class SegmentWriter:
         self._offset += len(data)
         self._write(data)
 
-    def _block(self, content: bytes, first: int | str = 0, last: int | str = 0) -> Block:
+    def _block(self, content: bytes, first: int | str = 0, last: int | str = 0, *, is_secret: bool = False) -> Block:
         data = self._compress(content)
+        if is_secret and self._recipients:
+            data = self._recipients.encrypt(data)
         block = Block(self._offset, len(data), google_crc32c.value(data), first, last)
         self._put(data)
         return block
+
+    def _add_digests(self, digests: list[tuple[int, int]]) -> None:
+        self._digests += digests
+        if len(self._digests) >= _DIGESTS_PER_BLOCK:
+            self._end_digests()
+
+    def _end_digests(self) -> None:
+        digests, self._digests = self._digests, []
+        if digests:
+            self._digest_blocks.append(self._block(encode_pairs(digests), digests[0][0], digests[-1][0]))
 
     def _end_rows(self) -> None:
         rows = self._rows
         if self._first is None:
             self._first = rows[0].revision
         number = len(self._row_blocks)
-        self._row_blocks.append(self._block(encode_rows(rows), rows[0].revision, rows[-1].revision))
+        self._row_blocks.append(self._block(encode_rows(rows), rows[0].revision, rows[-1].revision, is_secret=True))
+        self._add_digests(self._digester.add(rows))
         if number:
             self._index(self._unindexed, 0)
             self._unindexed = ()
@@ -225,4 +270,6 @@ class SegmentWriter:
         pieces: list[bytes] = []
         for key in keys:
             pieces += (key, encode_array(array("I", self._places[key])))
+        if self._recipients:  # the directory, which is not encrypted, must not name keys
+            return self._block(encode_list(pieces), is_secret=True)
         return self._block(encode_list(pieces), keys[0].decode("latin-1"), keys[-1].decode("latin-1"))

@@ -5,11 +5,12 @@ The API is called over a connection (`ClientSource`), or by an extension inside 
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
+import threading
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
-from actcd.archive.layout import Checkpoint, Lease
+from actcd.archive.layout import AuthVersion, Checkpoint, Lease
 from actcd.client.blocking.caller import Caller, Login
-from actcd.client.errors import Compacted, EtcdError, LeaseNotFound, error_of
+from actcd.client.errors import Compacted, EtcdError, LeaseNotFound, Unavailable, error_of
 from actcd.client.methods import RANGE, TIME_TO_LIVE, WATCH, Method
 from actcd.proto import rpc_pb2 as rpc
 
@@ -27,10 +28,12 @@ SNAPSHOT: Final = Method(
 )
 HASH_KV: Final = Method("/etcdserverpb.Maintenance/HashKV", "hash", rpc.HashKVResponse, repeatable=True)
 AUTH_STATUS: Final = Method("/etcdserverpb.Auth/AuthStatus", "auth status", rpc.AuthStatusResponse, repeatable=True)
+STATUS: Final = Method("/etcdserverpb.Maintenance/Status", "status", rpc.StatusResponse, repeatable=True)
 CALLS: Final[Mapping[str, tuple[type[Message], type[Message]]]] = {
     RANGE.path: (rpc.RangeRequest, rpc.RangeResponse),
     TIME_TO_LIVE.path: (rpc.LeaseTimeToLiveRequest, rpc.LeaseTimeToLiveResponse),
     HASH_KV.path: (rpc.HashKVRequest, rpc.HashKVResponse),
+    STATUS.path: (rpc.StatusRequest, rpc.StatusResponse),
     AUTH_STATUS.path: (rpc.AuthStatusRequest, rpc.AuthStatusResponse),
 }
 """The types of request and response of all methods with a single response."""
@@ -39,13 +42,6 @@ ALL_KEYS: Final = b"\0"
 HASH_TIMEOUT_S: Final = 600.0
 _LEASE_TIMEOUT_S: Final = 2.0
 """Short, because a segment waits for the response."""
-
-
-class AuthVersion(NamedTuple):
-    """Identifies a state of users and roles. Enabling authentication does not raise the revision."""
-
-    revision: int
-    is_enabled: bool
 
 
 class Stream(Protocol):
@@ -116,6 +112,54 @@ class _ClientStream:
         self._exchange.cancel()
 
 
+class Borrowed:
+    """A source whose streams can be closed together, which wakes the threads that read them. The source stays open."""
+
+    def __init__(self, source: Source) -> None:
+        self._source = source
+        self._lock = threading.Lock()
+        self._streams: set[_BorrowedStream] = set()
+        self.is_closed = False
+
+    def call(self, method: Method, request: Message, timeout_s: float | None = None) -> Any:
+        """Return the response to *request*."""
+        return self._source.call(method, request, timeout_s)
+
+    def stream(self, method: Method, request: Message, *, last: bool) -> Stream:
+        """Begin a call with several responses. Its reader gets Unavailable after `close`."""
+        stream = _BorrowedStream(self, self._source.stream(method, request, last=last))
+        with self._lock:
+            self._streams = {stream, *(each for each in self._streams if each.is_open)}
+        if self.is_closed:
+            stream.close()
+        return stream
+
+    def close(self) -> None:
+        """End all streams, also later ones."""
+        with self._lock:
+            self.is_closed = True
+            streams = list(self._streams)
+        for stream in streams:
+            stream.close()
+
+
+class _BorrowedStream:
+    def __init__(self, owner: Borrowed, stream: Stream) -> None:
+        self._owner = owner
+        self._stream = stream
+        self.is_open = True
+
+    def __iter__(self) -> Iterator[bytes]:
+        yield from self._stream
+        if self._owner.is_closed:
+            raise Unavailable("the recording has ended")
+
+    def close(self) -> None:
+        if self.is_open:
+            self.is_open = False
+            self._stream.close()
+
+
 # -- requests ----------------------------------------------------------------------------------------------------------
 
 
@@ -125,9 +169,17 @@ def cluster_and_revision(source: Source, timeout_s: float | None = None) -> tupl
     return header.cluster_id, header.revision
 
 
+def log_index(source: Source) -> int:
+    """Return the index of the last entry that the member knows to be committed."""
+    found = source.call(STATUS, rpc.StatusRequest())
+    return int(max(found.raftIndex, found.raftAppliedIndex))
+
+
 def watch(source: Source, revision: int) -> Stream:
     """Return the changes of all keys from *revision* on, as WatchResponses."""
-    create = rpc.WatchCreateRequest(key=ALL_KEYS, range_end=ALL_KEYS, start_revision=revision, progress_notify=True)
+    create = rpc.WatchCreateRequest(
+        key=ALL_KEYS, range_end=ALL_KEYS, start_revision=revision, progress_notify=True, fragment=True
+    )
     return source.stream(WATCH, rpc.WatchRequest(create_request=create), last=False)
 
 
@@ -154,13 +206,14 @@ def granted(source: Source, lease: int) -> Lease | None:
     return Lease(lease, found.grantedTTL) if found.grantedTTL > 0 else None
 
 
-def is_compacted(source: Source, revision: int) -> bool:
-    """Return whether *revision* is compacted. The read is linearizable, so it fails without a quorum."""
+def revision_unless_compacted(source: Source, revision: int) -> int:
+    """Return the current revision, or 0 if *revision* is compacted. The read is linearizable: it needs a quorum."""
     try:
-        source.call(RANGE, rpc.RangeRequest(key=ALL_KEYS, revision=revision, count_only=True))
+        return int(
+            source.call(RANGE, rpc.RangeRequest(key=ALL_KEYS, revision=revision, count_only=True)).header.revision
+        )
     except Compacted:
-        return True
-    return False
+        return 0
 
 
 def auth_version(source: Source) -> AuthVersion:

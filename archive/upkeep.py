@@ -24,6 +24,8 @@ MERGED_SIZE_BYTES_MAX: Final = 64 << 20
 GROWTH_BYTES_MIN: Final = 64 << 20
 """A new base is made when the changes since the last one have its size plus this. So a restore reads little more than
 twice the size of the store."""
+IDLE_BASE_EVERY_MS: Final = 24 * HOUR_MS
+"""A store without changes gets bases, too, so that a bucket's expiry rule never removes the only one."""
 
 
 def merges(timeline: Timeline, now_ms: int) -> list[list[Entry]]:
@@ -50,26 +52,32 @@ def merges(timeline: Timeline, now_ms: int) -> list[list[Entry]]:
     return sorted(found)
 
 
-def superseded(timeline: Timeline) -> list[Entry]:
-    """Return the changes that another segment contains."""
-    found = []
+def superseded(timeline: Timeline) -> dict[Entry, Entry]:
+    """Return the changes whose revisions another segment contains, each with that one."""
+    found = {}
     widest: Entry | None = None
     for entry in sorted(timeline.changes, key=lambda each: (each.first_revision, -each.last_revision, each.time_ms)):
         if widest is not None and entry.last_revision <= widest.last_revision:
-            found.append(entry)
+            found[entry] = widest
         else:
             widest = entry
     return found
 
 
 def merge(segments: Iterable[Segment], write: Callable[[bytes], object]) -> Finished:
-    """Write the contents of consecutive *segments* of changes as one."""
+    """Write the contents of consecutive *segments* of changes as one. All or none of them are encrypted."""
     writer: SegmentWriter | None = None
     last_revision = last_ms = 0
     for segment in segments:
         if writer is None:
             writer = SegmentWriter(write, compact_revision=0, first_revision=segment.first_revision)
-        writer.extend(segment.rows())
+            writer.add_digests(segment.digests(0, segment.first_revision - 1))
+        if segment.encrypted:
+            writer.add_encrypted(segment.stored_rows(), segment.row_count, segment.encrypted)
+            writer.add_digests(segment.digests(segment.first_revision, segment.last_revision))
+        else:
+            writer.extend(segment.rows())
+        writer.stamp = segment.stamp._replace(auth=tuple(dict.fromkeys((*writer.stamp.auth, *segment.stamp.auth))))
         for revision, time_ms in segment.times:
             last_ms = max(last_ms, time_ms)  # the clocks of two writers may differ
             writer.add_time(revision, last_ms)
@@ -90,9 +98,9 @@ def merge(segments: Iterable[Segment], write: Callable[[bytes], object]) -> Fini
 
 def base_reason(timeline: Timeline, now_ms: int, every_s: float) -> str:
     """Return why another base should be made after the newest one; empty if none should."""
-    newest = max(timeline.bases, key=lambda each: each.last_revision)
+    newest = max(timeline.bases, key=lambda each: (each.last_revision, each.time_ms))
     since = [each.size_bytes for each in timeline.changes if each.last_revision > newest.last_revision]
-    if since and now_ms - newest.time_ms >= every_s * 1000:
+    if now_ms - newest.time_ms >= max(every_s * 1000, 0 if since else IDLE_BASE_EVERY_MS):
         return "the last one is old"
     if sum(since) > newest.size_bytes + GROWTH_BYTES_MIN:
         return "there are many changes since the last one"

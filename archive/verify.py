@@ -1,17 +1,20 @@
 """Read an archive whole, and prove that its states are those of the source.
 
-Each segment has checksums of its content. That none is missing, and that changes lead from one base to the next, is
-shown by the source's own hashes: they are computed again from the base before and the changes since.
+Each segment has checksums of its content, and digests that chain it to its predecessor. That changes lead from one base
+to the next is shown by the source's own hashes: they are computed again from the base before and the changes since.
 """
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 from actcd.archive.catalog import NotCovered, Timeline
-from actcd.archive.errors import ArchiveError
-from actcd.archive.reading import missing
+from actcd.archive.errors import ArchiveError, BrokenTimeline, DamagedSegment, MissingKey, ObjectsError
+from actcd.archive.joins import sound_cover
+from actcd.archive.points import missing
 from actcd.archive.state import State
+from actcd.archive.upkeep import superseded
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -19,58 +22,91 @@ if TYPE_CHECKING:
     from actcd.archive.catalog import Entry
     from actcd.archive.copies import Copies
     from actcd.archive.layout import Checkpoint
+    from actcd.archive.listing import Listing
+    from actcd.archive.segment import Segment
 
     Progress = Callable[[str, int], None]
 
 
-def verify(timeline: Timeline, copies: Copies, progress: Progress) -> Iterator[str]:
-    """Yield a description of each fault of *timeline*."""
-    sound: list[Entry] = []
-    for count, entry in enumerate((*timeline.changes, *timeline.auth, *timeline.bases), 1):
-        faults = list(_faults(entry, copies))
-        yield from faults
-        if not faults:
-            sound.append(entry)
-        copies.remove(entry)
-        progress("segments", count)
-    yield from missing(timeline)
-    yield from _wrong_states(Timeline(timeline.number, sound), copies, progress)
+def verify(listing: Listing, number: int, copies: Copies, progress: Progress) -> Iterator[str]:
+    """Yield a description of each fault of a timeline, up to its present end. Segments may be merged meanwhile."""
+    end = listing.line(number).timeline.last_revision
+    faults: dict[Entry, str] = {}
+    seen: set[Entry] = set()
+
+    def timeline() -> Timeline:
+        entries = listing.line(number).timeline.entries
+        return Timeline(number, (each for each in entries if each.first_revision <= end))
+
+    def read_all() -> None:
+        found = timeline()
+        replaced = superseded(found)
+        for entry in sorted(found.entries, key=replaced.__contains__):
+            if entry not in seen and (entry not in replaced or replaced[entry] in faults):
+                if fault := _fault(entry, copies):
+                    faults[entry] = fault
+                seen.add(entry)
+                progress("segments", len(seen))
+
+    listing.again(read_all)
+    yield from faults.values()
+    yield from missing(timeline())
+    for count, base in enumerate(timeline().without(faults).bases, 1):
+        yield from listing.again(
+            partial(lambda base: list(_wrong_states(timeline().without(faults), base, copies)), base)
+        )
+        progress("states", count)
 
 
-def _faults(entry: Entry, copies: Copies) -> Iterator[str]:
+def _fault(entry: Entry, copies: Copies) -> str:
     try:
         segment = copies.segment(entry)
-        segment.check()
         row_count = sum(1 for _ in segment.rows())
+        segment.buckets  # noqa: B018 - reads them
+    except (MissingKey, ObjectsError):
+        raise
     except ArchiveError as error:
-        yield str(error)
+        return str(error)
+    finally:
+        copies.remove(entry)
+    return "" if row_count == segment.row_count else f"{segment.name} has {row_count} rows, not {segment.row_count}"
+
+
+def _wrong_states(timeline: Timeline, base: Entry, copies: Copies) -> Iterator[str]:
+    """Compare the hashes of the source in *base* with the base itself, and with the changes that lead to it."""
+    if base not in timeline.bases:  # pruned meanwhile
         return
-    if (segment.first_revision, segment.last_revision) != (entry.first_revision, entry.last_revision):
-        yield f"{segment.name} contains revisions {segment.first_revision} to {segment.last_revision}"
-    if row_count != segment.row_count:
-        yield f"{segment.name} contains {row_count} rows instead of {segment.row_count}"
+    opened = {base}
 
+    def segment_of(entry: Entry) -> Segment:
+        opened.add(entry)
+        return copies.segment(entry)
 
-def _wrong_states(timeline: Timeline, copies: Copies, progress: Progress) -> Iterator[str]:
-    """Compare the hashes of the source, which bases contain, with each base and with the changes that lead to it."""
-    before: list[Entry] = []
-    for count, base in enumerate(timeline.bases, 1):
-        segment = copies.segment(base)
+    try:
+        segment = segment_of(base)
+        before = Timeline(timeline.number, (*timeline.bases[: timeline.bases.index(base)][-1:], *timeline.changes))
         for checkpoint in segment.checkpoints:
             yield from _wrong(State(checkpoint.revision, segment), checkpoint, base.path)
+            faults: dict[Entry, str] = {}
             try:
-                cover = Timeline(timeline.number, (*before, *timeline.changes)).cover(checkpoint.revision)
-            except NotCovered:  # the first base, or one after a gap
+                cover = sound_cover(before, checkpoint.revision, segment_of, faults)
+            except BrokenTimeline as error:
+                yield str(error)
                 continue
-            parts = [copies.segment(each) for each in (cover.base, *cover.changes)]
-            state = State(checkpoint.revision, parts[0], parts[1:])
-            yield from _wrong(
-                state, checkpoint, f"{cover.base.path} with the changes up to revision {base.last_revision}"
-            )
-            for each in (cover.base, *cover.changes):
-                copies.remove(each)
-        before = [base]
-        progress("states", count)
+            except NotCovered:  # no fault for the first base, or one that begins a chain
+                yield from (
+                    text for entry, text in faults.items() if segment_of(entry).stamp.chain == segment.stamp.chain
+                )
+                continue
+            parts = [segment_of(each) for each in (cover.base, *cover.changes)]
+            if parts[0].stamp.chain == segment.stamp.chain:
+                what = f"{cover.base.path} with the changes up to revision {base.last_revision}"
+                yield from _wrong(State(checkpoint.revision, parts[0], parts[1:]), checkpoint, what)
+    except DamagedSegment as error:
+        yield str(error)
+    finally:
+        for entry in opened:
+            copies.remove(entry)
 
 
 def _wrong(state: State, checkpoint: Checkpoint, what: str) -> Iterator[str]:

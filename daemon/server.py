@@ -26,6 +26,7 @@ from actcd.core.version import RELEASES
 from actcd.daemon.bootstrap.datadir import DataDirectoryError, take
 from actcd.daemon.bootstrap.discovery import ClusterDiscoveryError, discover_by_srv, discover_by_token, discovers
 from actcd.daemon.bootstrap.existing_cluster import JoinError, fetch_remote_cluster
+from actcd.daemon.bootstrap.founding import consult_extensions
 from actcd.daemon.bootstrap.storage import BootstrapEnv, BootstrapError, bootstrap_storage
 from actcd.daemon.discovery.cancellation import StopToken
 from actcd.daemon.listeners.engines import ClientListener, PeerListener, client_places, client_security, peer_security
@@ -256,6 +257,8 @@ def launch(
         listeners = bind_listeners(config, transport, resources)
         if is_new:
             config = discover_by_token(config, StopToken(given_up), logger)
+            if found is None:
+                consult_extensions(config, directory, extensions, given_up, logger)
         files = PosixFileSystem() if durable else UnsyncedFileSystem()
         fetch = partial(fetch_remote_cluster, tls=transport.dialling, local_address=local_address(config))
         open_store = partial(open_leveldb, durable=durable, on_trial=True)

@@ -21,8 +21,11 @@ from typing import TYPE_CHECKING, Final, NamedTuple, final
 
 from pykka import ActorDeadError
 
+from actcd.archive.encryption import Recipients
+from actcd.archive.errors import ArchiveError
 from actcd.archive.messages import Answer, Call, Close, Ended, Failed, Log, Open, Start
 from actcd.archive.options import BASE_EVERY_S, EVERY_S, Options, Status
+from actcd.archive.retention import Policy
 from actcd.archive.source import CALLS
 from actcd.core.metrics import Sample
 from actcd.extension import CallResult, ExtensionActor, StreamEnded, StreamMessage
@@ -31,12 +34,15 @@ from actcd.override import override
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from actcd.extension import Founding
+
 STOP_S: Final = 2.0
 """Time for the last changes when the member stops. The process goes on alone if it needs longer."""
 AGAIN_S: Final = 60.0
 """Pause after an archive was refused, for example because it is that of another cluster."""
 BATCHED_EVERY_S_MIN: Final = 0.2
 """Shorter intervals leave no time for the delay of a batched watch."""
+_KEPT: Final = Policy()
 
 
 class Flush:
@@ -65,6 +71,25 @@ class ArchiveOptions:
     """Time between copies of the whole store, from which restores start."""
     work_dir: str = ""
     """For temporary files of the size of the store; by default, the system's folder."""
+    encrypt_to: tuple[str, ...] = ()
+    """Public keys of age, or files with them."""
+    prune: bool = False
+    """Whether the writer removes old segments each hour, according to the next four options."""
+    keep_days: float = _KEPT.detail
+    keep_hourly_days: float = _KEPT.hourly
+    keep_daily_days: float = _KEPT.daily
+    keep_weekly_days: float = _KEPT.weekly
+    restore_on_start: bool = False
+    """Whether a single member without data restores the last state of the archive."""
+    restore_bump_revision: int = 0
+    """By how much that restore raises the revision, for clients that may have seen later ones."""
+    start_anew: bool = False
+    """Whether a member without data may found an empty cluster although the archive has data."""
+
+    @property
+    def policy(self) -> Policy:
+        """What pruning keeps."""
+        return Policy(self.keep_days, self.keep_hourly_days, self.keep_daily_days, self.keep_weekly_days)
 
     def __post_init__(self) -> None:
         """Check the values.  Raises ValueError."""
@@ -72,6 +97,19 @@ class ArchiveOptions:
             raise ValueError("the option to must not be empty")
         if self.every_s <= 0 or self.base_every_s <= 0:
             raise ValueError("every-s and base-every-s must be more than 0")
+        if min(*self.policy, self.restore_bump_revision) < 0:
+            raise ValueError("the keep options and restore-bump-revision must not be negative")
+        if self.policy != _KEPT and not self.prune:
+            raise ValueError("the keep options need prune: true")
+        if self.restore_bump_revision and not self.restore_on_start:
+            raise ValueError("restore-bump-revision needs restore-on-start: true")
+        if self.restore_on_start and self.start_anew:
+            raise ValueError("restore-on-start and start-anew exclude each other")
+        if self.encrypt_to:
+            try:
+                Recipients(self.encrypt_to)
+            except ArchiveError as error:
+                raise ValueError(f"encrypt-to: {error}") from error
 
 
 @final
@@ -83,6 +121,14 @@ class ArchiveActor(ExtensionActor):
 
     Options = ArchiveOptions
 
+    @classmethod
+    @override
+    def before_founding(cls, options: ArchiveOptions, founding: Founding) -> None:
+        from actcd.extensions.archive_start import guard_founding  # only needed without data
+
+        if not options.start_anew:
+            guard_founding(founding, options.to, restores=options.restore_on_start, bump=options.restore_bump_revision)
+
     def setup(self) -> None:
         """Start the process."""
         self._options: ArchiveOptions = self.node.options
@@ -93,6 +139,7 @@ class ArchiveActor(ExtensionActor):
         self._streams: dict[int, int] = {}
         """The node's token of each stream, by the process' token."""
         self._outbox: list[NamedTuple] = []
+        self._failure_count = 0
         self._begin()
 
     @override
@@ -130,8 +177,10 @@ class ArchiveActor(ExtensionActor):
             )
         self._line = Connection(ours.detach())
         name = f"{self.node.member_name}-{self.node.member_id:x}"
-        options = Options(name, self._options.every_s, self._options.base_every_s, self._options.work_dir)
-        self._line.send(Start(self._options.to, options))
+        given = self._options
+        policy = given.policy if given.prune else None
+        options = Options(name, given.every_s, given.base_every_s, given.work_dir, given.encrypt_to, policy)
+        self._line.send(Start(given.to, options))
         threading.Thread(target=_listen, args=(self._line, self.actor_ref.tell), daemon=True).start()
 
     def _end(self) -> None:
@@ -186,7 +235,11 @@ class ArchiveActor(ExtensionActor):
             case Failed():
                 self.node.logger.error("the archive cannot be written", error=message.reason, wait_s=AGAIN_S)
                 self._end()
-                self.node.publish([])  # the last lag would hide the failure
+                self._failure_count += 1  # without a lag, because the last one would hide the failure
+                failures = {"failing_jobs": 1, "failures_total": self._failure_count}
+                self.node.publish(
+                    [Sample(f"actcd_archive_{name}", failures[name], (self._options.to,)) for name in failures]
+                )
                 self.node.later(AGAIN_S, Begin())
             case None:
                 raise RuntimeError("the process that writes the archive has ended")

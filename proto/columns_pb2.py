@@ -15,7 +15,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19\x61\x63tcd/proto/columns.proto\x12\x05\x61\x63tcd\"|\n\x0fKeyValueColumns\x12\x0b\n\x03key\x18\x01 \x03(\t\x12\x17\n\x0f\x63reate_revision\x18\x02 \x03(\x03\x12\x14\n\x0cmod_revision\x18\x03 \x03(\x03\x12\x0f\n\x07version\x18\x04 \x03(\x03\x12\r\n\x05value\x18\x05 \x03(\x0c\x12\r\n\x05lease\x18\x06 \x03(\x03\"E\n\x0c\x45ventColumns\x12\x11\n\tis_delete\x18\x01 \x03(\x08\x12\"\n\x02kv\x18\x02 \x01(\x0b\x32\x16.actcd.KeyValueColumns\"E\n\x0cWatchColumns\x12\x10\n\x08\x63\x61nceled\x18\x04 \x01(\x08\x12#\n\x06\x65vents\x18\x0b \x01(\x0b\x32\x13.actcd.EventColumns\".\n\rEncodedEvents\x12\x11\n\tis_delete\x18\x01 \x03(\x08\x12\n\n\x02kv\x18\x02 \x03(\x0c\"\x9f\x01\n\x0c\x45ncodedWatch\x12*\n\x06header\x18\x01 \x01(\x0b\x32\x1a.actcd.EncodedWatch.Header\x12\x0f\n\x07\x63reated\x18\x03 \x01(\x08\x12\x10\n\x08\x63\x61nceled\x18\x04 \x01(\x08\x12$\n\x06\x65vents\x18\x0b \x01(\x0b\x32\x14.actcd.EncodedEvents\x1a\x1a\n\x06Header\x12\x10\n\x08revision\x18\x03 \x01(\x03\"6\n\x0fRevisionColumns\x12\x14\n\x0cmod_revision\x18\x03 \x03(\x03\x12\r\n\x05lease\x18\x06 \x03(\x03\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19\x61\x63tcd/proto/columns.proto\x12\x05\x61\x63tcd\"|\n\x0fKeyValueColumns\x12\x0b\n\x03key\x18\x01 \x03(\t\x12\x17\n\x0f\x63reate_revision\x18\x02 \x03(\x03\x12\x14\n\x0cmod_revision\x18\x03 \x03(\x03\x12\x0f\n\x07version\x18\x04 \x03(\x03\x12\r\n\x05value\x18\x05 \x03(\x0c\x12\r\n\x05lease\x18\x06 \x03(\x03\"E\n\x0c\x45ventColumns\x12\x11\n\tis_delete\x18\x01 \x03(\x08\x12\"\n\x02kv\x18\x02 \x01(\x0b\x32\x16.actcd.KeyValueColumns\"E\n\x0cWatchColumns\x12\x10\n\x08\x63\x61nceled\x18\x04 \x01(\x08\x12#\n\x06\x65vents\x18\x0b \x01(\x0b\x32\x13.actcd.EventColumns\".\n\rEncodedEvents\x12\x11\n\tis_delete\x18\x01 \x03(\x08\x12\n\n\x02kv\x18\x02 \x03(\x0c\"\xb1\x01\n\x0c\x45ncodedWatch\x12*\n\x06header\x18\x01 \x01(\x0b\x32\x1a.actcd.EncodedWatch.Header\x12\x0f\n\x07\x63reated\x18\x03 \x01(\x08\x12\x10\n\x08\x63\x61nceled\x18\x04 \x01(\x08\x12\x10\n\x08\x66ragment\x18\x07 \x01(\x08\x12$\n\x06\x65vents\x18\x0b \x01(\x0b\x32\x14.actcd.EncodedEvents\x1a\x1a\n\x06Header\x12\x10\n\x08revision\x18\x03 \x01(\x03\"6\n\x0fRevisionColumns\x12\x14\n\x0cmod_revision\x18\x03 \x03(\x03\x12\r\n\x05lease\x18\x06 \x03(\x03\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -31,9 +31,9 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_ENCODEDEVENTS']._serialized_start=304
   _globals['_ENCODEDEVENTS']._serialized_end=350
   _globals['_ENCODEDWATCH']._serialized_start=353
-  _globals['_ENCODEDWATCH']._serialized_end=512
-  _globals['_ENCODEDWATCH_HEADER']._serialized_start=486
-  _globals['_ENCODEDWATCH_HEADER']._serialized_end=512
-  _globals['_REVISIONCOLUMNS']._serialized_start=514
-  _globals['_REVISIONCOLUMNS']._serialized_end=568
+  _globals['_ENCODEDWATCH']._serialized_end=530
+  _globals['_ENCODEDWATCH_HEADER']._serialized_start=504
+  _globals['_ENCODEDWATCH_HEADER']._serialized_end=530
+  _globals['_REVISIONCOLUMNS']._serialized_start=532
+  _globals['_REVISIONCOLUMNS']._serialized_end=586
 # @@protoc_insertion_point(module_scope)

@@ -47,7 +47,7 @@ class EncodedEvents(_message.Message):
     def __init__(self, is_delete: _Optional[_Iterable[bool]] = ..., kv: _Optional[_Iterable[bytes]] = ...) -> None: ...
 
 class EncodedWatch(_message.Message):
-    __slots__ = ("header", "created", "canceled", "events")
+    __slots__ = ("header", "created", "canceled", "fragment", "events")
     class Header(_message.Message):
         __slots__ = ("revision",)
         REVISION_FIELD_NUMBER: _ClassVar[int]
@@ -56,12 +56,14 @@ class EncodedWatch(_message.Message):
     HEADER_FIELD_NUMBER: _ClassVar[int]
     CREATED_FIELD_NUMBER: _ClassVar[int]
     CANCELED_FIELD_NUMBER: _ClassVar[int]
+    FRAGMENT_FIELD_NUMBER: _ClassVar[int]
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     header: EncodedWatch.Header
     created: bool
     canceled: bool
+    fragment: bool
     events: EncodedEvents
-    def __init__(self, header: _Optional[_Union[EncodedWatch.Header, _Mapping]] = ..., created: bool = ..., canceled: bool = ..., events: _Optional[_Union[EncodedEvents, _Mapping]] = ...) -> None: ...
+    def __init__(self, header: _Optional[_Union[EncodedWatch.Header, _Mapping]] = ..., created: bool = ..., canceled: bool = ..., fragment: bool = ..., events: _Optional[_Union[EncodedEvents, _Mapping]] = ...) -> None: ...
 
 class RevisionColumns(_message.Message):
     __slots__ = ("mod_revision", "lease")

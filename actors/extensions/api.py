@@ -67,6 +67,7 @@ if TYPE_CHECKING:
     import structlog
     from google.protobuf.message import Message
 
+    from actcd.actors.extensions.founding import Founding
     from actcd.actors.messages.extension import Caller, PageRequest, RpcRequest, StreamOpened, SupervisorMessage
     from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.clock import Clock
@@ -415,6 +416,10 @@ class ExtensionActor(NodeActor[Any]):
         super().__init__(dispatcher)
         self.node = node
         node.set_address(self.actor_ref)
+
+    @classmethod
+    def before_founding(cls, options: Any, founding: Founding) -> None:
+        """Refuse an empty start by FoundingRefused, or restore data. Called before a member founds a cluster."""
 
     @override
     def handle(self, message: ExtensionMessage | Any) -> None:

@@ -1,52 +1,94 @@
-"""Archive users and roles when they change. Only snapshots contain the hashes of passwords."""
+"""AuthActor: archives users and roles when they change. Only snapshots contain the hashes of passwords."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, final
 
-from actcd.archive.base import write_auth
-from actcd.archive.catalog import AUTH, Entry
+from actcd.archive.catalog import AUTH
 from actcd.archive.errors import ArchiveError
-from actcd.archive.source import auth_version, cluster_and_revision
-from actcd.client.errors import EtcdError, Unavailable
+from actcd.archive.jobs.job import Job
+from actcd.archive.jobs.messages import AuthArchived, AuthSeen
+from actcd.archive.layout import UNREADABLE_AUTH
+from actcd.archive.recognition import Known, check_position
+from actcd.archive.source import auth_version
+from actcd.client.errors import InvalidRequest, PermissionDenied, Unauthenticated
+from actcd.override import override
 
 if TYPE_CHECKING:
-    from actcd.archive.jobs.shared import Shared
+    from collections.abc import Callable
+
+    from actcd.actors.runtime.actor import Dispatcher
+    from actcd.archive.jobs.job import World
+    from actcd.archive.layout import AuthVersion, Position
+    from actcd.archive.snapshots import Made, Maker
 
 _REST_FACTOR: Final = 4
 """The pause after a snapshot is this multiple of its duration, which limits the load on the source."""
 _REST_S_MAX: Final = 60.0
 
 
-def keep_auth(shared: Shared) -> None:
-    """Poll the version of users and roles until the session ends."""
-    pause_s = retry_s = shared.poll_s
-    while not shared.ending.wait(pause_s):
-        pause_s = shared.poll_s
-        try:
-            if not shared.recorder.needs_base and auth_version(shared.source) != shared.auth:
-                pause_s = max(pause_s, min(_REST_FACTOR * _save(shared), _REST_S_MAX))
-        except Unavailable:
-            continue  # the probe reports it
-        except (ArchiveError, EtcdError, OSError) as error:
-            if not shared.ending.is_set():
-                shared.errors.note(AUTH, error)
-            pause_s, retry_s = retry_s, min(2 * retry_s, _REST_S_MAX)
+@final
+class AuthActor(Job):
+    """Polls their version. It begins with the first AuthArchived, because a first base contains them anyway."""
+
+    name = AUTH
+    retry_s_max = _REST_S_MAX
+
+    def __init__(
+        self, dispatcher: Dispatcher, world: World, tell: Callable[[object], None], maker: Maker, position: Position
+    ) -> None:
+        super().__init__(dispatcher, world, tell)
+        self._maker = maker
+        self._position = position
+        self._archived: AuthVersion | None = None
+        self._made: Made | None = None
+        self._rest_s = 0.0
+
+    @override
+    def setup(self) -> None:
+        pass
+
+    @override
+    def take(self, message: AuthArchived) -> None:
+        self._archived = message.version
+        self.wake()
+
+    @override
+    def step(self) -> float:
+        if self._made is None:
+            try:
+                self._poll()
+            except (InvalidRequest, PermissionDenied, Unauthenticated) as error:
+                self.tell(AuthSeen(UNREADABLE_AUTH, is_archived=False))
+                raise ArchiveError(
+                    f"users and roles cannot be archived: the writer needs a user with the role root: {error}"
+                ) from error
+        if self._made is None:
+            return self.world.poll_s
+        made = self._made
+        made.upload(self.world.objects)
+        self._archived, self._made = made.auth, None
+        self.tell(AuthSeen(made.auth, is_archived=True, revision=made.entry.last_revision))
+        self.world.logger.info("archived users and roles", revision=made.entry.last_revision)
+        return max(self.world.poll_s, self._rest_s)
+
+    def _poll(self) -> None:
+        """Make a segment if the version has changed."""
+        world = self.world
+        version = auth_version(world.source)
+        if version == self._archived:
+            self.tell(AuthSeen(version, is_archived=True))
+            return
+        now, self._position = world.clocks(), check_position(world.source, Known(0, self._position, {}))
+        self.tell(AuthSeen(version, is_archived=False, revision=self._position.revision))
+        made = self._maker.auth(Known(self._position.revision, self._position, {}), now.wall_ms)
+        self._rest_s = min(_REST_FACTOR * (world.now_s() - now.monotonic_ms / 1000), _REST_S_MAX)
+        if made.auth == self._archived:  # the snapshot is from a member that lags
+            made.file.close()
         else:
-            retry_s = shared.poll_s
-            shared.errors.clear(AUTH)
+            self._made = made
 
-
-def _save(shared: Shared) -> float:
-    """Write a segment with users and roles. Return the duration of the snapshot in seconds."""
-    began_s, time_ms = shared.now_s(), shared.time_ms()
-    _, revision = cluster_and_revision(shared.source)
-    with shared.temporary_file() as file:
-        with shared.snapshot() as snapshot:
-            version = write_auth(snapshot, file.write, revision)
-        took_s = shared.now_s() - began_s
-        if version != shared.auth:  # else the snapshot is from a member that lags
-            shared.put_from_snapshot(Entry(revision, revision, time_ms, shared.timeline, AUTH), file)
-            shared.auth = version
-            shared.logger.info("archived users and roles", revision=revision, took_s=round(took_s, 3))
-    return took_s
+    @override
+    def teardown(self) -> None:
+        if self._made is not None:
+            self._made.file.close()

@@ -1,110 +1,224 @@
-"""Carry out the decisions of archive/upkeep.py: merge segments, and add bases."""
+"""UpkeepActor: checks each minute that the timeline can be restored, and merges segments (archive/upkeep.py)."""
 
 from __future__ import annotations
 
 import io
-from functools import partial
-from typing import Final
+from contextlib import suppress
+from functools import cache
+from typing import TYPE_CHECKING, Final, final
 
-from actcd.archive.base import write_base
-from actcd.archive.catalog import BASE, Catalog, Entry
-from actcd.archive.errors import ArchiveError, DamagedSegment, NoSuchObject, ObjectsError
-from actcd.archive.identity import Refused, read_identity
-from actcd.archive.jobs.shared import RETRY_S, Shared
-from actcd.archive.source import checkpoint
-from actcd.archive.upkeep import base_reason, merge, merges, superseded
-from actcd.client.errors import EtcdError, Unavailable
+from actcd.archive import upkeep
+from actcd.archive.catalog import AUTH, BASE, Catalog, NotCovered, Timeline, changes_from
+from actcd.archive.errors import BrokenTimeline, DamagedSegment, Denied, OtherHistory
+from actcd.archive.identity import keep_claim
+from actcd.archive.jobs.job import Job
+from actcd.archive.jobs.messages import Check, CheckDue, Checked
+from actcd.archive.joins import agree, check, sound_cover
+from actcd.archive.lineage import Line, lines_of
+from actcd.archive.origin import read_origin
+from actcd.archive.recognition import confirm, read_tip
+from actcd.override import override
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from actcd.actors.runtime.actor import Dispatcher
+    from actcd.archive.catalog import Cover, Entry
+    from actcd.archive.jobs.job import World
+    from actcd.archive.origin import Origin
+    from actcd.archive.segment import Segment
 
 ROUND_S: Final = 60.0
 """Interval between listings of the archive."""
-_RETRY_S_MAX: Final = 60.0
+REREAD_BYTES: Final = 1 << 20
+"""Each segment is read back once. After that, each round reads this much on average of those that a restore needs."""
+_REQUEST_BYTES: Final = 64 << 10
+"""What a small segment counts for that."""
+_DENIED_S: Final = 3600.0
+"""Pause of deletions after one was denied."""
 
 
-class Maintenance:
-    """Keeps the timeline of a session restorable, with few segments."""
+@final
+class UpkeepActor(Job):
+    """Reports the result of the check before it merges or deletes, so that neither can hold up a base."""
 
-    def __init__(self, shared: Shared) -> None:
-        self._shared = shared
-        self._replaced: set[str] = set()
+    name = "upkeep"
+
+    def __init__(
+        self, dispatcher: Dispatcher, world: World, tell: Callable[[object], None], timeline: int, cluster_id: int
+    ) -> None:
+        super().__init__(dispatcher, world, tell)
+        self._timeline = timeline
+        self._cluster_id = cluster_id
+        self._order: Check | None = None
+        self._has_worked = False
+        self._origin: Origin | None = None
+        self._first_revision = 0
+        """Earlier changes are merged, and the last state does not need them. They are not listed any more."""
+        self._read: dict[Entry, Segment] = {}
+        """Segments that were read back and are sound, the least recently read first."""
+        self._reread_bytes = 0
+        self._damaged: dict[Entry, str] = {}
+        self._replaced: set[Entry] = set()
         """Segments that were superseded a round ago."""
-        self._damaged: set[Entry] = set()
+        self._denied_s: float | None = None
+        self._auth: Entry | None = None
+        """The newest segment with users and roles in the last round."""
 
-    def run(self) -> None:
-        """Work until the session ends."""
-        shared = self._shared
-        round_s, retry_s, reason = shared.now_s(), RETRY_S, ""
-        while not shared.ending.is_set():
+    @override
+    def setup(self) -> None:
+        pass
+
+    @override
+    def take(self, message: Check) -> None:
+        self._order = message
+        self.wake()
+
+    @override
+    def retry_pause_s(self, error: Exception) -> float:
+        return max(ROUND_S / 4, 0.05)
+
+    @override
+    def has_recovered(self) -> bool:
+        return self._has_worked
+
+    @override
+    def step(self) -> float | None:
+        order, self._order, self._has_worked = self._order, None, False
+        if order is None:
+            self.tell(CheckDue())
+            return None
+        world = self.world
+        if keep_claim(world.objects, self._cluster_id, order.time_ms):
+            world.logger.warning("wrote the missing archive.json again", url=world.objects.url)
+        timeline = self._list()
+        cover = self._check(timeline, order)
+        self._settle()
+        sound = timeline.without(self._damaged)
+        for group in upkeep.merges(sound, order.time_ms):
+            self._merge(group)
+        self._delete(upkeep.superseded(sound))
+        self._forget(timeline, cover, order.time_ms)
+        self._has_worked = True
+        return ROUND_S
+
+    def _list(self) -> Timeline:
+        objects, folder = self.world.objects, f"{self._timeline:04}"
+        listed = objects.list(f"{folder}/{BASE}") + objects.list(f"{folder}/{AUTH}")
+        listed += objects.list(*changes_from(self._timeline, self._first_revision))
+        return Catalog.of(listed).newest if listed else Timeline(self._timeline, ())
+
+    def _segment(self, entry: Entry) -> Segment:
+        """Return a segment that has been read back. Raises DamagedSegment."""
+        if entry not in self._read:
             try:
-                if shared.now_s() - round_s >= ROUND_S:
-                    reason = self._round() or reason
-                    round_s = shared.now_s()
-                if shared.recorder.needs_base:
-                    reason = "the archive does not contain the whole state"
-                if reason:
-                    self._make_base(reason)
-            except (ArchiveError, EtcdError, OSError) as error:
-                if not shared.ending.is_set():
-                    shared.errors.note(BASE, error)
-                shared.ending.wait(retry_s)
-                if not isinstance(error, ObjectsError):  # each attempt may cost the source a snapshot
-                    retry_s = min(2 * retry_s, _RETRY_S_MAX)
-            else:
-                reason, retry_s = "", RETRY_S
-                shared.errors.clear(BASE)
-                shared.ending.wait(min(shared.poll_s, 1.0))
+                self._read[entry] = check(self.world.objects.segment(entry.path, entry.size_bytes), entry)
+            except DamagedSegment as error:
+                if entry not in self._damaged:
+                    self.world.logger.warning("a segment is damaged", error=str(error))
+                self._damaged[entry] = str(error)
+                raise
+        return self._read[entry]
 
-    def _round(self) -> str:
-        """Check the catalog, and merge segments. Return why a base is needed; empty if none is."""
-        shared = self._shared
+    def _check(self, timeline: Timeline, order: Check) -> Cover | None:
+        """Report whether the last state can be restored, and return its segments. Raises OtherHistory."""
+        world = self.world
         try:
-            read_identity(shared.objects)
-        except (NoSuchObject, Refused) as error:
-            shared.end(error)
-            return ""
-        archived = shared.recorder.archived_revision
-        timeline = Catalog.of(shared.objects.list(f"{shared.timeline:04}")).newest
-        replaced = {each.path for each in superseded(timeline)}
-        shared.objects.delete(sorted(replaced & self._replaced))
-        self._replaced = replaced
-        now_ms = shared.time_ms()
-        for group in merges(timeline.without(self._damaged), now_ms):
-            if not shared.ending.is_set():
-                self._merge(group)
-        if timeline.without(self._damaged).latest() < archived:
-            return "segments are missing or damaged"
-        return base_reason(timeline, now_ms, shared.options.base_every_s)
+            confirm(world.source, read_tip(world.objects, Line(world.objects, timeline, ())))
+        except OtherHistory as error:
+            raise BrokenTimeline(f"the end of timeline {self._timeline} is of another store: {error}") from error
+        self._reread()
+        faults = dict(self._damaged)
+        revision = max(order.revision, timeline.last_revision)
+        try:
+            cover = sound_cover(timeline, revision, self._segment, faults)
+        except NotCovered as error:
+            self._first_revision = 0
+            self.tell(Checked(f"the last state cannot be restored: {next(iter(faults.values()), error)}", "", 0, False))
+            return None
+        reason = upkeep.base_reason(timeline.without(faults), order.time_ms, world.options.base_every_s)
+        if self._segment(cover.base).encrypted != (world.recipients.fingerprint if world.recipients else ""):
+            reason = "the keys for encryption have changed"
+        auth = timeline.auth_at(revision)
+        with suppress(DamagedSegment):
+            self._segment(auth or cover.base)
+        self.tell(Checked("", reason, cover.base.time_ms, auth in self._damaged or self._has_lost(timeline)))
+        self._auth = auth
+        return cover
+
+    def _has_lost(self, timeline: Timeline) -> bool:
+        newest = timeline.auth_at(timeline.last_revision)
+        return bool(self._auth and newest and newest[1:3] < self._auth[1:3])
+
+    def _reread(self) -> None:
+        """Forget the segments that were read longest ago, so that damage to them is found."""
+        self._reread_bytes += REREAD_BYTES
+        for entry in list(self._read):
+            if entry.size_bytes > self._reread_bytes or self._reread_bytes < _REQUEST_BYTES:
+                return
+            self._reread_bytes -= max(entry.size_bytes, _REQUEST_BYTES)
+            del self._read[entry]
+        self._reread_bytes = 0
+
+    def _settle(self) -> None:
+        """Store the timeline's descent once in each session, and its origin again if that has expired."""
+        objects = self.world.objects
+        if self._origin is None or read_origin(objects, self._timeline) is None:
+            for line in lines_of(objects, Catalog.of(objects.list())):
+                if line.number == self._timeline and line.timeline.bases:
+                    self._origin = line.settle(self._origin)
 
     def _merge(self, group: list[Entry]) -> None:
-        objects, out = self._shared.objects, io.BytesIO()
-        current = group[0]
-        try:
-            merge((objects.segment((current := each).path, each.size_bytes) for each in group), out.write)
-        except DamagedSegment as error:
-            self._damaged.add(current)
-            self._shared.logger.warning("a segment is damaged, so a new base follows", error=str(error))
-        else:
-            objects.put(group[-1]._replace(first_revision=group[0].first_revision).path, out.getvalue())
+        """Merge each run of segments in *group* that belong together."""
+        runs: list[list[Entry]] = [[]]
+        for entry in group:
+            try:
+                segment = self._segment(entry)
+                last = self._segment(runs[-1][-1]) if runs[-1] else None
+                if last is not None and not (last.encrypted == segment.encrypted and agree(last, segment)):
+                    runs.append([])
+                runs[-1].append(entry)
+            except DamagedSegment:
+                runs.append([])
+        for run in (each for each in runs if len(each) > 1):
+            out = io.BytesIO()
+            try:
+                upkeep.merge(map(self._segment, run), out.write)
+            except DamagedSegment:  # since it was read back: the next round finds it
+                self._read = {entry: each for entry, each in self._read.items() if entry not in run}
+            else:
+                path = run[-1]._replace(first_revision=run[0].first_revision).path
+                self.world.objects.put_segment(path, out.getvalue())
+                self._damaged = {entry: fault for entry, fault in self._damaged.items() if entry.path != path}
 
-    def _make_base(self, reason: str) -> None:
-        shared = self._shared
-        began_s, received = shared.now_s(), shared.recorder.received_revision
-        with shared.temporary_file() as file:
-            with shared.snapshot() as snapshot:
-                time_ms = shared.time_ms()
-                made, auth = write_base(snapshot, file.write, partial(checkpoint, shared.source), time_ms)
-            if made.last_revision < received:
-                raise Unavailable(f"the snapshot is of revision {made.last_revision}, and {received} was seen before")
-            shared.put_from_snapshot(
-                Entry(made.first_revision, made.last_revision, time_ms, shared.timeline, BASE), file
-            )
-        with shared.changed:
-            shared.auth = auth
-            shared.recorder.archived_base(made.last_revision)
-        shared.logger.info(
-            "archived the whole state",
-            reason=reason,
-            revision=made.last_revision,
-            rows=made.row_count,
-            size_bytes=made.size_bytes,
-            took_s=round(shared.now_s() - began_s, 3),
-        )
+    def _delete(self, superseded: dict[Entry, Entry]) -> None:
+        """Delete segments that were superseded a round ago, if their replacements are sound and of the same store."""
+        due, self._replaced = sorted(superseded.keys() & self._replaced), set(superseded)
+        if self._denied_s is not None and self.world.now_s() - self._denied_s < _DENIED_S:
+            return
+        objects = self.world.objects
+        reread = cache(lambda entry: check(objects.segment(entry.path, entry.size_bytes), entry))
+        for entry in due:
+            try:
+                if agree(self._segment(entry), reread(superseded[entry])):
+                    objects.delete([entry.path])
+            except DamagedSegment as error:
+                if entry not in self._damaged:
+                    self._damaged[superseded[entry]] = str(error)
+            except Denied as error:
+                if self._denied_s is None:
+                    self.world.logger.warning("merged segments cannot be deleted, so they stay", error=str(error))
+                self._denied_s = self.world.now_s()
+                return
+
+    def _forget(self, timeline: Timeline, cover: Cover | None, now_ms: int) -> None:
+        """Keep in memory and in listings only what the next round may need."""
+        if cover is None:
+            self._read.clear()
+            return
+        needed = {cover.base, *cover.changes, self._auth}
+        recent = {each for each in timeline.changes if now_ms - each.time_ms < 3 * upkeep.MINUTE_MS}
+        self._read = {entry: each for entry, each in self._read.items() if entry in needed or entry in recent}
+        open_ = [each for each in timeline.changes if now_ms - each.time_ms < 2 * upkeep.HOUR_MS or each in needed]
+        doomed = self._replaced if self._denied_s is None else ()
+        self._first_revision = min((each.first_revision for each in (*open_, *doomed)), default=self._first_revision)

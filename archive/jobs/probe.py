@@ -1,61 +1,62 @@
-"""Poll for events that the watch does not report: a compaction, the loss of the quorum, a corrected clock."""
+"""ProbeActor: polls for what the watch does not report: compactions, the raft log's index, the loss of the quorum."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from contextlib import closing
+from typing import TYPE_CHECKING, Final, final
 
-from actcd.archive.recorder import OtherHistory
-from actcd.archive.source import cluster_and_revision, is_compacted, watch
-from actcd.client.errors import EtcdError, Unavailable
+from actcd.archive.jobs.job import Job
+from actcd.archive.jobs.messages import Compacted, Probed
+from actcd.archive.recognition import Known, check_position
+from actcd.archive.source import revision_unless_compacted, watch
+from actcd.override import override
 from actcd.proto.rpc_pb2 import WatchResponse
 
 if TYPE_CHECKING:
-    from actcd.archive.jobs.shared import Shared
+    from collections.abc import Callable
 
-_CLOCK_BEHIND_MS_MAX: Final = 3_600_000
-"""Recorded times stand still for at most this long. A clock that is set back further begins a new timeline."""
+    from actcd.actors.runtime.actor import Dispatcher
+    from actcd.archive.jobs.job import World
+    from actcd.archive.layout import Position
 
-
-def probe(shared: Shared) -> None:
-    """Poll until the session ends. Raises OtherHistory, and Unavailable if no changes wait in memory.
-
-    The watch of a member that is cut off from the others stays silent, which looks like an idle store. A linearizable
-    read fails there, and ends the session, so that another member can take over.
-    """
-    recorder = shared.recorder
-    compacted = 1
-    while not shared.ending.wait(shared.poll_s):
-        try:
-            if is_compacted(shared.source, compacted):
-                compacted = _record_compaction(shared, compacted)
-            if not recorder.has_room:  # the watch, which reports the store's revision, may have ended
-                _, revision = cluster_and_revision(shared.source)
-                with shared.changed:
-                    recorder.store_revision = max(recorder.store_revision, revision)
-        except EtcdError as error:
-            if shared.ending.is_set():
-                return
-            with shared.changed:
-                if isinstance(error, Unavailable) and recorder.is_flushed:
-                    raise
-            shared.errors.note("probe", error)
-        else:
-            shared.errors.clear("probe")
-        behind_ms = shared.time_ms() - shared.clocks().wall_ms
-        if behind_ms > _CLOCK_BEHIND_MS_MAX:
-            raise OtherHistory(f"the clock is {behind_ms // 1000} s behind the last time in the archive")
+_POLLS_PER_POSITION: Final = 10
 
 
-def _record_compaction(shared: Shared, compacted: int) -> int:
-    """Return the store's compacted revision, which the rejection of a watch from *compacted* contains."""
-    revision = 0
-    with shared.opened(watch(shared.source, compacted)) as stream:
-        for response in map(WatchResponse.FromString, stream):
-            revision = revision or response.header.revision
-            if response.compact_revision:
-                with shared.changed:
-                    shared.recorder.compacted(revision, response.compact_revision)
-                return response.compact_revision
-            if response.canceled or not response.created:  # this member has not compacted yet
-                break
-    return compacted
+@final
+class ProbeActor(Job):
+    """The watch of a member that is cut off stays silent, which looks like an idle store. A read fails there."""
+
+    name = "probe"
+
+    def __init__(
+        self, dispatcher: Dispatcher, world: World, tell: Callable[[object], None], position: Position
+    ) -> None:
+        super().__init__(dispatcher, world, tell)
+        self._position = position
+        self._compacted = 1
+        self._count = 0
+
+    @override
+    def step(self) -> float:
+        source, began_ms = self.world.source, self.world.clocks().monotonic_ms
+        revision = revision_unless_compacted(source, self._compacted)
+        if not revision:
+            self._find_compaction()
+        self._count += 1
+        if revision < self._position.revision or not self._count % _POLLS_PER_POSITION:
+            self._position = check_position(source, Known(0, self._position, {}))
+            revision = self._position.revision
+        self.tell(Probed(revision, began_ms, self._position))
+        return self.world.poll_s
+
+    def _find_compaction(self) -> None:
+        """Get the store's compacted revision, which the rejection of a watch from an earlier one contains."""
+        revision = 0
+        with closing(watch(self.world.source, self._compacted)) as stream:
+            for response in map(WatchResponse.FromString, stream):
+                revision = revision or response.header.revision
+                if response.compact_revision:
+                    self._compacted = response.compact_revision
+                    self.tell(Compacted(revision, response.compact_revision))
+                if response.canceled or not response.created:  # also if this member has not compacted yet
+                    break

@@ -1,89 +1,116 @@
-"""Pass the changes from a watch of all keys to the recorder."""
+"""WatchActor: reads the changes from a watch of all keys."""
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING, final
+
+from actcd.archive import recorder
 from actcd.archive.errors import ArchiveError
-from actcd.archive.jobs.shared import RETRY_S, Shared
-from actcd.archive.puts import read_puts
-from actcd.archive.recorder import OtherHistory
-from actcd.archive.source import cluster_and_revision, watch
-from actcd.client.errors import EtcdError, Unavailable
+from actcd.archive.events import Fragments, read_events, read_puts
+from actcd.archive.jobs.job import Job
+from actcd.archive.jobs.messages import Connected, Disconnect, Paused, Resume, Skipped
+from actcd.archive.recognition import check_digests, check_position
+from actcd.archive.source import watch
+from actcd.client.errors import Unavailable
+from actcd.override import override
 from actcd.proto.rpc_pb2 import WatchResponse
 
+if TYPE_CHECKING:
+    from collections.abc import Iterator
 
-def receive(shared: Shared) -> None:
-    """Watch while the buffer has room, and resume after errors. Raises OtherHistory."""
-    recorder = shared.recorder
-    while True:
-        with shared.changed:
-            shared.changed.wait_for(lambda: shared.ending.is_set() or recorder.has_room)
-            if shared.ending.is_set():
-                return
-        try:
-            _watch(shared)
-        except EtcdError as error:
-            if not shared.ending.is_set():
-                shared.errors.note("watch", error)
-                shared.ending.wait(RETRY_S)
+    from actcd.archive.recognition import Known
+    from actcd.archive.source import Stream
 
 
-def _watch(shared: Shared) -> None:
-    try:
-        with shared.opened(watch(shared.source, shared.recorder.next_revision)) as stream:
-            if all(_take(shared, answer) for answer in stream):
-                raise Unavailable("the watch has ended")
-    finally:
-        with shared.changed:
-            shared.recorder.disconnect(shared.clocks())
+class Uncomparable(ArchiveError):
+    """The store has compacted the last received revisions, so the archive has to go on with a new chain."""
 
 
-def _take(shared: Shared, answer: bytes) -> bool:
-    """Process a response. Return whether the watch continues."""
-    recorder = shared.recorder
-    puts = read_puts(answer, recorder.received_revision)
-    response = WatchResponse() if puts else WatchResponse.FromString(answer)
-    if not _take_status(shared, response):
-        return False
-    with shared.changed:
-        had_changes = recorder.has_changes
-        if puts:
-            recorder.take_puts(puts, shared.clocks())
+@final
+class WatchActor(Job):
+    """Reads one response in each step. Pauses after a share of the buffer, so that WriterActor can end the watch."""
+
+    name = "watch"
+
+    @override
+    def setup(self) -> None:
+        self._known: Known | None = None
+        self._stream: Stream | None = None
+        self._responses: Iterator[bytes] = iter(())
+        self._fragments = Fragments()
+        self._read_bytes = 0
+        self.wake()
+
+    @override
+    def take(self, message: Resume | Disconnect) -> None:
+        if isinstance(message, Resume):
+            self._known, self._read_bytes = message.known, 0
         else:
-            recorder.take(response.events[:], response.header.revision, shared.clocks())  # a list is iterated faster
-        if recorder.has_segment or not had_changes:
-            shared.changed.notify_all()
-        return not recorder.is_full
+            self.teardown()
+        self.wake()
 
+    @override
+    def step(self) -> float | None:
+        known, self._known = self._known, None
+        try:
+            if known is not None:
+                self._open(known)
+            elif self._stream is not None:
+                self._read()
+        except BaseException:
+            self.teardown()
+            raise
+        if self._stream is not None and self._read_bytes < recorder.BUFFER_SIZE_BYTES_MAX // 64:
+            return 0.0
+        self.tell(Paused(self._stream is not None))
+        return None
 
-def _take_status(shared: Shared, response: WatchResponse) -> bool:
-    """Process the creation or the end of the watch. Return whether it continues."""
-    recorder, revision = shared.recorder, response.header.revision
-    if response.compact_revision:
-        shared.logger.warning(
-            "changes were compacted before they could be archived",
-            first_revision=recorder.received_revision + 1,
-            last_revision=response.compact_revision,
-        )
-        with shared.changed:
-            recorder.skip(response.compact_revision)
-        return False
-    if response.canceled:
-        raise Unavailable(f"the watch was ended: {response.cancel_reason}")
-    if response.created:
-        _check_store(shared, response.header.cluster_id, revision)
-        shared.errors.clear("watch")
-        with shared.changed:
-            recorder.connect(revision, shared.clocks())
-    return True
+    @override
+    def has_recovered(self) -> bool:
+        return self._stream is not None
 
+    @override
+    def teardown(self) -> None:
+        stream, self._stream, self._responses, self._fragments = self._stream, None, iter(()), Fragments()
+        if stream is not None:
+            stream.close()
 
-def _check_store(shared: Shared, cluster_id: int, revision: int) -> None:
-    """Raise an error unless the member of a new watch can continue the archive."""
-    if cluster_id != shared.cluster_id:
-        raise ArchiveError(f"the endpoint now belongs to cluster {cluster_id:x}")
-    received = shared.recorder.received_revision
-    if revision < received:
-        _, current = cluster_and_revision(shared.source)
-        if current < received:
-            raise OtherHistory(f"the store is at revision {current}, and was at {received} before")
-        raise Unavailable("the member lags behind the others")
+    def _open(self, known: Known) -> None:
+        """Begin a watch. The store is checked afterwards, because one that is replaced later ends the watch."""
+        source = self.world.source
+        self._stream = watch(source, known.revision + 1)
+        self._responses = iter(self._stream)
+        created = WatchResponse.FromString(self._next())
+        check_position(source, known)
+        if known.digests and not check_digests(source, known):
+            raise Uncomparable(f"the store has compacted revision {known.revision}")
+        if created.header.revision < known.revision and not created.canceled:
+            raise Unavailable("the member lags behind the others")
+        if self._continues(created):
+            self.tell(Connected(created.header.revision))
+
+    def _read(self) -> None:
+        answer = self._next()
+        self._read_bytes += len(answer)
+        received = None if self._fragments.waiting else read_puts(answer)
+        if received is None:
+            response = WatchResponse.FromString(answer)
+            if not self._continues(response):
+                return
+            received = read_events(self._fragments.whole_revisions(response), response.header.revision)
+        self.tell(received)
+
+    def _next(self) -> bytes:
+        answer = next(self._responses, None)
+        if answer is None:
+            raise Unavailable("the watch has ended")
+        return answer
+
+    def _continues(self, response: WatchResponse) -> bool:
+        if response.compact_revision:
+            self.tell(Skipped(response.compact_revision))
+            self.teardown()
+            return False
+        if response.canceled:
+            raise Unavailable(f"the watch was ended: {response.cancel_reason}")
+        return True

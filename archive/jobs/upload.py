@@ -1,94 +1,78 @@
-"""Upload the changes in the recorder as segments, in order."""
+"""UploadActor: compresses segments of changes, and writes them in order."""
 
 from __future__ import annotations
 
 from collections import deque
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, final
 
 from actcd.archive.catalog import CHANGES, Entry
-from actcd.archive.errors import ArchiveError
-from actcd.archive.jobs.shared import RETRY_S, Shared
+from actcd.archive.jobs.job import Job
+from actcd.archive.jobs.messages import Packed, Ready, Upload, Uploaded
 from actcd.archive.source import granted
 from actcd.client.errors import EtcdError
+from actcd.override import override
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
 
+    from actcd.actors.runtime.actor import Dispatcher
+    from actcd.archive.jobs.job import World
     from actcd.archive.layout import Lease
 
-STOP_S: Final = 10.0
-"""Time for the last changes when the recording is stopped."""
 _PACE: Final = 0.7
 """Fraction of the interval after which the next segment begins. The rest is for its upload."""
 _LEASES_S: Final = 5.0
 """Longest delay of a segment by requests for the TTLs of its leases. The remaining TTLs go into the next segment."""
 
 
-def upload(shared: Shared) -> None:
-    """Write segments until the session ends. During an outage they wait in memory, compressed."""
-    recorder, ending = shared.recorder, shared.ending
-    waiting: deque[tuple[Entry, bytes]] = deque()
-    stop_s = float("inf")
-    while True:
-        with shared.changed:
-            shared.changed.wait_for(lambda: ending.is_set() or waiting or recorder.has_changes)
-        began_s = shared.now_s()
-        if ending.is_set():
-            stop_s = min(stop_s, began_s + STOP_S)
-            if shared.fault or began_s > stop_s or not (waiting or recorder.has_changes):
+@final
+class UploadActor(Job):
+    """During an outage of the archive, segments wait here in compressed form."""
+
+    name = CHANGES
+
+    def __init__(self, dispatcher: Dispatcher, world: World, tell: Callable[[object], None], timeline: int) -> None:
+        super().__init__(dispatcher, world, tell)
+        self._timeline = timeline
+        self._unpacked: deque[Upload] = deque()
+        self._packed: deque[tuple[Entry, bytes]] = deque()
+        self._leases: deque[int] = deque()
+        self._due_s = 0.0
+
+    @override
+    def take(self, message: Upload) -> None:
+        self._unpacked.append(message)
+        self._due_s = self.world.now_s() + self.world.options.every_s * _PACE
+        self.wake()
+
+    @override
+    def step(self) -> float | None:
+        if not (self._unpacked or self._packed):
+            self.tell(Ready())
+            return None
+        while self._unpacked:
+            self._pack(self._unpacked.popleft())
+        entry, data = self._packed[0]
+        self.world.objects.put_segment(entry.path, data)
+        self._packed.popleft()
+        self.tell(Uploaded(entry.last_revision))
+        return 0.0 if self._packed else max(self._due_s - self.world.now_s(), 0.0)
+
+    def _pack(self, upload: Upload) -> None:
+        cut = upload.cut
+        self._leases += upload.leases
+        data = cut.encode(self._with_ttls(), self.world.recipients)
+        self._packed.append((Entry(cut.first_revision, cut.last_revision, cut.time_ms, self._timeline, CHANGES), data))
+        self.tell(Packed(cut.last_revision, len(data)))
+
+    def _with_ttls(self) -> Iterator[Lease]:
+        """Yield the waiting leases that still exist, until a request fails or _LEASES_S have passed."""
+        until_s = self.world.now_s() + _LEASES_S
+        while self._leases and self.world.now_s() <= until_s:
+            try:
+                found = granted(self.world.source, self._leases[0])
+            except EtcdError:
                 return
-        # Only full segments are added during an outage, so that catching up takes few requests.
-        if recorder.has_segment or (recorder.has_changes and not waiting):
-            waiting.append(_pack(shared))
-        try:
-            _put(shared, waiting)
-        except ArchiveError as error:
-            shared.errors.note(CHANGES, error)
-            with shared.changed:
-                shared.changed.wait_for(lambda: shared.fault, RETRY_S)
-        else:
-            pause_s = max(began_s + shared.options.every_s * _PACE - shared.now_s(), 0.0)
-            with shared.changed:
-                shared.changed.wait_for(lambda: ending.is_set() or recorder.has_segment, pause_s)
-
-
-def _pack(shared: Shared) -> tuple[Entry, bytes]:
-    """Return the next segment and its content."""
-    with shared.changed:
-        cut = shared.recorder.cut()
-        leases = list(shared.recorder.new_leases)
-    for jump in cut.jumps:
-        shared.logger.warning(
-            "the clock was changed, so recorded times are inexact", by_s=jump.jump_ms / 1000, revision=jump.revision
-        )
-    data = cut.encode(_with_ttls(shared, leases))
-    with shared.changed:
-        shared.recorder.packed(len(data))
-    return Entry(cut.first_revision, cut.last_revision, cut.time_ms, shared.timeline, CHANGES), data
-
-
-def _with_ttls(shared: Shared, leases: list[int]) -> Iterator[Lease]:
-    """Yield the *leases* that still exist, until a request fails or _LEASES_S have passed."""
-    until_s = shared.now_s() + _LEASES_S
-    for lease in leases:
-        try:
-            found = granted(shared.source, lease)
-        except EtcdError:
-            return
-        with shared.changed:
-            del shared.recorder.new_leases[lease]
-        if found is not None:
-            yield found
-        if shared.now_s() > until_s:
-            return
-
-
-def _put(shared: Shared, waiting: deque[tuple[Entry, bytes]]) -> None:
-    while waiting:
-        entry, data = waiting[0]
-        shared.objects.put(entry.path, data)
-        waiting.popleft()
-        with shared.changed:
-            shared.recorder.archived()
-            shared.changed.notify_all()
-    shared.errors.clear(CHANGES)
+            self._leases.popleft()
+            if found is not None:
+                yield found

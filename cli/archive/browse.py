@@ -5,17 +5,20 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from actcd.archive.moments import milliseconds, show_moment
-from actcd.archive.reading import missing
+from actcd.archive.points import missing
 from actcd.cli.archive.common import (
     AT,
+    IDENTITY,
     REVISION,
     TIMELINE,
     URL,
     described,
+    filled_option,
     moment,
     opened,
     place,
     reported,
+    time_in,
     warn,
 )
 from actcd.cli.archive.showing import (
@@ -35,6 +38,9 @@ from actcd.proto.kv_pb2 import KeyValue
 from actcd.proto.rpc_pb2 import RangeResponse, ResponseHeader
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from actcd.archive.lineage import Line
     from actcd.archive.reading import Moment
     from actcd.cli.tools.commands import Given
     from actcd.client.items import Item
@@ -46,8 +52,8 @@ _TABLE_OR_JSON = write_out("table", "json")
 _PREFIX = switch("prefix", "All keys that begin with KEY")
 _VALUES_ONLY = switch("print-value-only", "Print only values (with --write-out=simple)")
 _BELOW = text_option("prefix", "Only keys that begin with this text", "", "KEY")
-_FROM = text_option("from", "The earlier moment: a time or a revision", "", "MOMENT", is_needed=True)
-_TO = text_option("to", "The later moment; by default, the last one in the archive", "", "MOMENT")
+_FROM = filled_option("from", "The earlier moment: a time or a revision", "MOMENT", is_needed=True)
+_TO = filled_option("to", "The later moment; by default, the last one in the archive", "MOMENT")
 
 
 def _list(given: Given) -> None:
@@ -55,6 +61,9 @@ def _list(given: Given) -> None:
     with reported():
         archive = opened(url, given)
         spans = archive.spans()
+        notes = [
+            note for line in archive.listing.lines for note in _notes(line, is_last=line is archive.listing.lines[-1])
+        ]
     if given[_TABLE_OR_JSON] == "json":
         put_json([span._asdict() for span in spans])
         return
@@ -68,11 +77,24 @@ def _list(given: Given) -> None:
         for span in spans
     ]
     put_line(table(_HEAD, rows))
-    for timeline in archive.timelines:
-        for first, last in timeline.gaps:
-            put_line(f"timeline {timeline.number}: revisions {first} to {last} cannot be restored")
-        for fault in missing(timeline):
-            put_line(f"timeline {timeline.number}: {fault}")
+    for note in notes:
+        put_line(note)
+
+
+def _notes(line: Line, *, is_last: bool) -> Iterator[str]:
+    name = f"timeline {line.number}"
+    if line.timeline.bases:
+        previous = line.previous
+        shared = line.shared_revision(previous) if previous else 0
+        descent = f"; it shares revision {shared} with timeline {previous.number}" if previous and shared else ""
+        began, complete = show_moment(line.began_ms), show_moment(line.complete_ms)
+        yield f"{name} began at {began}, and is complete until {complete}{descent}"
+    for first, last in line.timeline.gaps:
+        yield f"{name}: revisions {first} to {last} cannot be restored"
+    for fault in missing(line.timeline):
+        yield f"{name}: {fault}"
+    if is_last and (doubt := line.doubt()):
+        yield f"{doubt}: restores need --timeline"
 
 
 def _get(given: Given) -> None:
@@ -120,6 +142,8 @@ def _diff(given: Given) -> None:
     with reported():
         archive = opened(url, given)
         first, last = (archive.point(_moment(given[option])) for option in (_FROM, _TO))
+        warn(first)
+        warn(last)
         found = archive.diff(first, last, given[_BELOW])
     if given[_TEXT_OR_JSON] == "json":
         put_json([{"before": item_fields(each.before), "after": item_fields(each.after)} for each in found])
@@ -131,13 +155,13 @@ def _diff(given: Given) -> None:
 
 def _moment(text: str) -> Moment | None:
     """Return a revision if *text* is a number, and otherwise a time."""
-    return int(text) if text.isascii() and text.isdigit() else text or None
+    return int(text) if text.isascii() and text.isdigit() else time_in(text) if text else None
 
 
 LIST = Command(
     "list",
     "Show which revisions and times an archive contains.\n\nEach line is a range without gaps. A new timeline begins "
-    "when the cluster is restored to an earlier state.",
+    "when the cluster is restored, or starts empty.",
     _list,
     (URL,),
     (TIMELINE, _TABLE_OR_JSON),
@@ -148,7 +172,7 @@ GET = Command(
     "Print a key and its value as of any archived moment.\n\nThe output is that of 'actcd get'.",
     _get,
     (URL, _KEY),
-    (AT, REVISION, _PREFIX, _VALUES_ONLY, TIMELINE, WRITE_OUT, HEX),
+    (AT, REVISION, _PREFIX, _VALUES_ONLY, TIMELINE, IDENTITY, WRITE_OUT, HEX),
     examples=(
         'actcd archive get s3://backup/etcd /config/color --at "10 minutes ago"',
         "actcd archive get s3://backup/etcd /config/ --prefix --revision 1234",
@@ -159,7 +183,7 @@ HISTORY = Command(
     "Print all changes of a key, also those that the cluster has compacted.",
     _history,
     (URL, _KEY),
-    (TIMELINE, _TEXT_OR_JSON),
+    (TIMELINE, IDENTITY, _TEXT_OR_JSON),
     examples=("actcd archive history s3://backup/etcd /config/color",),
 )
 DIFF = Command(
@@ -167,6 +191,6 @@ DIFF = Command(
     "Print the keys that differ between two moments: + for new keys, - for deleted ones, ~ for changed ones.",
     _diff,
     (URL,),
-    (_FROM, _TO, _BELOW, TIMELINE, _TEXT_OR_JSON),
+    (_FROM, _TO, _BELOW, TIMELINE, IDENTITY, _TEXT_OR_JSON),
     examples=('actcd archive diff s3://backup/etcd --prefix /config/ --from "2026-12-23 10:15" --to "1 hour ago"',),
 )

@@ -6,30 +6,61 @@ import os
 import signal
 import sys
 from contextlib import contextmanager
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final
 
+from actcd.archive.encryption import IDENTITY_VARIABLE
 from actcd.archive.errors import ArchiveError
-from actcd.archive.moments import show_moment
-from actcd.archive.reading import Archive
+from actcd.archive.moments import read_moment, show_moment
+from actcd.archive.objects import open_objects
+from actcd.archive.reading import Archive, date_of
+from actcd.archive.retention import Policy
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, EXIT_INTERRUPTED, CommandError
-from actcd.cli.tools.commands import Word, number_option, switch, text_option
+from actcd.cli.tools.commands import Option, Word, number_option, switch
+from actcd.config.errors import BadValue
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from actcd.archive.reading import Point
+    from actcd.archive.objects import Objects
+    from actcd.archive.points import Point
     from actcd.cli.tools.commands import Given
 
 VARIABLE: Final = "ACTCD_ARCHIVE"
+_ENDING_SIGNALS: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+
+
+def filled_option(name: str, meaning: str, placeholder: str, *, is_needed: bool = False) -> Option[str]:
+    """Return an option with a text that must not be empty, as that of a shell variable that is not set would be."""
+
+    def read(text: str) -> str:
+        if not text:
+            raise BadValue("it is empty")
+        return text
+
+    return Option(name, read, "", meaning, placeholder, is_needed=is_needed)
+
+
 URL: Final = Word(
     "URL", f"The archive: a folder, s3://BUCKET/PREFIX, gs:// or az://; by default ${VARIABLE}", optional=True
 )
-AT = text_option("at", 'A time: "2026-12-23 10:15" (local), an ISO 8601 time, or "10 minutes ago"', "", "TIME")
+AT = filled_option("at", 'A time such as "2026-12-23 10:15" (local), "yesterday 9:30" or "1h30m ago"', "TIME")
+BEFORE_DELETE = filled_option("before-delete", "The state just before this key was last deleted", "KEY")
 REVISION = number_option("revision", "A revision; the latest if neither this nor --at is given")
 TIMELINE = number_option(
     "timeline", "Look only in this part of the archive, as listed by 'actcd archive list'; by default, in the newest"
 )
-
+IDENTITY = filled_option(
+    "identity", f"The file with the secret key of an encrypted archive; by default ${IDENTITY_VARIABLE}", "FILE"
+)
+_KEPT = Policy()
+KEEP_FLAGS: Final = (
+    number_option("keep-days", "Days for which every change is kept; 0: for ever", int(_KEPT.detail)),
+    number_option("keep-hourly-days", "Days for which a state of each hour is kept", int(_KEPT.hourly)),
+    number_option("keep-daily-days", "Days for which a state of each day is kept", int(_KEPT.daily)),
+    number_option("keep-weekly-days", "Days for which a state of each week is kept; 0: for ever"),
+)
+"""In the order of Policy."""
 YES = switch("yes", "Do it. Without this flag, the command only shows what it would do")
 
 
@@ -45,25 +76,64 @@ def place(given: Given, others: int = 0) -> tuple[str, tuple[str, ...]]:
     return url, words
 
 
-def moment(given: Given) -> str | int | None:
-    """Return the moment in --at or --revision; None for the latest."""
+def moment(given: Given) -> datetime | int | None:
+    """Return the moment in --at or --revision; None for the latest. Raises BadMoment."""
     if given[AT] and given[REVISION]:
         raise CommandError("--at and --revision exclude each other", EXIT_BAD_ARGUMENTS)
-    return given[AT] or given[REVISION] or None
+    return time_in(given[AT]) if given[AT] else given[REVISION] or None
+
+
+def time_in(text: str) -> datetime:
+    """Return the time in *text*, and print how it was read. Raises BadMoment."""
+    time_ms = read_moment(text, datetime.now(UTC))
+    sys.stderr.write(f'note: "{" ".join(text.split())}" is {show_moment(time_ms)}\n')
+    return date_of(time_ms)
+
+
+def chosen_point(archive: Archive, given: Given) -> Point:
+    """Return the state that --at, --revision or --before-delete select, and print notes about it."""
+    key = given[BEFORE_DELETE]
+    if key and (given[AT] or given[REVISION]):
+        raise CommandError("--before-delete excludes --at and --revision", EXIT_BAD_ARGUMENTS)
+    if key:
+        deleted = next((change.revision for change in archive.history_before(key) if change.is_delete), 0)
+        if not deleted:
+            raise CommandError(f"the archive contains no deletion of {key!r}")
+        point = archive.point(deleted - 1)
+    else:
+        point = archive.point(moment(given))
+    warn(point)
+    return point
+
+
+def objects_at(url: str) -> Objects:
+    """Open the place of an archive, and warn if that is unsafe. Raises ArchiveError."""
+    objects = open_objects(url)
+    if objects.open_endpoint:
+        sys.stderr.write(
+            f"warning: {objects.open_endpoint} is reached without TLS: others can read and change the data\n"
+        )
+    return objects
 
 
 def opened(url: str, given: Given) -> Archive:
     """Open the archive. Raises ArchiveError."""
-    return Archive(url, timeline=given[TIMELINE])
+    return Archive(objects_at(url), timeline=given[TIMELINE], identity=given[IDENTITY])
 
 
 def described(point: Point) -> str:
     """Return a state as messages name it."""
-    return f"revision {point.revision}{f' of {show_moment(point.time_ms)}' if point.time_ms else ''}"
+    made = f" of {show_moment(point.time_ms)}" if point.time_ms else ""
+    return f"revision {point.revision}{made} in timeline {point.timeline}"
 
 
 def warn(point: Point) -> None:
     """Print a note if it is not certain that a time belongs to this revision."""
+    if point.complete_ms:
+        sys.stderr.write(
+            f"note: timeline {point.timeline} is known to be complete only until {show_moment(point.complete_ms)}. "
+            "This is its last state: the cluster may have had later changes\n"
+        )
     if point.clock_jump_ms:
         sys.stderr.write(
             f"note: the writer's clock jumped by {point.clock_jump_ms / 1000:+.0f} s after revision {point.revision}, "
@@ -80,9 +150,10 @@ def warn(point: Point) -> None:
 def reported(*kinds: type[Exception]) -> Iterator[None]:
     """Turn errors of the archive, of files and of *kinds* into those that the client prints.
 
-    Interruptions raise KeyboardInterrupt inside, so that temporary files are removed.
+    Signals that end the process raise KeyboardInterrupt inside, so that temporary files are removed.
     """
-    before = signal.signal(signal.SIGINT, signal.default_int_handler)
+    caught = [each for each in _ENDING_SIGNALS if each == signal.SIGINT or signal.getsignal(each) != signal.SIG_IGN]
+    before = {each: signal.signal(each, signal.default_int_handler) for each in caught}
     try:
         yield
     except kinds as error:
@@ -94,4 +165,5 @@ def reported(*kinds: type[Exception]) -> Iterator[None]:
     except KeyboardInterrupt:
         raise CommandError("interrupted", EXIT_INTERRUPTED) from None
     finally:
-        signal.signal(signal.SIGINT, before)
+        for number, handler in before.items():
+            signal.signal(number, handler)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from prometheus_client import start_http_server
-from prometheus_client.core import CollectorRegistry, GaugeMetricFamily
+from prometheus_client.core import CollectorRegistry, CounterMetricFamily, GaugeMetricFamily
 from prometheus_client.registry import Collector
 
 from actcd.cli.client.errors import CommandError
@@ -23,9 +23,10 @@ class _RecordingCollector(Collector):
         self._recording = recording
 
     @override
-    def collect(self) -> Iterator[GaugeMetricFamily]:
+    def collect(self) -> Iterator[CounterMetricFamily | GaugeMetricFamily]:
         for name, value in self._recording.status().metrics():
-            family = GaugeMetricFamily(name, FAMILIES[name].text, labels=FAMILIES[name].labels)
+            make = CounterMetricFamily if FAMILIES[name].kind == "counter" else GaugeMetricFamily
+            family = make(name, FAMILIES[name].text, labels=FAMILIES[name].labels)
             family.add_metric([self._recording.url], value)
             yield family
 

@@ -13,19 +13,21 @@ from actcd.archive.restoring import prepare, write_snapshot
 from actcd.archive.state import UNKNOWN_TTL_S
 from actcd.cli.archive.common import (
     AT,
+    BEFORE_DELETE,
+    IDENTITY,
     REVISION,
     TIMELINE,
     URL,
+    chosen_point,
     described,
-    moment,
+    filled_option,
     opened,
     place,
     reported,
-    warn,
 )
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
 from actcd.cli.data.restore import RestoreError, check, restore
-from actcd.cli.tools.commands import Command, text_option
+from actcd.cli.tools.commands import Command, switch
 from actcd.cli.tools.output import Progress, human_size, put_line
 from actcd.cli.tools.restoring import (
     BUMP_FLAGS,
@@ -37,17 +39,17 @@ from actcd.cli.tools.restoring import (
 )
 from actcd.storage.bbolt.pages import BoltError
 from actcd.storage.schema import StorageError
+from actcd.wal.datasync import sync_path
 from actcd.wal.errors import WalError
 from actcd.wal.filesystem import PosixFileSystem
 
 if TYPE_CHECKING:
-    from actcd.archive.reading import Archive, Point
     from actcd.archive.restoring import Plan
     from actcd.cli.tools.commands import Given
 
-_BEFORE_DELETE = text_option("before-delete", "The state just before this key was last deleted", "", "KEY")
-_SNAPSHOT_FILE = text_option(
-    "snapshot-file", "Create a snapshot instead of a data directory, for 'etcdutl snapshot restore'", "", "FILE"
+_OLD_USERS = switch("accept-old-users", "Restore the keys even if the archive has only earlier users and roles")
+_SNAPSHOT_FILE = filled_option(
+    "snapshot-file", "Create a snapshot instead of a data directory, for 'etcdutl snapshot restore'", "FILE"
 )
 
 
@@ -70,7 +72,9 @@ def _to_file(given: Given, url: str, path: Path, progress: Progress) -> None:
     with tempfile.TemporaryDirectory(prefix=f".{path.name}-", dir=path.parent) as folder:
         plan = _prepared(given, url, Path(folder), path, progress)
         size_bytes = _write(plan, Path(folder) / "snapshot", progress)
-        path.hardlink_to(Path(folder) / "snapshot")  # unlike a rename, this never replaces a file
+        path.touch(0o600, exist_ok=False)  # so that the rename replaces no other file
+        (Path(folder) / "snapshot").replace(path)
+        sync_path(path.parent)
     put_line(f"saved {described(plan.point)} as {path}: {human_size(size_bytes)}")
 
 
@@ -93,9 +97,10 @@ def _to_directory(given: Given, url: str, progress: Progress) -> None:
 def _prepared(given: Given, url: str, folder: Path, target: Path, progress: Progress) -> Plan:
     """Find and read the state, and print what will be restored."""
     archive = opened(url, given)
-    point = _before_delete(archive, given) if given[_BEFORE_DELETE] else archive.point(moment(given))
-    warn(point)
-    plan = prepare(archive, point, folder, progress)
+    point = chosen_point(archive, given)
+    if len(archive.listing.lines) > 1:
+        sys.stderr.writelines(f"note: {line}\n" for line in archive.listing.lines)
+    plan = prepare(archive, point, folder, progress, accepts_old_users=given[_OLD_USERS])
     for warning in plan.warnings:
         sys.stderr.write(f"warning: {warning}\n")
     size = plan.size
@@ -114,16 +119,6 @@ def _write(plan: Plan, path: Path, progress: Progress) -> int:
     return size_bytes
 
 
-def _before_delete(archive: Archive, given: Given) -> Point:
-    if moment(given) is not None:
-        raise CommandError("--before-delete excludes --at and --revision", EXIT_BAD_ARGUMENTS)
-    key = given[_BEFORE_DELETE]
-    deleted = next((change.revision for change in archive.history_before(key) if change.is_delete), 0)
-    if not deleted:
-        raise RestoreError(f"the archive contains no deletion of {key!r}")
-    return archive.point(deleted - 1)
-
-
 RESTORE = Command(
     "restore",
     "Create the data directory of a new cluster with the state at any archived moment.\n\nBy default this is the "
@@ -132,7 +127,7 @@ RESTORE = Command(
     "changed.",
     _restore,
     (URL,),
-    (AT, REVISION, _BEFORE_DELETE, TIMELINE, _SNAPSHOT_FILE, *MEMBER_FLAGS, *BUMP_FLAGS),
+    (AT, REVISION, BEFORE_DELETE, TIMELINE, IDENTITY, _OLD_USERS, _SNAPSHOT_FILE, *MEMBER_FLAGS, *BUMP_FLAGS),
     examples=(
         "actcd archive restore s3://backup/etcd --data-dir new.etcd",
         'actcd archive restore s3://backup/etcd --data-dir new.etcd --at "2026-12-23 10:15"',

@@ -6,7 +6,20 @@ from typing import TYPE_CHECKING
 
 from actcd.archive.identity import read_identity
 from actcd.archive.undelete import batches, plan, transaction
-from actcd.cli.archive.common import AT, REVISION, TIMELINE, URL, YES, described, moment, opened, place, reported, warn
+from actcd.cli.archive.common import (
+    AT,
+    BEFORE_DELETE,
+    IDENTITY,
+    REVISION,
+    TIMELINE,
+    URL,
+    YES,
+    chosen_point,
+    described,
+    opened,
+    place,
+    reported,
+)
 from actcd.cli.archive.showing import key_text, value_text
 from actcd.cli.client.connection import LEASE_LEASES, RANGE, TXN
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
@@ -34,16 +47,15 @@ _DETACH = switch("without-lease", "Also write keys whose lease has ended, as per
 
 def _restore_keys(given: Given) -> None:
     url, _ = place(given)
-    at = moment(given)
-    if at is None:
+    if not (given[AT] or given[REVISION] or given[BEFORE_DELETE]):
         raise CommandError(
-            "--at or --revision is needed: the last archived state has the mistake, too", EXIT_BAD_ARGUMENTS
+            "--before-delete, --at or --revision is needed: the last archived state has the mistake, too",
+            EXIT_BAD_ARGUMENTS,
         )
     with reported(), client_of(given) as client:
         archive = opened(url, given)
         leases = _leases(client, archive, allows_other=given[_OTHER_CLUSTER])
-        point = archive.point(at)
-        warn(point)
+        point = chosen_point(archive, given)
         archived = archive.range(given[_PREFIX], point)
         if given[_DETACH]:
             archived = [item if item.lease in leases else item._replace(lease=0) for item in archived]
@@ -64,8 +76,7 @@ def _restore_keys(given: Given) -> None:
 def _leases(client: CommandClient, archive: Archive, *, allows_other: bool) -> set[int]:
     """Return the ids of all present leases, and 0. Raises CommandError if the archive is that of another cluster."""
     answer = client.call(LEASE_LEASES, LeaseLeasesRequest())
-    source = read_identity(archive.objects).cluster_id
-    if source != f"{answer.header.cluster_id:x}" and not allows_other:
+    if not allows_other and (source := read_identity(archive.objects).cluster_id) != f"{answer.header.cluster_id:x}":
         raise CommandError(
             f"{archive.objects.url} is the archive of cluster {source}, and this is cluster "
             f"{answer.header.cluster_id:x}. If that is intended, as after a restore, add --other-cluster"
@@ -118,10 +129,11 @@ RESTORE_KEYS = Command(
     "runs.",
     _restore_keys,
     (URL,),
-    (_PREFIX, AT, REVISION, _OVERWRITE, _DETACH, _OTHER_CLUSTER, YES, TIMELINE),
+    (_PREFIX, AT, REVISION, BEFORE_DELETE, _OVERWRITE, _DETACH, _OTHER_CLUSTER, YES, TIMELINE, IDENTITY),
     examples=(
         'actcd archive restore-keys s3://backup/etcd --prefix /registry/configmaps/ --at "10 minutes ago"',
         "actcd archive restore-keys s3://backup/etcd --prefix /config/ --revision 1234 --overwrite --yes",
+        "actcd archive restore-keys s3://backup/etcd --prefix /config/ --before-delete /config/color",
     ),
     shared=GLOBAL,
 )

@@ -1,21 +1,23 @@
-"""`actcd archive run`: records a cluster into an archive, beside any etcd."""
+"""`actcd archive run` and `base`: record a cluster into an archive, beside any etcd."""
 
 from __future__ import annotations
 
 import signal
 import socket
-import threading
+from contextlib import closing
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from actcd.archive.errors import ArchiveError
 from actcd.archive.objects import open_objects
+from actcd.archive.on_demand import add_base
 from actcd.archive.options import BASE_EVERY_S, EVERY_S, Options
-from actcd.archive.recording import Recording
+from actcd.archive.recording import Recording, read_clocks
+from actcd.archive.retention import Policy
 from actcd.archive.source import ClientSource
-from actcd.cli.archive.common import place
+from actcd.cli.archive.common import KEEP_FLAGS, filled_option, objects_at, place, reported
 from actcd.cli.client.connection import client_settings
-from actcd.cli.client.errors import CommandError
+from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
 from actcd.cli.client.options import (
     CACERT,
     CERT,
@@ -29,7 +31,9 @@ from actcd.cli.client.options import (
     USER,
     settings_of,
 )
-from actcd.cli.tools.commands import Command, Word, duration_option, text_option
+from actcd.cli.tools.commands import Command, Word, duration_option, switch, text_option
+from actcd.cli.tools.output import human_size, put_line
+from actcd.client.errors import EtcdError
 from actcd.config.schema import Logging
 from actcd.daemon.logging.logger import make_logger
 
@@ -48,16 +52,35 @@ NAME = text_option(
 )
 WORK_DIR = text_option("work-dir", "Folder for temporary files of the size of the store", "", "DIR")
 METRICS = text_option("metrics", "Serve metrics for Prometheus at http://HOST:PORT/metrics", "", "HOST:PORT")
+ENCRYPT_TO = filled_option("encrypt-to", "Public keys of age, or files with them, separated by commas", "KEY")
+PRUNE = switch("prune", "Remove old segments each hour, as 'actcd archive prune' does with the same --keep flags")
+_URL = Word("URL", "The archive: a folder, s3://BUCKET/PREFIX, gs:// or az://", optional=True)
+_CONNECTION = (ENDPOINTS, USER, PASSWORD, CACERT, CERT, KEY, INSECURE, SKIP_VERIFY, DIAL_TIMEOUT, COMMAND_TIMEOUT)
 
 
-def _run(given: Given) -> None:
-    url = given[TO] or place(given)[0]
+def _options(given: Given) -> Options:
     if given[EVERY] <= 0 or given[BASE_EVERY] <= 0:
         raise CommandError("--every and --base-every must be longer than 0")
     if given[WORK_DIR] and not Path(given[WORK_DIR]).is_dir():
         raise CommandError(f"--work-dir {given[WORK_DIR]} is not a folder")
+    policy = Policy(*(given[each] for each in KEEP_FLAGS))
+    if policy != Policy() and not given[PRUNE]:
+        raise CommandError("the --keep flags need --prune", EXIT_BAD_ARGUMENTS)
+    keys = tuple(given[ENCRYPT_TO].split(",")) if given[ENCRYPT_TO] else ()
+    name = given[NAME] or socket.gethostname()
+    return Options(name, given[EVERY], given[BASE_EVERY], given[WORK_DIR], keys, policy if given[PRUNE] else None)
+
+
+def _base(given: Given) -> None:
+    url, options = given[TO] or place(given)[0], _options(given)
+    with reported(EtcdError), closing(ClientSource(client_settings(settings_of(given)))) as source:
+        entry = add_base(source, objects_at(url), options, lambda: read_clocks().wall_ms)
+    put_line(f"archived revision {entry.last_revision} in timeline {entry.timeline}: {human_size(entry.size_bytes)}")
+
+
+def _run(given: Given) -> None:
+    url, options = given[TO] or place(given)[0], _options(given)
     settings = client_settings(settings_of(given))
-    options = Options(given[NAME] or socket.gethostname(), given[EVERY], given[BASE_EVERY], given[WORK_DIR])
     try:
         recording = Recording(ClientSource(settings), open_objects(url), options, make_logger(Logging()))
         if given[METRICS]:
@@ -66,7 +89,7 @@ def _run(given: Given) -> None:
             serve_metrics(given[METRICS], recording)
 
         def stop(_number: int, _frame: FrameType | None) -> None:
-            threading.Thread(target=recording.stop).start()  # the interrupted code may hold its locks
+            recording.stop()
 
         for number in (signal.SIGINT, signal.SIGTERM):
             signal.signal(number, stop)
@@ -80,27 +103,19 @@ RUN: Final = Command(
     "Record every change of a cluster, until it is interrupted.\n\nIt needs the rights of a client, and of root if "
     "authentication is on. Credentials of buckets are taken from the environment, such as AWS_ACCESS_KEY_ID.",
     _run,
-    (Word("URL", "The archive: a folder, s3://BUCKET/PREFIX, gs:// or az://", optional=True),),
-    (
-        TO,
-        EVERY,
-        BASE_EVERY,
-        NAME,
-        WORK_DIR,
-        METRICS,
-        ENDPOINTS,
-        USER,
-        PASSWORD,
-        CACERT,
-        CERT,
-        KEY,
-        INSECURE,
-        SKIP_VERIFY,
-        DIAL_TIMEOUT,
-        COMMAND_TIMEOUT,
-    ),
+    (_URL,),
+    (TO, EVERY, BASE_EVERY, NAME, WORK_DIR, METRICS, ENCRYPT_TO, PRUNE, *KEEP_FLAGS, *_CONNECTION),
     examples=(
         "actcd archive run --endpoints 10.0.0.1:2379,10.0.0.2:2379 --to s3://backups/etcd",
         "actcd archive run /backup/etcd",
     ),
+)
+ADD_BASE: Final = Command(
+    "base",
+    "Add a copy of the whole store to its archive now, for example before an upgrade.\n\nIt needs the same rights as "
+    "'actcd archive run', and works beside the writer.",
+    _base,
+    (_URL,),
+    (TO, WORK_DIR, ENCRYPT_TO, *_CONNECTION),
+    examples=("actcd archive base s3://backups/etcd --endpoints 10.0.0.1:2379",),
 )

@@ -37,7 +37,7 @@ def value_text(value: bytes) -> str:
 
 def change_line(change: Change) -> str:
     """Return one line of a key's history."""
-    time = show_moment(milliseconds(change.time)) if change.time else "before the archive began"
+    time = show_moment(milliseconds(change.time)) if change.time else "at an unknown time"
     what = "DELETE" if change.is_delete else f"PUT version {change.version}: {value_text(change.value)}"
     return f"{change.revision}  {time}  {what}"
 

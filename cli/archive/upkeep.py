@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import tempfile
 import time
 from dataclasses import replace
@@ -10,48 +11,48 @@ from typing import TYPE_CHECKING
 
 from actcd.archive.catalog import BASE
 from actcd.archive.copies import Copies
+from actcd.archive.errors import ArchiveError, MissingKey, ObjectsError
 from actcd.archive.moments import show_moment
-from actcd.archive.retention import DAY_MS, Policy, expendable
-from actcd.archive.state import State
+from actcd.archive.pruning import plan_pruning, prune
+from actcd.archive.restoring import prepare
+from actcd.archive.retention import DAY_MS, Policy
 from actcd.archive.verify import verify
-from actcd.cli.archive.common import TIMELINE, URL, YES, described, opened, place, reported
+from actcd.cli.archive.common import IDENTITY, KEEP_FLAGS, TIMELINE, URL, YES, described, opened, place, reported
 from actcd.cli.client.connection import Method
 from actcd.cli.client.errors import CallError, CommandError
 from actcd.cli.client.options import ENDPOINTS, GLOBAL, client_of
-from actcd.cli.tools.commands import Command, number_option
+from actcd.cli.tools.commands import Command
 from actcd.cli.tools.output import Progress, human_size, put_line
 from actcd.core.mvcc.compaction import NEVER
 from actcd.proto.rpc_pb2 import HashKVRequest, HashKVResponse
 
 if TYPE_CHECKING:
-    from actcd.archive.reading import Archive
+    from actcd.archive.restoring import Plan
     from actcd.cli.tools.commands import Given
 
 _HASH_KV = Method("/etcdserverpb.Maintenance/HashKV", HashKVResponse, reads=True)
-_DEFAULT = Policy()
-_DETAIL = number_option("keep-days", "Days for which every change is kept; 0: for ever", int(_DEFAULT.detail))
-_HOURLY = number_option("keep-hourly-days", "Days for which a state of each hour is kept", int(_DEFAULT.hourly))
-_DAILY = number_option("keep-daily-days", "Days for which a state of each day is kept", int(_DEFAULT.daily))
-_WEEKLY = number_option("keep-weekly-days", "Days for which a state of each week is kept; 0: for ever")
 _LIVE = replace(ENDPOINTS, default="", meaning="Also compare the last archived state with this running cluster")
 
 
 def _prune(given: Given) -> None:
     url, _ = place(given)
-    policy = Policy(given[_DETAIL], given[_HOURLY], given[_DAILY], given[_WEEKLY])
+    policy = Policy(*(given[each] for each in KEEP_FLAGS))
     now_ms = int(time.time() * 1000)
     with reported():
         archive = opened(url, given)
-        old = expendable(archive.timelines, now_ms, policy)
+        plan = plan_pruning(archive.objects, archive.listing.lines, now_ms, policy)
+        sys.stderr.writelines(f"warning: {fault}; the segments before it are kept\n" for fault in plan.faults)
+        old = plan.entries
         if not old:
             put_line("there is nothing to remove")
             return
         bases = [entry for entry in old if entry.kind == BASE]
         changes = [entry for entry in old if entry.kind != BASE]
         if changes:
+            since = show_moment(now_ms - int(policy.detail * DAY_MS))
             put_line(
                 f"{len(changes)} segments of changes, {human_size(sum(each.size_bytes for each in changes))}: moments "
-                f"before {show_moment(now_ms - given[_DETAIL] * DAY_MS)} can then be restored only where a base remains"
+                f"before {since} can then be restored only where a base remains"
             )
         for base in sorted(bases):
             put_line(
@@ -59,7 +60,7 @@ def _prune(given: Given) -> None:
                 f"{human_size(base.size_bytes)}"
             )
         if given[YES]:
-            archive.objects.delete(entry.path for entry in old)
+            prune(archive.objects, archive.listing.lines, plan)
         what = f"{len(old)} segments, {human_size(sum(each.size_bytes for each in old))}"
         put_line(f"removed {what}" if given[YES] else f"nothing was removed: add --yes to remove {what}")
 
@@ -71,27 +72,32 @@ def _verify(given: Given) -> None:
         archive = opened(url, given)
         copies = Copies(archive.objects, Path(folder))
         for timeline in archive.timelines:
-            for fault in verify(timeline, copies, progress):
+            for fault in verify(archive.listing, timeline.number, copies, progress):
                 faults.append(fault)
                 put_line(fault)
+        try:
+            plan = prepare(archive, archive.point(), Path(folder), progress)
+        except (MissingKey, ObjectsError):
+            raise
+        except ArchiveError as error:
+            faults.append(str(error))
+            put_line(f"the last state cannot be restored: {error}")
         if given[_LIVE] and not faults:
-            put_line(_compared(archive, copies, given))
+            put_line(_compared(plan, given))
     if faults:
         raise CommandError(f"{url} has {len(faults)} faults")
     put_line(f"{url}: all segments are complete, and have the hashes of the source")
 
 
-def _compared(archive: Archive, copies: Copies, given: Given) -> str:
+def _compared(plan: Plan, given: Given) -> str:
     """Compare the last state with the running cluster. Raises CommandError if they differ."""
-    point = archive.point()
+    point = plan.point
     try:
         with client_of(given) as client:
             live = client.call(_HASH_KV, HashKVRequest(revision=point.revision))
     except CallError as error:
         raise CommandError(f"the cluster cannot be compared at {described(point)}: {error}") from error
-    cover = archive.timeline(point.timeline).cover(point.revision)
-    parts = [copies.segment(entry) for entry in (cover.base, *cover.changes)]
-    computed = State(point.revision, parts[0], parts[1:]).hash(live.compact_revision or NEVER)
+    computed = plan.state.hash(live.compact_revision or NEVER)
     if computed.hash != live.hash:
         raise CommandError(
             f"the cluster differs from the archive at {described(point)}: its hash is {live.hash}, and that of the "
@@ -106,16 +112,17 @@ PRUNE = Command(
     "hour, day and week. Without --yes, it only explains what it would remove.",
     _prune,
     (URL,),
-    (_DETAIL, _HOURLY, _DAILY, _WEEKLY, YES, TIMELINE),
+    (*KEEP_FLAGS, YES, TIMELINE),
     examples=("actcd archive prune s3://backup/etcd --keep-days 14", "actcd archive prune s3://backup/etcd --yes"),
 )
 VERIFY = Command(
     "verify",
-    "Read a whole archive, and name damaged and missing segments.\n\nThe states are compared with the hashes that the "
-    "source had, and on request the last one with the running cluster.",
+    "Read a whole archive, and name damaged and missing segments.\n\nIt fails unless 'actcd archive restore' "
+    "with the same --timeline would succeed. The states are compared with the hashes that the source had, and on "
+    "request the last one with the running cluster.",
     _verify,
     (URL,),
-    (TIMELINE, _LIVE),
+    (TIMELINE, IDENTITY, _LIVE),
     examples=(
         "actcd archive verify s3://backup/etcd",
         "actcd archive verify s3://backup/etcd --endpoints https://10.0.0.1:2379 --cacert ca.pem",

@@ -72,6 +72,8 @@ def notices(
                 f"The archive is {archive.lag_s:.0f} s behind",
                 f"Later changes would be lost with the disks. The log tells why {archive.url} is not written.",
             )
+        elif archive.failing_count:
+            yield Notice("A job of the archive fails", f"A restore from {archive.url} may fail. The log tells why.")
     for each in members:
         if each["error"]:
             yield Notice(

@@ -24,13 +24,13 @@ class ArchivedHistory(NamedTuple):
     error: str = ""
 
 
-def read_history(token: int, url: str, cluster_id: int, key: bytes, before: int) -> ArchivedHistory:
+def read_history(token: int, url: str, timeline: int, cluster_id: int, key: bytes, before: int) -> ArchivedHistory:
     """Return the changes of *key* before a revision (0: the latest ones). Blocks on the folder or bucket."""
     from actcd.archive.identity import claim  # most members have no archive
     from actcd.archive.reading import Archive
 
     try:
-        archive = Archive(url)
+        archive = Archive(url, timeline=timeline)
         claim(archive.objects, cluster_id, "", may_create=False)  # this cluster's roles do not apply to another's keys
         found = list(islice(archive.history_before(key, before), CHANGES_MAX + 1))
     except ArchiveError as error:

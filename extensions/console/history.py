@@ -215,12 +215,20 @@ class ArchiveState(NamedTuple):
     lag_revisions: int
     is_writer: bool
     """Whether this member writes it, and not another one."""
+    timeline: int = 0
+    """That of this member's store; 0 if it has none."""
+    failing_count: int = 0
 
 
 def archives_in(seen: Snapshot) -> list[ArchiveState]:
     """Return the archives in the metrics of a member."""
-    lag_s, revisions, writer = (
+    lag_s, revisions, writer, timeline, failing = (
         {each.labels[0]: each.value for each in seen.of(f"actcd_archive_{name}") if isinstance(each.value, float | int)}
-        for name in ("lag_seconds", "lag_revisions", "writer")
+        for name in ("lag_seconds", "lag_revisions", "writer", "timeline", "failing_jobs")
     )
-    return [ArchiveState(url, lag_s[url], int(revisions[url]), writer[url] > 0) for url in sorted(lag_s)]
+    return [
+        ArchiveState(
+            url, lag_s[url], int(revisions[url]), writer[url] > 0, int(timeline.get(url, 0)), int(failing.get(url, 0))
+        )
+        for url in sorted(lag_s)
+    ]

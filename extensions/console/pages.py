@@ -119,7 +119,7 @@ class Pages:
         def read() -> None:
             result = ArchivedHistory(token, error="The archive cannot be read.")
             try:
-                result = read_history(token, archives[0].url, header.cluster_id, key, before)
+                result = read_history(token, archives[0].url, archives[0].timeline, header.cluster_id, key, before)
             finally:
                 self._tell(result)
 

@@ -25,9 +25,16 @@ FAMILIES: dict[str, Family] = {
     ),
     "actcd_actor_mailbox_depth": Family("gauge", "Messages in an actor's mailbox.", ("actor",)),
     "actcd_actor_messages_total": Family("counter", "Messages that an actor has handled.", ("actor",)),
+    "actcd_archive_base_age_seconds": Family("gauge", "Age of the archive's newest base.", ("archive",)),
+    "actcd_archive_failing_jobs": Family("gauge", "Jobs of the writer whose last attempt has failed.", ("archive",)),
+    "actcd_archive_failures_total": Family("counter", "Failed attempts of the writer's jobs.", ("archive",)),
     "actcd_archive_lag_revisions": Family("gauge", "Known revisions that are not in the archive yet.", ("archive",)),
     "actcd_archive_lag_seconds": Family(
         "gauge", "Age of the newest state that is in the archive completely.", ("archive",)
+    ),
+    "actcd_archive_timeline": Family("gauge", "The timeline of this store; 0 if it has none.", ("archive",)),
+    "actcd_archive_users_age_seconds": Family(
+        "gauge", "Time since the archive was last seen to have the current users and roles.", ("archive",)
     ),
     "actcd_archive_writer": Family(
         "gauge", "Whether this process writes the archive; another one may do so.", ("archive",)

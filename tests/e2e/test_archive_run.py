@@ -15,19 +15,21 @@ from actcd.archive import recorder
 from actcd.archive.catalog import Catalog, Gap
 from actcd.archive.errors import ObjectsError
 from actcd.archive.identity import Refused
-from actcd.archive.jobs import maintain, upload
+from actcd.archive.jobs import job, maintain
+from actcd.archive.lineage import ChoiceNeeded
 from actcd.archive.objects import Bucket
 from actcd.archive.options import Options
 from actcd.archive.reading import Archive
 from actcd.archive.recording import Recording, read_clocks
 from actcd.archive.restoring import prepare
 from actcd.archive.source import ClientSource, cluster_and_revision
+from actcd.archive.writer_lock import read_claim
 from actcd.client import Delete, Put
 from actcd.client.settings import read_settings
 from actcd.proto import rpc_pb2 as rpc
 from tests.archives import BEGAN_MS
 from tests.e2e.client import connect
-from tests.e2e.harness import actcd, real_etcd, run_etcdctl, wait_for
+from tests.e2e.harness import actcd, real_etcd, wait_for
 
 pytestmark = pytest.mark.e2e
 
@@ -90,7 +92,7 @@ def reaches(objects, revision):
 
 def assert_equal(server, objects, revision=0):
     """The archive holds exactly the keys of the server, and its history since the last compaction."""
-    archive = Archive(objects)
+    archive = Archive(objects, timeline=objects.catalog.newest.number)
     point = archive.point(revision or None)
     with connect(server.endpoint) as stubs:
         expected = stubs.maintenance.HashKV(rpc.HashKVRequest(revision=point.revision))
@@ -132,7 +134,7 @@ def test_all_changes_reach_the_archive(source):
             objects.is_down = False
             revision = client.revision()
             reaches(objects, revision)
-            wait_for(lambda: made.status() == (True, 0, 0, revision, ""), WAIT_S, "there is no lag")
+            wait_for(lambda: made.status()[:5] == (True, 0, 0, revision, ""), WAIT_S, "there is no lag")
         for _ in range(50):
             random_change(client, chance, lease)
         with recording(source, objects):
@@ -160,18 +162,17 @@ def test_changes_that_were_compacted_leave_a_gap(source):
         with recording(source, objects) as (_, log):
             reaches(objects, client.put("a", "last"))
             wait_for(lambda: objects.catalog.newest.bases[-1].first_revision == last + 10, WAIT_S, "a new base")
+            wait_for(lambda: said(log, "compacted before they could be archived"), WAIT_S, "the gap is logged")
     assert objects.catalog.gaps == (Gap(last + 1, last + 9),)
-    assert said(log, "compacted before they could be archived")
     assert_equal(source, objects)
 
 
-def test_a_restored_store_begins_a_timeline(make_server, tmp_path):
+def test_another_store_begins_a_timeline(make_server):
     """Both histories stay in the archive."""
-    objects, snapshot = Shelf(), tmp_path / "snapshot"
+    objects = Shelf()
     before = make_server()
     with Client(before.endpoint) as client:
         client.put("a", "old")
-        assert run_etcdctl(before, "snapshot", "save", str(snapshot)).returncode == 0
         with recording(before, objects):
             for number in range(5):
                 reaches(objects, client.put("a", number))
@@ -189,8 +190,10 @@ def test_a_restored_store_begins_a_timeline(make_server, tmp_path):
         with recording(after, objects) as (_, log):
             wait_for(lambda: len(objects.catalog.timelines) == 2, WAIT_S, "a second timeline")
             reaches(objects, client.put("b", "last"))
-    assert said(log, "the store's history is not that of the archive")
-    assert Archive(objects).get("b").text == "last"
+    assert said(log, "began a new timeline")
+    with pytest.raises(ChoiceNeeded, match="timeline 2 does not descend from timeline 1"):
+        Archive(objects).get("b")
+    assert Archive(objects, timeline=2).get("b").text == "last"
     assert Archive(objects, timeline=1).get("a").text == "4"
     assert_equal(after, objects)
 
@@ -239,8 +242,8 @@ def test_users_and_compactions_are_archived_without_a_base(source, tmp_path):
 
 
 def test_a_running_writer_notices_damage_and_a_wrong_clock(make_server, monkeypatch):
-    """Each time, the archive becomes restorable again; or the writer reports that the archive is gone."""
-    monkeypatch.setattr(maintain, "ROUND_S", 0.0)
+    """Each time, the archive becomes restorable again."""
+    monkeypatch.setattr(maintain, "ROUND_S", 0.02)
     objects, server, ahead_ms = Shelf(), make_server(), 0
 
     def clocks():
@@ -260,12 +263,12 @@ def test_a_running_writer_notices_damage_and_a_wrong_clock(make_server, monkeypa
         assert said(log, "a segment is damaged")
 
         ahead_ms = -7_200_000
-        wait_for(lambda: objects.catalog.newest.number == 2, WAIT_S, "a new timeline")
+        wait_for(lambda: objects.catalog.newest.number == 2 and objects.catalog.latest(), WAIT_S, "a new timeline")
         assert Archive(objects).point().time_ms == BEGAN_MS + ahead_ms
 
         objects.delete(["archive.json"])
-        wait_for(lambda: "has lost its archive.json" in made.status().error, WAIT_S, "the loss is reported")
-        assert not made.status().writing
+        wait_for(lambda: "archive.json" in dict(objects.list()), WAIT_S, "the first file is written again")
+        wait_for(lambda: not made.status().failing_count, WAIT_S, "the writer has no fault")
 
 
 def test_a_writer_without_its_cluster_releases_the_lock(make_server):
@@ -274,14 +277,14 @@ def test_a_writer_without_its_cluster_releases_the_lock(make_server):
     with recording(server, objects, timeout_s=1.0) as (made, _):
         reaches(objects, 1)
         server.kill()
-        wait_for(lambda: "writer.json" not in dict(objects.list()), WAIT_S, "the lock is free")
-        assert made.status().lag_s > 0
+        wait_for(lambda: read_claim(objects, 1).is_released, WAIT_S, "the lock is free")
+        wait_for(lambda: made.status().lag_s > 0, WAIT_S, "the lag grows")
 
 
 def test_an_outage_of_an_hour_and_a_jump_of_the_clock_lose_nothing(make_server, monkeypatch):
     """The buffer fills up, and the lag keeps growing. Afterwards, the watch continues where it has ended."""
     monkeypatch.setattr(recorder, "BUFFER_SIZE_BYTES_MAX", 20_000)
-    monkeypatch.setattr(upload, "RETRY_S", 0.01)
+    monkeypatch.setattr(job, "RETRY_S", 0.01)
     objects, server, chance, passed_ms, jump_ms = Shelf(), make_server(), random.Random(1), 0, 0
 
     def clocks():

@@ -219,9 +219,17 @@ def test_an_archive_that_is_far_behind_is_a_problem() -> None:
         for name, value in zip(("lag_seconds", "lag_revisions", "writer"), values, strict=True)
     ]
     archives = archives_in(Snapshot(samples))
-    assert archives == [("/backup", 61.0, 9, True), ("s3://b", 0.5, 1, True), ("s3://c", 0.0, 0, False)]
+    assert [each[:4] for each in archives] == [
+        ("/backup", 61.0, 9, True),
+        ("s3://b", 0.5, 1, True),
+        ("s3://c", 0.0, 0, False),
+    ]
     assert [each.title for each in notices([], [well], disk_full=False, archives=archives)] == [
         "The archive is 61 s behind"
+    ]
+    failing = [archives[1]._replace(failing_count=1)]
+    assert [each.title for each in notices([], [well], disk_full=False, archives=failing)] == [
+        "A job of the archive fails"
     ]
 
 

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 ROOT = Path(__file__).resolve().parents[2]
 
 MAY_IMPORT = {
-    "archive": {"client", "core", "net", "proto", "storage"},
+    "archive": {"actors", "client", "config", "core", "net", "proto", "storage"},
     "client": {"core", "net", "proto"},
     "core": set(),
     "proto": set(),

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import signal
 from typing import TYPE_CHECKING
 
 import google_crc32c
@@ -170,3 +172,81 @@ def test_a_state_that_differs_from_the_source_is_found(source, tmp_path, capsys)
     source.save()
     run("verify", tmp_path / "archive", code=1)
     assert "is not the state of the source at revision 8" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("flag", ["--at", "--before-delete", "--identity"])
+def test_an_empty_flag_does_not_mean_the_last_state(source, tmp_path, flag, capsys):
+    assert program.run(
+        ["archive", "restore", str(tmp_path / "archive"), f"--data-dir={tmp_path / 'new'}", flag, ""], {}
+    )
+    assert "it is empty" in capsys.readouterr().err
+    assert not (tmp_path / "new").exists()
+
+
+def test_a_time_is_printed_as_it_was_read_with_a_note_if_the_archive_ends_before_it(source, tmp_path, capsys):
+    run("get", tmp_path / "archive", "leased", "--at", "Mon Dec 23 05:00:00 UTC 2024")
+    notes = capsys.readouterr().err
+    assert f'"Mon Dec 23 05:00:00 UTC 2024" is {show_moment(time_of(2000))}' in notes
+    assert f"complete only until {show_moment(time_of(8))}" in notes
+
+
+def test_a_timeline_that_began_empty_has_to_be_chosen(source, tmp_path, capsys):
+    Source(source.objects, timeline=2).save(time_ms=time_of(20))
+    for command in (("restore", f"--data-dir={tmp_path / 'new'}"), ("history", "a"), ("get", "a", "--at=now")):
+        run(command[0], tmp_path / "archive", *command[1:], code=1)
+        message = capsys.readouterr().err
+        assert "timeline 2 does not descend from timeline 1" in message
+        assert "timeline 1: revisions 1 to 8" in message
+        assert "timeline 2: revisions 1 to 1" in message
+    run("verify", tmp_path / "archive", code=1)
+    run("verify", tmp_path / "archive", "--timeline=1")
+    run("restore", tmp_path / "archive", f"--data-dir={tmp_path / 'new'}", "--timeline=1")
+    assert "in timeline 1 to" in capsys.readouterr().out
+
+
+def test_pruning_does_not_give_a_time_or_revision_to_the_abandoned_timeline(source, tmp_path, capsys):
+    later = Source(source.objects, timeline=2)
+    later.write((b"a", b"1"))
+    later.save(time_ms=time_of(100))
+    for _ in range(9):
+        later.write((b"a", b"later"))
+    later.compact(11)
+    later.save(time_ms=time_of(200))
+    run("prune", tmp_path / "archive", "--yes")
+    run("get", tmp_path / "archive", "a", "--at", show_moment(time_of(150)), code=1)
+    assert "before the first archived moment of timeline 2" in capsys.readouterr().err
+    run("get", tmp_path / "archive", "a", "--revision=7", code=1)
+    assert "--timeline" in capsys.readouterr().err
+    run("get", tmp_path / "archive", "a")
+    assert capsys.readouterr().out == "a\nlater\n"
+
+
+def test_a_damaged_base_replaces_no_segments(source, tmp_path, capsys):
+    base = source.save()
+    data = bytearray(source.objects.get(base.path))
+    data[20] ^= 1
+    source.objects.put(base.path, bytes(data))
+    run("prune", tmp_path / "archive", "--yes")
+    assert f"{base.path} is damaged" in capsys.readouterr().err
+    run("restore", tmp_path / "archive", f"--data-dir={tmp_path / 'new'}")
+
+
+def test_changes_keep_their_times_when_a_base_has_them_too(source, tmp_path, capsys):
+    source.write((b"c", b"1"))
+    source.save_changes()
+    source.save()
+    run("history", tmp_path / "archive", "a")
+    times = [line.split("  ")[1] for line in capsys.readouterr().out.splitlines()]
+    assert times == ["at an unknown time", show_moment(time_of(4)), show_moment(time_of(8))]
+
+
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
+def test_a_signal_during_a_restore_leaves_nothing(source, tmp_path, number, monkeypatch):
+    before = signal.signal(number, signal.SIG_DFL)
+    monkeypatch.setattr(os, "fsync", lambda _: signal.raise_signal(number))
+    monkeypatch.setattr(os, "fdatasync", lambda _: signal.raise_signal(number), raising=False)
+    try:
+        assert program.run(["archive", "restore", str(tmp_path / "archive"), f"--data-dir={tmp_path / 'new'}"], {})
+    finally:
+        signal.signal(number, before)
+    assert {path.name for path in tmp_path.iterdir()} == {"archive"}

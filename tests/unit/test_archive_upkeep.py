@@ -24,7 +24,7 @@ from actcd.archive.upkeep import (
     merges,
     superseded,
 )
-from actcd.archive.writer_lock import RENEW_S, STALE_S, WriterLock
+from actcd.archive.writer_lock import RENEW_S, STALE_S, Progress, WriterLock, read_claim
 from actcd.core.mvcc.record import encode_key_only
 
 
@@ -98,6 +98,7 @@ def test_a_merged_segment_has_everything():
 def test_a_base_follows_an_old_one_or_many_changes():
     base = Entry(1, 10, 1000, 1, BASE, 5000)
     assert base_reason(Timeline(1, [base]), 10_000_000, 60) == ""
+    assert "old" in base_reason(Timeline(1, [base]), 25 * HOUR_MS, 60), "an idle store gets one each day"
     assert base_reason(Timeline(1, [base, changes(11, 12)]), 60_999, 60) == ""
     assert "old" in base_reason(Timeline(1, [base, changes(11, 12)]), 61_000, 60)
     many = changes(11, 12, size_bytes=GROWTH_BYTES_MIN + 5001)
@@ -127,54 +128,62 @@ def test_an_unknown_archive_is_not_touched(objects, data):
     assert objects.get("archive.json") == data
 
 
+def locks(objects, *names):
+    return [WriterLock(objects, 1, name, f"process {number}") for number, name in enumerate(names)]
+
+
+def takes(lock, now_s, archived=0, store=0):
+    return lock.is_free(now_s, archived, store) and lock.take(now_s)
+
+
 def test_another_writer_waits_until_the_lock_is_stale(objects):
-    first, second = WriterLock(objects, "one", "a"), WriterLock(objects, "two", "b")
-    assert first.update(0)
-    assert not second.update(0)
-    assert second.holder == "one"
-    for now_s in range(1, 20):
-        assert first.update(now_s)
-        assert not second.update(now_s)
-    assert not second.update(19 + STALE_S - RENEW_S)
-    assert second.update(19 + STALE_S + RENEW_S)
-    assert not first.update(19 + STALE_S + RENEW_S), "it was paused, and notices the other writer"
-    second.release()
-    assert first.update(60)
+    first, second = locks(objects, "one", "two")
+    assert takes(first, 0)
+    for now_s in range(21):
+        assert first.keep(now_s, Progress())
+        assert not takes(second, now_s)
+    assert not takes(second, 20 + STALE_S - 1)
+    assert takes(second, 20 + STALE_S)
+    assert not first.keep(20 + STALE_S, Progress()), "it was paused, and notices the other writer"
+    second.release(60, Progress(7, 1234))
+    assert takes(first, 60)
+    assert read_claim(objects, 1).progress[:2] == (7, 1234), "the end of the timeline stays known"
+
+
+def test_segments_renew_the_lock(objects):
+    first, second = locks(objects, "one", "two")
+    assert takes(first, 0)
+    for now_s in range(60):
+        assert first.keep(now_s, Progress(10 + now_s, 1))
+        assert not takes(second, now_s, 10 + now_s, 100), "it is behind, but advances"
+    assert read_claim(objects, 1).renewals == 1
+    assert first.keep(59 + RENEW_S, Progress(69, 1))
+    assert read_claim(objects, 1).renewals == 2
 
 
 def test_a_restarted_writer_replaces_itself_at_once(objects):
-    before, after = WriterLock(objects, "one", "a"), WriterLock(objects, "one", "b")
-    assert before.update(0)
-    assert after.update(0)
-    assert not before.update(RENEW_S)
-    before.release()
-    assert after.update(RENEW_S)
-    assert not before.update(2 * RENEW_S), "it does not take the lock back"
+    before, after = locks(objects, "one", "one")
+    assert takes(before, 0)
+    assert takes(after, 0)
+    assert not before.keep(1, Progress())
+    before.release(1, Progress())
+    assert after.keep(1, Progress())
+    assert not takes(before, 2), "it does not take the lock back"
 
 
-def test_a_writer_is_replaced_when_it_stands_still_behind_the_store(objects):
-    first, second = WriterLock(objects, "one", "a"), WriterLock(objects, "two", "b")
-    for now_s in range(10):
-        assert first.update(now_s, 10 + now_s)
-        assert not second.update(now_s, 100), "it is behind, but advances"
-    assert not second.update(13, 19), "the store is idle"
-    assert not second.update(14, 20)
-    assert first.update(15, 19), "it is cut off from the cluster, but reaches the bucket"
-    assert not second.update(15.9, 20)
-    assert second.update(16, 20)
+def test_a_writer_is_replaced_when_the_archive_stands_still_behind_the_store(objects):
+    first, second = locks(objects, "one", "two")
+    assert takes(first, 0)
+    assert not takes(second, 10, 19, 19), "the store is idle"
+    assert [takes(second, now_s, 19, 20) for now_s in (11, 12.9, 13)] == [False, False, True]
+    assert not first.keep(13, Progress())
+    second.release(14, Progress())
+    assert takes(first, 14)
+    assert [takes(second, now_s, 20, 21) for now_s in (15, 18, 19)] == [False, False, True], "it announces more time"
 
 
-def test_a_displaced_writer_announces_more_time(objects):
-    first, second = WriterLock(objects, "one", "a"), WriterLock(objects, "two", "b")
-    assert [first.update(now_s, 7) for now_s in (0, 1)] == [True, True]
-    assert [second.update(now_s, 8) for now_s in (1, 3)] == [False, True]
-    assert not any(first.update(now_s, 9) for now_s in (3, 9)), "the new writer may still be listing the archive"
-    second.release()
-    assert [first.update(now_s, 9) for now_s in (10, 11)] == [True, True]
-    assert [second.update(now_s, 10) for now_s in (11, 14, 15)] == [False, False, True]
-
-
-def test_a_lock_without_a_revision_lasts_until_it_is_stale(objects):
-    objects.put("writer.json", b'{"name": "one", "process": "a", "count": 1}')
-    lock = WriterLock(objects, "two", "b")
-    assert [lock.update(now_s, 9) for now_s in (0, STALE_S - 1, STALE_S)] == [False, False, True]
+@pytest.mark.parametrize("data", [b"", b"[]", b'{"name": "one", "progress": [1]}'])
+def test_a_damaged_lock_lasts_until_it_is_stale(objects, data):
+    objects.put("0001/writer.json", data)
+    (lock,) = locks(objects, "two")
+    assert [takes(lock, now_s) for now_s in (0, STALE_S - 1, STALE_S)] == [False, False, True]

@@ -1,0 +1,45 @@
+"""The object `timeline.json` of each timeline: when and from which store it began. It outlives the first segments."""
+
+from __future__ import annotations
+
+import json
+from typing import TYPE_CHECKING, NamedTuple
+
+from actcd.archive.errors import NoSuchObject
+from actcd.archive.layout import Position
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from actcd.archive.objects import Objects
+
+
+class Origin(NamedTuple):
+    """The beginning of a timeline."""
+
+    began_ms: int
+    position: Position
+    """Of its store at that time."""
+    ends: Mapping[int, int]
+    """Until when each earlier timeline was complete then. One that goes on afterwards belongs to another store."""
+    shared: Mapping[int, int]
+    """The last revision that it is known to have in common with an earlier timeline, by the number of that one."""
+
+    def encode(self) -> bytes:
+        """Return the content of the object."""
+        return json.dumps(self._asdict()).encode()
+
+
+def origin_path(timeline: int) -> str:
+    """Return the name of the object."""
+    return f"{timeline:04}/timeline.json"
+
+
+def read_origin(objects: Objects, timeline: int) -> Origin | None:
+    """Return the origin; None if it is missing, as in archives of the first release, or damaged."""
+    try:
+        found = json.loads(objects.get(origin_path(timeline)))
+        ends, shared = ({int(key): int(value) for key, value in found[name].items()} for name in ("ends", "shared"))
+        return Origin(int(found["began_ms"]), Position(*map(int, found["position"])), ends, shared)
+    except (NoSuchObject, AttributeError, KeyError, OverflowError, TypeError, ValueError):
+        return None

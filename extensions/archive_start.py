@@ -1,0 +1,70 @@
+"""The start of a member without data beside an archive that has some: it is refused, or restores the archive."""
+
+from __future__ import annotations
+
+import shlex
+import subprocess
+import sys
+from typing import TYPE_CHECKING, Final
+
+from actcd.archive.catalog import Catalog
+from actcd.archive.errors import ArchiveError
+from actcd.archive.objects import open_objects
+from actcd.extension import FoundingRefused
+
+if TYPE_CHECKING:
+    from actcd.extension import Founding
+
+_POLL_S: Final = 0.2
+_ANEW: Final = "To start an empty cluster, set start-anew: true in the options of the archive"
+
+
+def guard_founding(founding: Founding, url: str, *, restores: bool, bump: int) -> None:
+    """Return if the archive at *url* has no keys, or was restored. Raises FoundingRefused."""
+    try:
+        catalog = Catalog.of(open_objects(url).list())
+    except ArchiveError as error:
+        raise FoundingRefused(
+            f"this member has no data, and cannot see whether its archive has some: {error}. {_ANEW}"
+        ) from error
+    if all(timeline.last_revision <= 1 and not timeline.auth for timeline in catalog.timelines):
+        return
+    if restores and founding.member_count == 1:
+        _restore(founding, url, bump)
+        return
+    command = shlex.join(
+        ["actcd", "archive", "restore", url, f"--data-dir={founding.data_dir}", *founding.restore_flags]
+    )
+    how = (
+        "or set restore-on-start: true"
+        if founding.member_count == 1
+        else "on each member with its own name; restore-on-start is only for a cluster of one"
+    )
+    raise FoundingRefused(
+        f"this member has no data, but its archive {url} has. To restore it, empty {founding.data_dir} and run "
+        f"`{command}` {how}. {_ANEW}"
+    )
+
+
+def _restore(founding: Founding, url: str, bump: int) -> None:
+    """Run `actcd archive restore`, in a process of its own, which returns its memory."""
+    folders = (f"--data-dir={founding.new_data_dir}", f"--wal-dir={founding.new_wal_dir}")
+    bumping = (f"--bump-revision={bump}", "--mark-compacted") if bump else ()
+    command = [sys.executable, "-P", "-m", "actcd", "archive", "restore", *folders, *founding.restore_flags, *bumping]
+    founding.logger.info("restoring the archive, because this member has no data", url=url)
+    with subprocess.Popen(  # noqa: S603 - actcd itself
+        [*command, "--", url], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+    ) as process:
+        while True:
+            try:
+                output = process.communicate(timeout=_POLL_S)[0].strip()
+                break
+            except subprocess.TimeoutExpired:
+                if founding.given_up():
+                    process.terminate()
+    if process.returncode:
+        raise FoundingRefused(
+            f"this member has no data, and restore-on-start has failed: {output}. Restore it with `actcd archive "
+            f"restore`. {_ANEW}, instead of restore-on-start"
+        )
+    founding.logger.info("restored the archive", output=output)
