@@ -132,9 +132,11 @@ test-client: $(VENV)/dev.stamp
 	ACTCD_TEST_CLIENT=1 $(BIN)/pytest -n 2 -m 'not reference' -k '$(ONLY)' tests/e2e/python_client
 
 # Tests archives in a bucket, while it and the members are killed. micromamba, which must be installed, installs the S3
-# server SeaweedFS from conda-forge; npm installs Azurite, the emulator of Azure Storage.
+# server SeaweedFS from conda-forge; npm installs Azurite, the emulator of Azure Storage. Also runs the long drills
+# and the simulation of archives.
 test-archive: $(VENV)/dev.stamp build/seaweedfs/bin/weed build/azurite/node_modules/.bin/azurite-blob
-	$(BIN)/pytest -n 2 tests/e2e/test_archive_s3.py tests/e2e/test_archive_azure.py
+	$(BIN)/pytest -n 2 tests/e2e/test_archive_s3.py tests/e2e/test_archive_azure.py tests/e2e/archive_drills.py tests/archive_sim/planted_faults.py
+	$(BIN)/python -m tests.archive_sim 0 200
 
 build/azurite/node_modules/.bin/azurite-blob:
 	npm install --prefix build/azurite --no-audit --no-fund azurite@3.35.0

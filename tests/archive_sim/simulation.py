@@ -1,0 +1,409 @@
+"""Stores, writers and a bucket under faults that follow from a seed, and the checks of the archive's two rules.
+
+1. A restore gives the state that was asked for, or says why it cannot.
+2. The alerts of docs/archive.md are silent only if a restore would succeed.
+"""
+
+import random
+import tempfile
+from concurrent.futures import Future
+from contextlib import ExitStack, suppress
+from itertools import count
+from pathlib import Path
+from typing import NamedTuple
+from unittest.mock import patch
+
+import structlog
+
+from actcd.archive import listing
+from actcd.archive.base import auth_version_of
+from actcd.archive.catalog import BASE, Catalog, parse
+from actcd.archive.copies import Copies
+from actcd.archive.errors import ArchiveError, NoSuchObject
+from actcd.archive.jobs import maintain
+from actcd.archive.jobs.job import World
+from actcd.archive.jobs.messages import Report, Stop
+from actcd.archive.jobs.writer import WriterActor
+from actcd.archive.lineage import lines_of
+from actcd.archive.options import Options
+from actcd.archive.pruning import plan_pruning, prune
+from actcd.archive.reading import Archive, date_of
+from actcd.archive.restoring import prepare
+from actcd.archive.retention import Policy
+from actcd.archive.verify import verify
+from tests.archive_sim.bucket import Access, SimulatedBucket
+from tests.archive_sim.scheduler import Process, Scheduler
+from tests.archive_sim.store import Endpoint, SimulatedSource, Store, live_of
+
+EVENT_COUNT = 14
+BASE_EVERY_S = 150
+POLICY = Policy(detail=100 / 86_400)
+LAG_S = 60
+USERS_AGE_S = 300
+NOTICE_S = 150
+"""Time in which a writer notices damage, or segments of another store: its rounds have to read them."""
+INEXACT_S = 12
+"""Recorded times are those of reception."""
+
+
+class Restored(NamedTuple):
+    point: object
+    live: dict
+    auth: object
+    is_exact: bool
+    """Whether there was no warning."""
+
+
+class Writer:
+    def __init__(self, simulation, name, endpoint, *, has_user):
+        self.name, self.endpoint, self.has_user = name, endpoint, has_user
+        self.process = Process(simulation.scheduler)
+        self._recorded = endpoint.store
+        self._source = SimulatedSource(simulation.scheduler, endpoint, has_user=has_user)
+
+        def log(_logger, level, fields):
+            if fields["event"] == "recording changes":
+                self._recorded = endpoint.store
+            simulation.say(f"    {name} {level}: {fields}")
+            raise structlog.DropEvent
+
+        options = Options(name, 4.0, BASE_EVERY_S, prune=POLICY if simulation.writers_prune else None)
+        world = World(
+            self._source,
+            Access(simulation.bucket, lambda: self._recorded),
+            options,
+            None,
+            structlog.stdlib.BoundLogger(None, [log], {}),
+            simulation.scheduler.clocks,
+            self.process,
+        )
+        self._actor = self.process.spawn(WriterActor, world, f"p{next(simulation.numbers)}", self._ended)
+
+    def _ended(self, error):
+        assert error is None
+        self.process.is_dead = True
+
+    def stop(self):
+        self._actor.tell(Stop())
+
+    def status(self):
+        reply = Future()
+        self.process.writer.handle(Report(reply))
+        return reply.result()
+
+
+class Simulation:
+    def __init__(self, seed, *, is_verbose=False):
+        self.chance = chance = random.Random(seed)
+        self.scheduler = Scheduler(chance)
+        self.bucket = SimulatedBucket(self.scheduler)
+        self.bucket.denies_deletes = chance.random() < 0.25
+        self.bucket.denies_overwrites = self.bucket.denies_deletes and chance.random() < 0.3
+        self.writers_prune = not self.bucket.denies_deletes and chance.random() < 0.2
+        self.numbers = count(1)
+        self.production = Endpoint(Store("first", 0.0))
+        self.others = []
+        """Endpoints of drills and of copied disks."""
+        self.writers = []
+        self._everybody = []
+        self._is_verbose = is_verbose
+        self._is_busy = True
+        self._pauses = []
+        self._copied_s = None
+        """When a disk was last copied."""
+        self._cleanup = ExitStack()
+
+    def say(self, text):
+        if self._is_verbose:
+            print(f"{self.now_s:7.1f} {text}")
+
+    @property
+    def now_s(self):
+        return self.scheduler.now_s
+
+    def run(self):
+        with self._cleanup as cleanup:
+            self._folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory()))
+            cleanup.enter_context(patch.object(maintain, "REREAD_BYTES", 1 << 30))
+            cleanup.enter_context(patch.object(listing, "_REQUESTS_MAX", 1))  # no threads
+            cleanup.callback(lambda: [each.process.kill() for each in self._everybody])
+            self._start_writers(has_user=self.chance.random() < 0.7)
+            self._work()
+            self.scheduler.run(30)
+            events = (
+                *(self.wipe, self.restore, self.restore, self.drill, self.copy_disk, self.copy_disk, self.end_others),
+                *(self.restart_writer, self.pause_writer, self.store_outage, self.compact, self.change_users),
+                *(self.bucket_outage, self.delay, self.damage, self.expire, self.prune, self.prune, self.rest),
+            )
+            for _ in range(EVENT_COUNT):
+                event = self.chance.choice(events)
+                self.say(event.__name__)
+                event()
+                self.scheduler.run(self.chance.choice((3, 20, 70, 160)))
+                self.check_alerts()
+                self.check_restores()
+            self.check_recovery()
+
+    def _work(self):
+        for store in (each.store for each in (self.production, *self.others)):
+            if store.is_up and self._is_busy and self.chance.random() < 0.6:
+                store.write(self.chance, self.now_s)
+        self.scheduler.at(self.now_s + self.chance.uniform(0.5, 6), self._work)
+
+    def _start(self, name, endpoint, *, has_user=True):
+        self.writers.append(Writer(self, name, endpoint, has_user=has_user))
+        self._everybody.append(self.writers[-1])
+
+    def _start_writers(self, *, has_user=True):
+        for number in range(self.chance.choice((1, 1, 2))):
+            self._start(f"m{number}", self.production, has_user=has_user)
+
+    def _end(self, writers):
+        for writer in list(writers):
+            self.writers.remove(writer)
+            writer.stop() if self.chance.random() < 0.5 else writer.process.kill()
+
+    def _of(self, endpoint):
+        return [each for each in self.writers if each.endpoint is endpoint]
+
+    # -- events ------------------------------------------------------------------------------------------------------
+
+    def _replace(self, store):
+        """Let *store* take the place of production. Its writers end with it, or run beside it and go on."""
+        self.production.store.is_up = False
+        are_members = self.chance.random() < 0.5
+        if are_members:
+            self._end(self._of(self.production))
+        self.scheduler.run(self.chance.choice((1, 15, 60)))
+        self.production.store = store(f"store{next(self.numbers)}")
+        if are_members:
+            self._start_writers()
+
+    def wipe(self):
+        self._replace(lambda name: Store(name, self.now_s))
+        self.production.store.was_wiped = True
+
+    def _restored_store(self, name):
+        store, bump = self.production.store, self.chance.choice((0, 0, 1000, 10**9))
+        revision = store.revision_at(self.now_s - self.chance.choice((0, 70, 100)))
+        return store.restored(name, revision, self.now_s, bump)
+
+    def restore(self):
+        self._replace(self._restored_store)
+
+    def drill(self):
+        self.others.append(Endpoint(self._restored_store(f"drill{next(self.numbers)}")))
+        self._start("m0", self.others[-1])
+
+    def copy_disk(self):
+        """Start a copy with the same raft log. Its writer may take the lock while the old one is about to upload."""
+        self.others.append(Endpoint(self.production.store.copied(f"copy{next(self.numbers)}")))
+        self._start("m0", self.others[-1])
+        self._copied_s = self.now_s
+        if self.chance.random() < 0.7:
+            self._pause(self._of(self.production), self.chance.uniform(3, 25))
+
+    def end_others(self):
+        self._end([each for each in self.writers if each.endpoint is not self.production])
+        self.others.clear()
+
+    def restart_writer(self):
+        writer = self.chance.choice(self.writers)
+        self._end([writer])
+        self.scheduler.run(self.chance.choice((1, 30, 90)))
+        self._start(writer.name, writer.endpoint, has_user=writer.has_user)
+
+    def _pause(self, writers, duration_s):
+        self._pauses.append((self.now_s, self.now_s + duration_s))
+        for writer in writers:
+            writer.process.paused_until_s = self.now_s + duration_s
+
+    def pause_writer(self):
+        self._pause([self.chance.choice(self.writers)], self.chance.uniform(3, 40))
+
+    def store_outage(self):
+        self.production.store.is_up = False
+        self.scheduler.run(self.chance.uniform(1, 40))
+        self.production.store.is_up = True
+
+    def compact(self):
+        store = self.production.store
+        store.compacted = max(store.compacted, store.revision - self.chance.choice((0, 0, 5, 50)))
+
+    def change_users(self):
+        self.production.store.change_users(self.now_s, is_enabled=self.chance.random() < 0.8)
+
+    def bucket_outage(self):
+        self.bucket.is_down = True
+        self.scheduler.run(self.chance.uniform(5, 100))
+        self.check_alerts()
+        if self.chance.random() < 0.5:
+            self.compact()
+        self.bucket.is_down = False
+
+    def delay(self):
+        self.bucket.delay_chance = 0.0 if self.bucket.delay_chance else 0.05
+
+    def damage(self):
+        paths = sorted(self.bucket.objects, key=self.bucket.written_s.get)
+        segments = [each for each in paths if parse(each) and (self.chance.random() < 0.5 or BASE in each)]
+        if segments:
+            self.bucket.damage(self.chance.choice(segments[-4:]))
+
+    def expire(self):
+        if not self.bucket.denies_overwrites:
+            self.bucket.expire(self.chance.choice((200, 400)))
+
+    def rest(self):
+        self._is_busy = not self._is_busy
+
+    def prune(self):
+        """Prune, perhaps after damage to the base that replaces the old segments. No last state may be lost."""
+        objects = Access(self.bucket)
+        lines = lines_of(objects, Catalog.of(objects.list()))
+        now_ms = self.scheduler.clocks().wall_ms
+        old = [base for line in lines for base in line.timeline.bases if now_ms - base.time_ms > 100_000]
+        if old and self.chance.random() < 0.4:
+            self.bucket.damage(max(old, key=lambda each: each.time_ms).path)
+            lines = lines_of(objects, Catalog.of(objects.list()))
+        before = [self._try(timeline=line.number) is not None for line in lines]
+        prune(objects, lines, plan_pruning(objects, lines, now_ms, POLICY))
+        for line, was_restorable in zip(lines, before, strict=True):
+            assert not was_restorable or self._try(timeline=line.number), f"pruning has ruined timeline {line.number}"
+
+    # -- checks ------------------------------------------------------------------------------------------------------
+
+    def _restore(self, at=None, timeline=0, slow_s=0.0):
+        archive = Archive(Access(self.bucket, slow_s=slow_s), timeline=timeline)
+        with tempfile.TemporaryDirectory(dir=self._folder) as folder:
+            plan = prepare(archive, archive.point(at), Path(folder), lambda *_: None)
+            auth = auth_version_of(dict(plan.state.buckets())["auth"])
+            return Restored(plan.point, live_of(plan.state.rows()), auth, not plan.warnings)
+
+    def _try(self, *arguments, **options):
+        try:
+            return self._restore(*arguments, **options)
+        except ArchiveError as error:
+            self.say(f"  restore {arguments} {options}: {error}")
+            return None
+
+    def _sources(self, restored):
+        """Return the stores that had the restored state."""
+        point = restored.point
+        stores = self.bucket.stores[point.timeline]
+        found = [each for each in stores if each.state(point.revision) == restored.live]
+        assert found, f"no store had the state of {point}"
+        return found
+
+    def check_restores(self):
+        """Check the first rule: for the default, for times and for revisions, also while the writers go on."""
+        if restored := self._try():
+            stores, number = self._sources(restored), restored.point.timeline
+            earlier = [each for each in Catalog.of(Access(self.bucket).list()).timelines if each.number < number]
+            assert not (stores[0].was_wiped and any(each.latest() > 8 for each in earlier[-1:])), (
+                f"the default is timeline {number}, of a store that began empty"
+            )
+            if restored.is_exact and self.bucket.harmed_s is None:
+                since_s = min(time_s for time_s, revision in stores[0].revisions if revision >= restored.point.revision)
+                assert self._was_paused(since_s) or any(
+                    restored.auth in each.auths_since(since_s - LAG_S) for each in stores
+                ), f"{restored.point} has the old users {restored.auth}"
+        for _ in range(3):
+            self._check_time(self.chance.uniform(0, self.now_s))
+        for number, stores in list(self.bucket.stores.items())[-2:]:
+            at = max(stores[0].revision - self.chance.randrange(30), 1)
+            if restored := self._try(at, number):
+                assert restored.point.revision == at
+                self._sources(restored)
+        if self.chance.random() < 0.12:
+            self._check_slow_readers()
+
+    def _was_paused(self, time_s):
+        return any(first - INEXACT_S < time_s < last + INEXACT_S for first, last in self._pauses)
+
+    def _check_time(self, time_s):
+        restored = self._try(date_of(self.scheduler.wall_ms(time_s)))
+        if restored is None:
+            return
+        point, stores = restored.point, self._sources(restored)
+        begun = [each for each, began_s in self.bucket.began_s.items() if began_s < time_s - INEXACT_S]
+        is_known = f"{max(begun, default=0):04}/timeline.json" in self.bucket.objects
+        assert point.timeline >= max(begun, default=0) or not is_known, f"{point} is of an abandoned timeline"
+        assert any(point.revision <= each.revision_at(time_s + 1) for each in stores), f"{point} is after {time_s}"
+        if not (point.complete_ms or point.unsure_until or self._was_paused(time_s)):
+            assert any(point.revision >= each.revision_at(time_s - INEXACT_S) for each in stores), (
+                f"{point} is older than {time_s}, without a note"
+            )
+
+    def _check_slow_readers(self):
+        """Merges are no faults."""
+        if self.bucket.harmed_s is not None or self._copied_s is not None or self.writers_prune:
+            return
+        number = max(self.bucket.stores, default=0)
+        if not self._try(timeline=number):
+            return
+        if self.chance.random() < 0.5:
+            with suppress(ArchiveError):
+                try:
+                    self._sources(self._restore(timeline=number, slow_s=150))
+                except NoSuchObject as error:
+                    raise AssertionError(f"a merge made a restore fail: {error}") from error
+            return
+        archive = Archive(Access(self.bucket, slow_s=150), timeline=number)
+        try:
+            faults = list(verify(archive.listing, number, Copies(archive.objects, self._folder), lambda *_: None))
+        except NoSuchObject as error:
+            faults = [str(error)]
+        assert not faults, f"verify reports {faults}"
+
+    def _green_timeline(self, endpoint):
+        """Return the timeline of *endpoint* if no alert would fire; otherwise 0."""
+        found = [each.status() for each in self._of(endpoint) if each.process.paused_until_s <= self.now_s]
+        self.say(f"  {endpoint.store.name}: {found}")
+        writing = [each for each in found if each.writing]
+        if not writing or any(each.lag_s > LAG_S or each.failing_count for each in found):
+            return 0
+        return 0 if writing[0].users_age_s > USERS_AGE_S else writing[0].timeline
+
+    def check_alerts(self):
+        """Check the second rule."""
+        is_recent = any(
+            each is not None and self.now_s - each < NOTICE_S for each in (self.bucket.harmed_s, self._copied_s)
+        )
+        for endpoint in (self.production, *self.others):
+            store = endpoint.store
+            if (
+                store.revisions[0][0] > self.now_s - LAG_S
+                or is_recent
+                or not (timeline := self._green_timeline(endpoint))
+            ):
+                continue
+            restored = self._try(timeline=timeline)
+            assert restored, f"{store.name} is green, but timeline {timeline} cannot be restored"
+            revision = restored.point.revision
+            assert store.state(revision) == restored.live, (
+                f"{store.name} is green, but {restored.point} is not its state"
+            )
+            assert revision >= store.revision_at(self.now_s - LAG_S - INEXACT_S), f"{store.name} is green, but behind"
+            assert restored.auth in store.auths_since(self.now_s - LAG_S), f"{store.name} is green, but users are old"
+
+    def check_recovery(self):
+        """When the faults have ended, production is archived exactly, with new bases."""
+        self.say("recovery")
+        self.end_others()
+        self.bucket.delay_chance, self._is_busy = 0.0, True
+        if any(not each.has_user or "drill" in each.status().error for each in self.writers) or not any(
+            BASE in each for each in self.bucket.objects
+        ):  # these errors ask the operator for a restart
+            self._end(self.writers)
+            self.scheduler.run(12)
+            self._start_writers()
+        self.scheduler.run(BASE_EVERY_S + 130)
+        self._is_busy = False
+        self.scheduler.run(20)
+        store, timeline = self.production.store, self._green_timeline(self.production)
+        assert timeline, f"production is not archived: {[each.status() for each in self.writers]}"
+        restored = self._try(timeline=timeline)
+        assert restored, "the last state cannot be restored"
+        assert (restored.point.revision, restored.live, restored.auth) == (store.revision, store.live, store.auth)
+        assert min(each.status().base_age_s for each in self.writers if each.status().writing) < BASE_EVERY_S + 130
