@@ -37,9 +37,8 @@ if TYPE_CHECKING:
     from actcd.core.raft.node import RaftNode
     from actcd.core.types import MemberId
 
-ASK_TIMEOUT_S: Final = 2.0
-CONFIRM_TIMEOUT_S: Final = 5.0
-"""Time for a peer to get a leader and to confirm its list."""
+ASK_TIMEOUT_S: Final = 5.0
+"""Enough for a peer to get a leader, which it needs to confirm its list."""
 
 HELD_MAX: Final = 16
 """Messages that are kept of each peer. Raft repeats those that are dropped."""
@@ -112,7 +111,7 @@ class HistoryCheck:
             return
         self._asked.add(peer)
         if self.is_new:
-            self._get(peer, MEMBERS_PATH, CONFIRM_TIMEOUT_S, self._judge_as_new)
+            self._get(peer, MEMBERS_PATH, self._judge_as_new)
         else:  # before the request, so that the answer is younger than the publication
             self._replies.query(self._has_published, partial(self._ask_as_established, peer))
 
@@ -134,13 +133,13 @@ class HistoryCheck:
 
     def _ask_as_established(self, peer: MemberId, has_published: bool) -> None:
         if has_published:
-            self._get(peer, MEMBERS_PATH, ASK_TIMEOUT_S, self._judge_as_established)
+            self._get(peer, MEMBERS_PATH, self._judge_as_established)
         else:
             self._accept(peer)
 
     def _judge_as_established(self, peer: MemberId, published: dict[MemberId, bool] | None) -> None:
         if self._denies_start(published):
-            self._get(peer, CONFIRMED_MEMBERS_PATH, CONFIRM_TIMEOUT_S, self._judge_confirmed)
+            self._get(peer, CONFIRMED_MEMBERS_PATH, self._judge_confirmed)
         else:
             self._accept(peer)
 
@@ -158,18 +157,15 @@ class HistoryCheck:
         for message in self._held.pop(peer, ()):
             self._node.step(message)
 
-    def _get(
-        self, peer: MemberId, path: str, timeout_s: float, then: Callable[[MemberId, dict[MemberId, bool] | None], None]
-    ) -> None:
+    def _get(self, peer: MemberId, path: str, then: Callable[[MemberId, dict[MemberId, bool] | None], None]) -> None:
+        own = self._cluster_id
+
         def with_answer(answer: object) -> None:
-            if isinstance(answer, PeerResponse) and (answer.status, answer.cluster_id) == (
-                HTTPStatus.OK,
-                self._cluster_id,
-            ):
+            if isinstance(answer, PeerResponse) and answer.status == HTTPStatus.OK and answer.cluster_id == own:
                 then(peer, publications_in(answer.body))
             else:
                 then(peer, None)
 
         self._peers.tell(
-            PeerRequest(self._replies.expect(with_answer), peer, "GET", path, b"", self._reply_to, timeout_s)
+            PeerRequest(self._replies.expect(with_answer), peer, "GET", path, b"", self._reply_to, ASK_TIMEOUT_S)
         )

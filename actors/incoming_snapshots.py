@@ -102,3 +102,23 @@ def _keep(file: SnapshotFile, v2_tree: bytes) -> str:
         file.discard()
         return str(error)
     return ""
+
+
+class Receiving:
+    """The Sink of a received snapshot, which reports how the transfer ended."""
+
+    def __init__(self, incoming: IncomingSnapshots, file: SnapshotFile, ended: Callable[[bool], None]) -> None:
+        """Call *ended* with True if the transfer succeeds."""
+        self._incoming = incoming
+        self.file = file
+        self.ended = ended
+        self.write = file.write
+        self.finish = file.finish
+
+    def sync(self, then: Callable[[], None]) -> None:
+        self._incoming.sync(self.file, then)
+
+    def discard(self) -> None:
+        """Delete the received data, and report the failure."""
+        self._incoming.discard(self.file)
+        self.ended(False)

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, final
 
 import google_crc32c
 
-from actcd.actors.incoming_snapshots import IncomingSnapshots
+from actcd.actors.incoming_snapshots import IncomingSnapshots, Receiving
 from actcd.actors.messages.apply import ObserveCluster
 from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Tick
 from actcd.actors.messages.lease import AppliedIndex, KeepAlive, TimeToLive
@@ -70,7 +70,6 @@ if TYPE_CHECKING:
     from actcd.net.rpc import Engine, HttpHandler, HttpRequest, HttpResponder
     from actcd.net.server_state import TakeOver
     from actcd.services.server import Export, LeaseTimes
-    from actcd.storage.received_snapshot import SnapshotFile
     from actcd.wal.filesystem import FileSystem
 
     MakePeerEngine = Callable[[HttpHandler, TakeOver], Engine]
@@ -280,12 +279,12 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
             if succeeded:
                 self._save_times.observe(taken_s)
 
-        return _Receiving(self._incoming, file, ended)
+        return Receiving(self._incoming, file, ended)
 
     @override
     def snapshot_arrived(self, message: Message, sink: Sink, upload: SnapshotHandler) -> None:
         assert message.snapshot is not None, "checked where it was read"
-        assert isinstance(sink, _Receiving), "from open_sink"
+        assert isinstance(sink, Receiving), "from open_sink"
         index = message.snapshot.metadata.index
         came_s = self._clock.monotonic_s()
 
@@ -430,26 +429,6 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
         await self._engine.drain(message.timeout_s)
         await self._engine.close()
         message.after.send()
-
-
-class _Receiving:
-    """The Sink of a received snapshot, which reports how the transfer ended."""
-
-    def __init__(self, incoming: IncomingSnapshots, file: SnapshotFile, ended: Callable[[bool], None]) -> None:
-        """Call *ended* with True if the transfer succeeds."""
-        self._incoming = incoming
-        self.file = file
-        self.ended = ended
-        self.write = file.write
-        self.finish = file.finish
-
-    def sync(self, then: Callable[[], None]) -> None:
-        self._incoming.sync(self.file, then)
-
-    def discard(self) -> None:
-        """Delete the received data, and report the failure."""
-        self._incoming.discard(self.file)
-        self.ended(False)
 
 
 def hash_at_revision(view: View, revision: int) -> tuple[HashKv, int]:

@@ -7,7 +7,6 @@ WalActor, together with the messages that must wait for their sync. Committed en
 from __future__ import annotations
 
 import math
-from enum import Enum
 from typing import TYPE_CHECKING, final
 
 from actcd.actors.history_check import HistoryCheck
@@ -39,13 +38,14 @@ from actcd.actors.messages.raft import (
 from actcd.actors.messages.serve import ProposalsDropped, ReadIndexResult, Reply
 from actcd.actors.messages.wal import Append, ObserveStalls, SaveSnapshot
 from actcd.actors.pending_replies import PendingReplies
+from actcd.actors.raft_events import log_event
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
 from actcd.core.errors import EtcdError, NoSpace, ProposalDropped
 from actcd.core.membership.lost_data import rolled_back
 from actcd.core.metrics import Sample
 from actcd.core.raft.events import CommitBeyondLog, ConfChanged
-from actcd.core.raft.messages import ConfState, MessageType
+from actcd.core.raft.messages import MessageType
 from actcd.core.raft.role import ProposeResult, Role
 from actcd.core.raft.tracker import ProgressState
 from actcd.core.tuples import make_tuple
@@ -59,7 +59,6 @@ if TYPE_CHECKING:
 
     from actcd.actors.messages.wal import WalMessage
     from actcd.actors.runtime.address import Address, AnyDelivery
-    from actcd.core.raft.events import RaftEvent
     from actcd.core.raft.messages import Message
     from actcd.core.raft.node import RaftNode
     from actcd.core.raft.ready import Ready
@@ -376,7 +375,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
         node = self._node
         if ready.events:
             for event in ready.events:
-                self._log_event(event)
+                log_event(self._logger, event)
                 if isinstance(event, CommitBeyondLog):
                     raise rolled_back(node.id, event.commit_index, event.last_index)
             if any(isinstance(event, ConfChanged) for event in ready.events):
@@ -425,14 +424,6 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
             Sample("etcd_server_heartbeat_send_failures_total", self._late_count),
         ]
 
-    def _log_event(self, event: RaftEvent) -> None:
-        fields = event._asdict()
-        self._logger.info(
-            "raft event",
-            event_kind=fields.pop("event_kind"),
-            **{name: shown(name, value) for name, value in fields.items()},
-        )
-
     def _notice_role(self) -> None:
         node = self._node
         term, leader, led = self._role
@@ -472,22 +463,6 @@ def only_last_acknowledgement(messages: Sequence[Message]) -> Sequence[Message]:
         kept.append(message)
     kept.reverse()
     return kept
-
-
-def shown(name: str, value: object) -> object:
-    """Return *value* as displayed in logs: numbers unchanged, member ids in hexadecimal."""
-    match value:
-        case ConfState():
-            ids = {part: getattr(value, part) for part in ("voters", "learners", "voters_outgoing", "learners_next")}
-            return {part: [f"{member:x}" for member in members] for part, members in ids.items() if members}
-        case Enum():
-            return value.name.lower()
-        case int() if name == "to" or name.endswith("_id"):
-            return f"{value:x}"
-        case int():
-            return value
-        case _:
-            return str(value)
 
 
 def refuse(message: Propose, reason: type[EtcdError] = ProposalDropped) -> None:

@@ -373,3 +373,13 @@ def test_a_stop_closes_the_connections(transport: Transport) -> None:
     """Peers notice immediately that this member is gone."""
     transport.turn(lambda: transport.dispatcher.stop(transport.actor))
     assert transport.links.closed
+
+
+def test_one_peer_of_two_cannot_declare_this_member_removed(transport: Transport) -> None:
+    """It may have been started with force-new-cluster."""
+    members = tuple(Member(MemberId(each), ("http://x:1",)) for each in (MEMBER, 2, 3))
+    transport.tell(MembershipUpdate(members, (), ""))
+    transport.actor.report_removal({2})
+    assert transport.removed == []
+    transport.actor.report_removal({2, 3})
+    assert transport.removed == [True]

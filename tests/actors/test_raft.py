@@ -28,7 +28,8 @@ from actcd.actors.messages.raft import (
 )
 from actcd.actors.messages.serve import ProposalsDropped, ReadIndexResult
 from actcd.actors.messages.wal import Append, ObserveStalls
-from actcd.actors.raft import RaftActor, only_last_acknowledgement, shown
+from actcd.actors.raft import RaftActor, only_last_acknowledgement
+from actcd.actors.raft_events import shown
 from actcd.actors.runtime.address import Delivery
 from actcd.core.errors import NoSpace, ProposalDropped
 from actcd.core.raft.messages import (

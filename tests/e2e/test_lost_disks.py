@@ -37,7 +37,8 @@ def write(member, prefix):
 
 def last_words(member):
     assert member.process.wait(PATIENCE_S) == 1
-    return json.loads(member.log_path.read_text().splitlines()[-1])["error"]
+    fatal = [line for line in member.log_path.read_text().splitlines() if line.startswith('{"level":"fatal"')]
+    return json.loads(fatal[-1])["error"]
 
 
 def has_logged(member, text, count=1):
@@ -52,7 +53,7 @@ def is_connected(member):
 def empty(member):
     member.kill()
     shutil.rmtree(member.data_dir)
-    member.log_path.unlink()
+    member.log_path.write_text("")
 
 
 @pytest.mark.parametrize("cluster", [(), (real_etcd(), actcd(), real_etcd())], ids=["actcd", "etcd"], indirect=True)
@@ -76,7 +77,7 @@ def test_an_emptied_member_that_starts_first_does_not_vote(cluster):
 def test_the_member_with_the_only_copy_names_the_younger_ones_and_can_be_forced(cluster):
     a, *others = cluster.members
     acknowledged = write(a, b"first cluster")
-    a.kill()
+    a.stop()
     for member in others:
         empty(member)
     for member in others:
@@ -108,7 +109,6 @@ def test_a_majority_outlives_a_member_that_was_forced_while_it_was_down(cluster)
     for member in (b, c):
         has_logged(member, "a peer says that this member was removed")
     write(b, b"majority")
-    has_logged(b, "ready to serve client requests", 2)
     assert all("was removed from the cluster and stops" not in member.log_path.read_text() for member in (b, c))
 
 

@@ -44,7 +44,9 @@ def call(member, service, method, request, token=None):
                 send = getattr(getattr(client, service), method)
                 answers.append(send(request, timeout=CALL_TIMEOUT_S, metadata=metadata))
         except grpc.RpcError as error:
-            if error.code() not in {grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED}:
+            if "already exists" in error.details():  # an earlier attempt has timed out, but was applied
+                answers.append(None)
+            elif error.code() not in {grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED}:
                 raise
         return bool(answers)
 
