@@ -39,19 +39,21 @@ class Put(NamedTuple):
     keep_lease: bool = False
     keep_value: bool = False
 
-    def request(self) -> rpc.PutRequest:
-        """Return the request; raises ValueError."""
-        request = rpc.PutRequest(key=encode(self.key), value=encode(self.value), lease=index(self.lease))
-        if self.previous or self.keep_lease or self.keep_value:
-            if (self.keep_lease and request.lease) or (self.keep_value and request.value):
-                raise ValueError("a put with keep_lease has no lease or ttl, and one with keep_value has no value")
-            request.prev_kv, request.ignore_lease = self.previous, self.keep_lease
-            request.ignore_value = self.keep_value
-        return request
-
     def encoded(self) -> rpc.RequestOp:
         """Return the operation as a RequestOp."""
-        return rpc.RequestOp(request_put=self.request())
+        return rpc.RequestOp(request_put=put_request(*self))
+
+
+def put_request(
+    key: Text, value: Value, lease: SupportsIndex, previous: bool, keep_lease: bool, keep_value: bool
+) -> rpc.PutRequest:
+    """Return the request of a put; raises ValueError."""
+    request = rpc.PutRequest(key=encode(key), value=encode(value), lease=index(lease))
+    if previous or keep_lease or keep_value:
+        if (keep_lease and request.lease) or (keep_value and request.value):
+            raise ValueError("a put with keep_lease has no lease or ttl, and one with keep_value has no value")
+        request.prev_kv, request.ignore_lease, request.ignore_value = previous, keep_lease, keep_value
+    return request
 
 
 class Get(NamedTuple):

@@ -6,6 +6,7 @@ cryptography, which actcd-client does not require, OpenSSL's stricter rules appl
 
 from __future__ import annotations
 
+import os
 import ssl
 import sys
 from importlib.util import find_spec
@@ -26,6 +27,10 @@ class TlsFiles(NamedTuple):
     cert: Pem | None = None
     key: Pem | None = None
     verify: bool = True
+
+    def __repr__(self) -> str:
+        """Omit a key in memory."""
+        return f"TlsFiles(ca={_name(self.ca)}, cert={_name(self.cert)}, key={_name(self.key)}, verify={self.verify})"
 
 
 def make_context(files: TlsFiles) -> ssl.SSLContext:
@@ -80,7 +85,7 @@ def _content(source: Pem | None) -> bytes | None:
 
 def _read(source: Pem) -> bytes:
     content = _content(source)
-    return Path(source).read_bytes() if content is None else content  # type: ignore[arg-type]  # bytes are content
+    return Path(os.fsdecode(source)).read_bytes() if content is None else content
 
 
 def _name(source: Pem | None) -> str:

@@ -10,8 +10,10 @@ import re
 from collections import deque
 from typing import TYPE_CHECKING, Final
 
+from google.protobuf.message import DecodeError
+
 from actcd.client.call import CALL_WINDOW_BYTES
-from actcd.client.outcome import UNAVAILABLE, Outcome
+from actcd.client.outcome import UNAVAILABLE, Outcome, WireError
 from actcd.core.watch_position import ALL_WATCHERS
 from actcd.proto import rpc_pb2 as rpc
 
@@ -76,11 +78,18 @@ class WatchRouter:
         self._requests_count = 0
         self._checked_requests_count = 0
         self._unanswered_progress_count = 0
+        self._has_answered_progress = False
+        self._assigns_ids = False
 
     @property
     def is_empty(self) -> bool:
         """Whether the call has no watcher."""
         return not self._watchers and not self._queue
+
+    @property
+    def ignores_progress(self) -> bool:
+        """Whether the server seems to be etcd's gRPC proxy, which logs an error for each progress request."""
+        return self._assigns_ids and not self._has_answered_progress and self._unanswered_progress_count >= 3
 
     @property
     def is_backlogged(self) -> bool:
@@ -146,7 +155,10 @@ class WatchRouter:
             self._end_all(call.outcome if call.outcome.code else Outcome(UNAVAILABLE, "the server has ended the watch"))
 
     def _take_response(self, message: bytes) -> None:
-        response = rpc.WatchResponse.FromString(message)
+        try:
+            response = rpc.WatchResponse.FromString(message)
+        except DecodeError as error:
+            raise WireError(f"cannot decode a response to a watch: {error}") from error
         if response.created:
             if self._queue:
                 self._confirm(self._queue.popleft(), response, message)
@@ -166,6 +178,7 @@ class WatchRouter:
             self.is_open = False  # after it has denied a watch, etcd 3.4 reads no further requests
         else:
             watcher.id = response.watch_id
+            self._assigns_ids |= watcher.id != self._requests_count
             self._watchers[watcher.id] = watcher
             # An answer to an earlier request says nothing about this watcher.  It cannot have a higher revision.
             watcher.progress_revision_min = response.header.revision + (self._unanswered_progress_count > 0)
@@ -174,6 +187,7 @@ class WatchRouter:
     def _take_progress(self, header: rpc.ResponseHeader) -> None:
         """Pass the answer to a progress request on to the watchers, as progress notifications of their own."""
         self._unanswered_progress_count = max(self._unanswered_progress_count - 1, 0)
+        self._has_answered_progress = True
         if self.trusts_progress:
             notification = rpc.WatchResponse(header=header).SerializeToString()
             for watcher in list(self._watchers.values()):

@@ -14,7 +14,18 @@ from actcd.client.conditions import Key
 from actcd.client.errors import Conflict, EtcdError, LeaseNotFound, PermissionDenied
 from actcd.client.items import Item, LeaseInfo, PutResult, decode, encode, interval, item_of, name_of
 from actcd.client.methods import COMPACT, DELETE, GRANT, LOCAL_RANGE, METHODS, PUT, RANGE, REVOKE, TIME_TO_LIVE
-from actcd.client.operations import Delete, Get, Put, Txn, TxnResult, collected, previous_of, request_of, result_of
+from actcd.client.operations import (
+    Delete,
+    Get,
+    Put,
+    Txn,
+    TxnResult,
+    collected,
+    previous_of,
+    put_request,
+    request_of,
+    result_of,
+)
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
@@ -86,7 +97,7 @@ class AsyncKeys:
         """
         if value is None and not keep_value:
             raise TypeError("put() needs a value, or keep_value=True")
-        request = Put(key, b"" if value is None else value, lease, previous, keep_lease, keep_value).request()
+        request = put_request(key, b"" if value is None else value, lease, previous, keep_lease, keep_value)
         if ttl is not None:
             request.lease = await self._expiring(ttl, timeout, has_lease=bool(request.lease) or keep_lease)
         answer = await self._connections.call(PUT, request, request.key, b"", timeout)
@@ -254,9 +265,11 @@ class AsyncKeys:
         """
         return await run(self._connections, function)
 
-    async def compact(self, revision: int, *, timeout: float | None = None) -> None:
-        """Remove the history before *revision*."""
-        await self._connections.call(COMPACT, rpc.CompactionRequest(revision=revision), timeout_s=timeout)
+    async def compact(self, revision: int, *, physical: bool = False, timeout: float | None = None) -> None:
+        """Remove the history before *revision*.  *physical*: wait until the member has deleted it from its store."""
+        await self._connections.call(
+            COMPACT, rpc.CompactionRequest(revision=revision, physical=physical), timeout_s=timeout
+        )
 
     async def revision(self, *, timeout: float | None = None) -> int:
         """Return the store's newest revision."""

@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.client.drivers.aio import Lock, Signal, now
-from actcd.client.errors import TimedOut
+from actcd.client.errors import TimedOut, is_interrupted
 from actcd.client.forks import note_fork
 from actcd.client.methods import STATUS, WATCH
 from actcd.client.watch_router import Watcher, WatchRouter, orders_progress
@@ -25,7 +25,6 @@ PROGRESS_S: Final = 5.0
 """Seconds between progress requests."""
 CHECK_S: Final = 5.0
 """Minimum seconds that a member has to confirm a watch, and that a call without watchers stays open."""
-PERMISSION_DENIED: Final = 7
 
 
 class Subscription(NamedTuple):
@@ -88,8 +87,8 @@ class WatchStreams:
             answer = await line.ask(STATUS, b"", now() + CHECK_S)
             if isinstance(answer, bytes):
                 router.trusts_progress = orders_progress(rpc.StatusResponse.FromString(answer).version)
-            elif answer.code == PERMISSION_DENIED:  # only newer releases restrict the status
-                router.trusts_progress = "etcdserver" in answer.message
+            elif not is_interrupted(answer):  # only newer releases restrict the status
+                router.trusts_progress = answer.message == "etcdserver: permission denied"
         line.channel.apply(router.request_progress)
 
     async def _open(self, deadline_s: float, about: str) -> tuple[Line, WatchRouter, Signal]:
@@ -109,5 +108,5 @@ class WatchStreams:
             if now() >= checked_s + CHECK_S:
                 checked_s = now()
                 line.channel.apply(router.check)
-            if not router.is_empty:
+            if not router.is_empty and not router.ignores_progress:
                 await self.request_progress(line, router)

@@ -15,7 +15,18 @@ from actcd.client.conditions import Key
 from actcd.client.errors import Conflict, EtcdError, LeaseNotFound, PermissionDenied
 from actcd.client.items import Item, LeaseInfo, PutResult, decode, encode, interval, item_of, name_of
 from actcd.client.methods import COMPACT, DELETE, GRANT, LOCAL_RANGE, METHODS, PUT, RANGE, REVOKE, TIME_TO_LIVE
-from actcd.client.operations import Delete, Get, Put, Txn, TxnResult, collected, previous_of, request_of, result_of
+from actcd.client.operations import (
+    Delete,
+    Get,
+    Put,
+    Txn,
+    TxnResult,
+    collected,
+    previous_of,
+    put_request,
+    request_of,
+    result_of,
+)
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
@@ -87,7 +98,7 @@ class Keys:
         """
         if value is None and not keep_value:
             raise TypeError("put() needs a value, or keep_value=True")
-        request = Put(key, b"" if value is None else value, lease, previous, keep_lease, keep_value).request()
+        request = put_request(key, b"" if value is None else value, lease, previous, keep_lease, keep_value)
         if ttl is not None:
             request.lease = self._expiring(ttl, timeout, has_lease=bool(request.lease) or keep_lease)
         answer = self._connections.call(PUT, request, request.key, b"", timeout)
@@ -255,9 +266,9 @@ class Keys:
         """
         return run(self._connections, function)
 
-    def compact(self, revision: int, *, timeout: float | None = None) -> None:
-        """Remove the history before *revision*."""
-        self._connections.call(COMPACT, rpc.CompactionRequest(revision=revision), timeout_s=timeout)
+    def compact(self, revision: int, *, physical: bool = False, timeout: float | None = None) -> None:
+        """Remove the history before *revision*.  *physical*: wait until the member has deleted it from its store."""
+        self._connections.call(COMPACT, rpc.CompactionRequest(revision=revision, physical=physical), timeout_s=timeout)
 
     def revision(self, *, timeout: float | None = None) -> int:
         """Return the store's newest revision."""

@@ -60,11 +60,12 @@ class Renewer:
 
     def add(self, lease: Renewal) -> None:
         """Renew *lease* from now on."""
+        self._leases.add(lease)
+        if self._is_closed:  # checked afterwards, because close() takes no lock
+            self.remove(lease)
+            raise Closed("the client is closed")
+        self._changed.set()
         with self._starting:
-            if self._is_closed:
-                raise Closed("the client is closed")
-            self._leases.add(lease)
-            self._changed.set()
             if self._renewing is None or not self._renewing.is_running:
                 self._renewing = self._workers.start(self._renew_all, "etcd leases")
                 self._workers.start(self._report, "etcd lost leases")
@@ -104,9 +105,8 @@ class Renewer:
     def close(self) -> None:
         """Revoke all leases; those that cannot be revoked in time expire."""
         try:
-            with self._starting:
-                self._is_closed = True
-                self._changed.set()
+            self._is_closed = True
+            self._changed.set()
             deadline_s = now() + REVOKE_TIMEOUT_S
             for lease in self._leases.copy():
                 if now() < deadline_s:
@@ -125,15 +125,11 @@ class Renewer:
             next_s = min((lease.clock.due_s for lease in leases), default=None)
             if due:
                 self._renew(due)
-            elif next_s is None or self._caller.line is not None or not self._connect(next_s):
-                self._changed.wait(seen_count, None if next_s is None else next_s - now())
-
-    def _connect(self, next_s: float) -> bool:
-        """Try to connect ahead of the renewal at *next_s*, which may have too little time for it."""
-        with suppress(Exception):  # the renewal meets the same error, and reports it
-            self._caller.connect(min(next_s, now() + 1.0), "renew leases")
-            return True
-        return False
+                continue
+            if next_s is not None and self._caller.line is None:  # the renewal may have too little time to connect
+                with suppress(Exception):  # it meets the same error, and reports it
+                    self._caller.connect(min(next_s, now() + 1.0), "renew leases")
+            self._changed.wait(seen_count, None if next_s is None else next_s - now())
 
     def _report(self) -> None:
         while not self._is_closed:

@@ -12,6 +12,7 @@ from actcd.client.cursor import Watched
 from actcd.client.drivers.blocking import current
 from actcd.client.errors import Closed, Compacted, LeaseLost, NotHeld, Unavailable
 from actcd.client.items import encode, name_of, prefix_end
+from actcd.client.log import report
 from actcd.client.recipes import created_at, is_first, revision_of
 from actcd.proto import rpc_pb2 as rpc
 
@@ -111,7 +112,12 @@ class Turn:
 
     def _released(self) -> Place | None:
         """Return the place that a release by the calling thread ends."""
-        return None if self._clear_failure() else self._place()
+        place = self._place()
+        if not self._clear_failure():
+            return place
+        if place is not None and place.revision:
+            report(f"{self._name} is not released: this thread's own attempt to acquire it has failed", is_failure=True)
+        return None
 
     def _clear_failure(self) -> bool:
         """Return whether the last attempt of the calling thread has failed, and forget it."""

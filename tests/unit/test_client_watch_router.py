@@ -4,6 +4,7 @@ import pytest
 
 from actcd.client.call import CALL_WINDOW_BYTES
 from actcd.client.cursor import Cursor, Watched
+from actcd.client.outcome import WireError
 from actcd.client.watch_router import BUFFER_BYTES_MAX, RESUME, Watcher, WatchRouter, orders_progress
 from actcd.proto import rpc_pb2 as rpc
 from tests.unit.test_client_decisions import response
@@ -90,6 +91,22 @@ def test_progress_from_before_a_watcher_does_not_advance_it():
     stream.router.trusts_progress = False
     stream.receive(response(10, watch_id=-1))
     assert revisions(old) == []
+
+
+@pytest.mark.parametrize(("watch_id", "is_proxy"), [(0, True), (1, False)])
+def test_a_proxy_that_ignores_progress_requests_is_recognized(watch_id, is_proxy):
+    stream = Stream()
+    stream.created(watch_id)
+    for _ in range(3):
+        stream.router.request_progress()
+    assert stream.router.ignores_progress is is_proxy
+
+
+def test_a_malformed_response_fails_the_connection():
+    stream = Stream()
+    stream.created(1)
+    with pytest.raises(WireError, match="cannot decode"):
+        stream.connection.receive(data(stream.call, message(b"\x0a\x7f")))
 
 
 def test_only_releases_that_order_progress_are_trusted():

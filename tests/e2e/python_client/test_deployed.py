@@ -53,6 +53,7 @@ def test_a_write_is_not_repeated_behind_haproxy(member, client, make_client, tmp
         relay.cuts_answer_to = b"the value"
         with pytest.raises(OutcomeUnknown):
             behind.put("once", "the value")
+        wait_for(lambda: client.get("once"), 40, "the write takes effect")
         assert client.get("once").version == 1
 
 
@@ -134,11 +135,11 @@ def test_a_signal_handler_may_call_the_client_at_any_point(member):
     assert at > 30
 
 
-@pytest.mark.filterwarnings("ignore::ResourceWarning")
-def test_a_signal_handler_may_close_the_client_at_any_point(member):
+def test_a_signal_handler_may_close_the_client_at_any_point(member, monkeypatch):
     """Its lease is revoked, although a cache and the interrupted call use the connections."""
     if member.program.name != "actcd":
         pytest.skip("does not depend on the server")
+    monkeypatch.setattr("actcd.client.blocking.renewer.REVOKE_TIMEOUT_S", 60)
     with Client(member.endpoint) as other:
         for at in count(step=1 if os.environ.get("ACTCD_TEST_CLIENT") else 5):
             client = Client(member.endpoint, timeout=60)

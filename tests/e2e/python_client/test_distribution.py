@@ -80,7 +80,7 @@ def test_the_client_installs_alone_from_a_git_url(environment, secured):  # noqa
     """Without cryptography, OpenSSL verifies certificates."""
     if not (ROOT / ".git").exists():
         pytest.skip("this is no git repository")
-    environment.pip("install", f"actcd-client @ git+{ROOT.as_uri()}#subdirectory=packaging/client")
+    environment.pip("install", f"git+{ROOT.as_uri()}#subdirectory=packaging/client")
     names = [line.partition("=")[0] for line in environment.pip("list", "--format=freeze").split()]
     assert names == ["actcd-client", "dnspython", "hpack", "protobuf"]
     assert not environment.run("from importlib.metadata import *; print(*entry_points(group='pytest11'))")

@@ -92,7 +92,7 @@ def test_transactions_have_ranges_and_typed_results(client):
     assert not client.txn(when=[Key("a").version >= 3])
 
 
-def test_a_key_with_a_ttl_outlives_its_client_and_expires(member, client):
+def test_a_key_with_a_ttl_outlives_its_client(member, client):
     with Client(member.endpoint) as other:
         other.put("long", 1, ttl=600)
         leases = other.leases()

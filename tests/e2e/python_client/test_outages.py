@@ -109,3 +109,10 @@ def test_a_slow_callback_does_not_delay_the_report_of_another_lease(node, monkey
         for _ in range(2):
             node.expire(client.lease(ttl=60, on_lost=all_called.wait).id)
         all_called.wait()
+
+
+def test_a_key_with_a_ttl_expires_while_its_client_is_open():
+    with Node() as node, Client(node.endpoint) as client:
+        client.put("expiring", "", ttl=600)
+        node.advance(601)
+        wait_for(lambda: client.get("expiring") is None, 40, "the key expires")
