@@ -39,6 +39,9 @@ __all__ = ["Caller", "Exchange", "Line", "Login"]
 
 CONNECT_S_MIN: Final = 0.1
 """Seconds for a new connection, even if the call has less time left."""
+IDLE_S_MAX: Final = 30.0
+"""Seconds without a call after which a connection is replaced.  Firewalls and load balancers drop idle connections
+without a word, and the outcome of a write to such a connection would be unknown."""
 CONNECT_WAIT_S_MAX: Final = 1e6
 """Timeouts of locks overflow at larger values."""
 
@@ -58,6 +61,7 @@ class Caller:
         """All open connections.  Retired ones take no new calls, but may have unfinished ones."""
         self._present: Line | None = None
         """The connection for the next call."""
+        self._called_s = now()
         self._connecting = Lock()
         note_fork(self)
 
@@ -83,6 +87,10 @@ class Caller:
         deadline_s = self.deadline(timeout_s)
         payload = request.SerializeToString()
         failures_count = 0
+        called_s, self._called_s = self._called_s, now()
+        if self._called_s - called_s > IDLE_S_MAX and (idle := self._present) is not None:
+            self._present = None
+            idle.channel.retire()
         while True:
             line = self.line or await self.connect(deadline_s, describe(method, key, end))
             answer = await line.ask(method, payload, deadline_s)
@@ -237,6 +245,7 @@ class Caller:
         timeout_s = max(min(self.settings.connect_timeout_s, connect_s), CONNECT_S_MIN)
         channel = await Channel.connect(endpoint, self.settings.context(endpoint), self.settings.limits, timeout_s)
         self._channels.append(channel)
+        self._called_s = now()
         if self.closing.count:
             await channel.close()
             raise Closed("the client is closed")

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
-from actcd.client.drivers.system import READ_BYTES, now, unix_family
+from actcd.client.drivers.system import READ_BYTES, READS_MAX, now, unix_family
 from actcd.client.forks import note_fork
 from actcd.client.outcome import MismatchError, WireError
 from actcd.client.wire import Wire
@@ -19,6 +19,9 @@ if TYPE_CHECKING:
     from actcd.client.call import Call, Inbox
     from actcd.client.endpoints import Endpoint
     from actcd.client.http2 import Limits
+
+IDLE_S: Final = 0.1
+"""Seconds without a call after which the next one first reads the socket."""
 
 
 class _Turn:
@@ -93,6 +96,7 @@ class Channel:
         self._look: asyncio.TimerHandle | None = None
         self._drain_end: asyncio.TimerHandle | None = None
         self._is_draining = False
+        self._started_s = now()
         note_fork(self)
 
     @classmethod
@@ -138,6 +142,11 @@ class Channel:
 
         Raises WireError if the connection is closed; then nothing was sent.
         """
+        started_s, self._started_s = self._started_s, now()
+        if self._started_s - started_s > IDLE_S:  # the server may have closed the connection while the loop stood still
+            for _ in range(READS_MAX):
+                if self._waiting or self.http2.closed or not self._read():
+                    break
         call = self.http2.start(block, message, last=last)
         self._flush()
         return call
@@ -210,24 +219,24 @@ class Channel:
         self.http2.close("the process has forked")
         self._socket.close()
 
-    def _read(self) -> None:
-        """Process received bytes; called by the loop."""
+    def _read(self) -> bool:
+        """Process received bytes, and return whether there were any.  While tasks wait, only the loop calls it."""
         try:
             received_count = self._socket.recv_into(self._buffer)
         except (BlockingIOError, InterruptedError):
-            return
+            return False
         except OSError as error:
             self._end(self._wire.describe_end(error))
-            return
+            return False
         if not received_count:
             self._end(self._wire.describe_end())
-            return
+            return False
         try:
             self._wire.receive(self._buffer[:received_count].tobytes())
         except WireError as error:
             self._flush()  # sends the TLS alert with the reason
             self._end(str(error), error)
-            return
+            return False
         if self.http2.output or not self.http2.is_ready:
             self._flush()
         if not self._greeted.done() and self.http2.is_ready:
@@ -236,6 +245,7 @@ class Channel:
             self._leave()
         if self.http2.progressed:
             self._notify(at_once=True)
+        return True
 
     def _keep_alive(self) -> None:
         if self.http2.closed:

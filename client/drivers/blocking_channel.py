@@ -19,7 +19,7 @@ import threading
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
-from actcd.client.drivers.system import READ_BYTES, now, unix_family
+from actcd.client.drivers.system import READ_BYTES, READS_MAX, now, unix_family
 from actcd.client.forks import note_fork
 from actcd.client.outcome import WireError
 from actcd.client.wire import Wire
@@ -37,8 +37,6 @@ TURN_S_MAX: Final = 5.0
 """Seconds until a waiting thread looks for a reader again, in case an interrupt has prevented the handover."""
 WAIT_S_MAX: Final = 1e6
 """Timeouts of locks and sockets overflow at larger values."""
-READS_MAX: Final = 16
-"""Reads before a call begins.  A server that keeps sending must not delay it for ever."""
 _INTERRUPTED: Final = "the client was interrupted while it transferred data"
 _CLOSED: Final = "the connection was closed by the client"
 

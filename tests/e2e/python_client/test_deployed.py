@@ -1,6 +1,8 @@
 """The client's contract behind load balancers, in signal handlers, and with green threads."""
 
+import asyncio
 import os
+import select
 import signal
 import subprocess
 import sys
@@ -10,7 +12,7 @@ from itertools import count
 
 import pytest
 
-from actcd.client import Client, Closed, OutcomeUnknown, Unavailable
+from actcd.client import AsyncClient, Client, Closed, OutcomeUnknown, Unavailable
 from tests.e2e.cluster import SharedCluster
 from tests.e2e.harness import ROOT, Server, actcd, reserve_port, running, wait_for
 from tests.e2e.python_client.balancers import Relay, balancer, thorough
@@ -93,6 +95,13 @@ def test_a_quiet_watch_survives_a_compaction(member, client, make_client, often)
         assert next(iter(watch)).text == "news"
 
 
+def wait_until_closed(channel):
+    """Wait until the other side's end of the connection has arrived, without reading."""
+    poll = select.poll()
+    poll.register(channel._socket, select.POLLRDHUP)
+    assert poll.poll(40_000)
+
+
 def test_a_closed_idle_connection_is_noticed_behind_other_input(member):
     """The end of the connection follows a PING in the socket."""
     with closing(Relay(member)) as relay, Client(relay.endpoint) as client:
@@ -103,7 +112,28 @@ def test_a_closed_idle_connection_is_noticed_behind_other_input(member):
         relay.silence()
         near.sendall(b"\0\0\x08\x06" + bytes(13))
         near.shutdown(1)
-        wait_for(lambda: channel._socket.getsockopt(6, 11, 1) == b"\x08", 40, "TCP_INFO shows CLOSE_WAIT")
+        wait_until_closed(channel)
+        assert client.put("idle", 1)
+
+
+def test_a_closed_connection_is_noticed_after_the_loop_stood_still(member, monkeypatch):
+    monkeypatch.setattr("actcd.client.drivers.aio_channel.IDLE_S", -1)
+    with closing(Relay(member)) as relay, asyncio.Runner() as runner:
+        client = AsyncClient(relay.endpoint)
+        runner.run(client.get("idle"))
+        relay.cut()
+        wait_until_closed(client._caller._present.channel)
+        assert runner.run(client.put("idle", 1))
+        runner.run(client.close())
+
+
+def test_a_long_idle_connection_is_replaced(member, make_client):
+    """A firewall has dropped it without a word."""
+    with closing(Relay(member)) as relay:
+        client = make_client(relay.endpoint)
+        client.get("idle")
+        relay.silence()
+        client._caller._called_s -= 3600
         assert client.put("idle", 1)
 
 
