@@ -111,8 +111,8 @@ def test_a_slow_callback_does_not_delay_the_report_of_another_lease(node, monkey
         all_called.wait()
 
 
-def test_a_key_with_a_ttl_expires_while_its_client_is_open():
-    with Node() as node, Client(node.endpoint) as client:
+def test_a_key_with_a_ttl_expires_while_its_client_is_open(node):
+    with Client(node.endpoint) as client:
         client.put("expiring", "", ttl=600)
         node.advance(601)
         wait_for(lambda: client.get("expiring") is None, 40, "the key expires")
