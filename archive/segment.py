@@ -140,7 +140,7 @@ class Segment:
         """Yield all rows of the keys that begin with *prefix*, in order."""
         for number in self._numbers_of(prefix, None):
             for row in self._block_rows(self._row_blocks[number]):
-                if key_of(row.kv).startswith(prefix):
+                if row.kv and key_of(row.kv).startswith(prefix):  # the mark of a raised revision is no key
                     yield row
 
     def _numbers_of(self, key: bytes, last: bytes | None) -> Sequence[int]:

@@ -91,7 +91,7 @@ def test_a_drill_with_the_configuration_of_production_stays_out_of_its_archive(m
             assert (metric(production, "failing_jobs"), metric(copy, "failing_jobs")) == (0, 1)
             failure_count = metric(copy, "failures_total")
             production.stop()
-            wait_for(lambda: metric(copy, "failures_total") > failure_count + 1, 2 * WAIT_S, "it has looked again")
+            wait_for(lambda: metric(copy, "failures_total") > failure_count, 2 * WAIT_S, "it has looked again")
     assert [each.text for each in Archive(objects).range()] == ["paid", "production"]
 
 

@@ -74,7 +74,7 @@ def test_a_restored_copy_is_archived_only_instead_of_production(maker, flags, ma
             assert (writer.status().writing, intruder.status().failing_count) == (True, 1)
             writer.stop()
             reaches(objects, revision, timeline=2)
-    assert Archive(objects).get("owner").text == "copy"
+    assert [each.text for each in Archive(objects).range()] == ["copy"]
     assert Archive(objects, timeline=1).get("order").text == "paid"
 
 

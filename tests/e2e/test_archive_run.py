@@ -92,7 +92,7 @@ def reaches(objects, revision):
 
 def assert_equal(server, objects, revision=0):
     """The archive holds exactly the keys of the server, and its history since the last compaction."""
-    archive = Archive(objects, timeline=objects.catalog.newest.number)
+    archive = Archive(objects, timeline=Catalog.of(objects.list()).newest.number)
     point = archive.point(revision or None)
     with connect(server.endpoint) as stubs:
         expected = stubs.maintenance.HashKV(rpc.HashKVRequest(revision=point.revision))
