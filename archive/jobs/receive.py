@@ -28,7 +28,7 @@ class Uncomparable(ArchiveError):
 
 @final
 class WatchActor(Job):
-    """Reads one response in each step. Pauses after a share of the buffer, so that WriterActor can end the watch."""
+    """Pauses after a share of the buffer, so that WriterActor can end the watch."""
 
     name = "watch"
 
@@ -55,15 +55,19 @@ class WatchActor(Job):
         try:
             if known is not None:
                 self._open(known)
-            elif self._stream is not None:
-                self._read()
+            while known is None and self._may_read and self._read():
+                pass
         except BaseException:
             self.teardown()
             raise
-        if self._stream is not None and self._read_bytes < recorder.BUFFER_SIZE_BYTES_MAX // 64:
+        if self._may_read:
             return 0.0
         self.tell(Paused(self._stream is not None))
         return None
+
+    @property
+    def _may_read(self) -> bool:
+        return self._stream is not None and self._read_bytes < recorder.BUFFER_SIZE_BYTES_MAX // 64
 
     @override
     def has_recovered(self) -> bool:
@@ -89,16 +93,18 @@ class WatchActor(Job):
         if self._continues(created):
             self.tell(Connected(created.header.revision))
 
-    def _read(self) -> None:
+    def _read(self) -> bool:
+        """Wait for a response, and pass it on. Return whether it had changes."""
         answer = self._next()
         self._read_bytes += len(answer)
         received = None if self._fragments.waiting else read_puts(answer)
         if received is None:
             response = WatchResponse.FromString(answer)
             if not self._continues(response):
-                return
+                return False
             received = read_events(self._fragments.whole_revisions(response), response.header.revision)
         self.tell(received)
+        return bool(received.rows)
 
     def _next(self) -> bytes:
         answer = next(self._responses, None)

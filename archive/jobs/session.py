@@ -137,6 +137,9 @@ class Session:
         """Process the message of a job. Raises the error for which the session has to end."""
         recorder, now = self._recorder, self._world.clocks()
         match message:
+            case Received() if not self.is_ending:
+                self._received_ms = now.monotonic_ms if message.rows else self._received_ms
+                recorder.take(message, now)
             case m.Packed():
                 recorder.packed(*message)
             case m.Uploaded(last_revision=revision):
@@ -146,9 +149,6 @@ class Session:
                 self._is_uploader_ready = True
             case _ if self.is_ending:
                 pass
-            case Received():
-                self._received_ms = now.monotonic_ms if message.rows else self._received_ms
-                recorder.take(message, now)
             case m.Connected():
                 self._received_ms = now.monotonic_ms
                 recorder.connect(message.store_revision, now)
