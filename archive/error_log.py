@@ -44,6 +44,10 @@ class ErrorLog:
             self._errors[job] = text, now_ms
             self._logger.error("the archive is interrupted", job=job, error=text)
 
+    def keep_only(self, job: str) -> None:
+        """Forget the errors of all other jobs, which have ended."""
+        self._errors = {each: error for each, error in self._errors.items() if each == job}
+
     def clear(self, job: str | None = None) -> None:
         """Record that *job* works; by default, that all do."""
         jobs = list(self._errors) if job is None else [job]

@@ -88,10 +88,17 @@ class Line:
         )
         if not shared or is_repeated:
             return f"timeline {self.number} does not descend from timeline {previous.number}, as after a lost disk"
-        return ""
+        return previous.doubt() if self._has_log_of(previous) else ""
+
+    def _has_log_of(self, earlier: Line) -> bool:
+        """Return whether it may have begun without a restore, so that the *earlier* timeline was never chosen."""
+        recorded = max(
+            (earlier.claim or Claim()).progress.position, earlier.origin.position if earlier.origin else Position()
+        )
+        return self.origin is not None and self.origin.position.log_index > recorded.log_index > 0
 
     def settle(self, known: Origin | None = None) -> Origin:
-        """Store what only the first segments tell, before they are pruned or expire. Return the origin.
+        """Store its beginning and descent, before the first segments are pruned or expire. Return the origin.
 
         A *known* origin replaces a missing one. A bucket that permits no replacement keeps the segments, too.
         """

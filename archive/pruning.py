@@ -37,7 +37,7 @@ def plan_pruning(objects: Objects, lines: Sequence[Line], now_ms: int, policy: P
         while True:
             timeline = line.timeline.without(faults)
             old = expendable([timeline], now_ms, policy)
-            found = {base: fault for base in _heirs(timeline, old) if (fault := _fault(base, timeline, read))}
+            found = {base: fault for base in sorted(_heirs(timeline, old)) if (fault := _fault(base, timeline, read))}
             if not found:
                 break
             faults |= found

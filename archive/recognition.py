@@ -1,4 +1,4 @@
-"""Find the timeline of a store. The cluster id cannot tell, because a restored or emptied store may have the same.
+"""Find the timeline of a store. The cluster id is not enough: a restored or emptied store may have the same.
 
 A store is identified by two things that etcd and actcd both report, so that nothing has to be written to it:
 
@@ -74,7 +74,7 @@ def check_position(source: Source, known: Known) -> Position:
 
 
 def check_digests(source: Source, known: Known) -> bool:
-    """Return whether the store still has any of the *known* revisions, to which `check_position` has seen it advance.
+    """Return whether the store still has any of the *known* revisions. Call `check_position` first.
 
     Raises OtherHistory if one of them differs, and EtcdError.
     """

@@ -140,7 +140,7 @@ class WriterLock:
         return True
 
     def release(self, now_s: float, progress: Progress) -> None:
-        """Let the next writer begin at once. The object stays, because it tells readers where the timeline ends."""
+        """Let the next writer begin at once. The object stays, because readers need the end of the timeline."""
         if self._is_own():
             self._write(now_s, progress, is_released=True)
 

@@ -61,6 +61,8 @@ class LockActor(Job):
         self._release: Release | None = None
         self._has_written = False
         """Whether the last timeline was held by this process, so that no other writer has to be waited for."""
+        self._held_at: Position | None = None
+        """The last position of the store while this process held a lock."""
         self._broken = 0
         """This timeline and earlier ones must not be continued."""
         self._tip: Tip | None = None
@@ -76,7 +78,7 @@ class LockActor(Job):
     @override
     def take(self, message: Progress | Release) -> None:
         if isinstance(message, Progress):
-            self._progress = message
+            self._progress, self._held_at = message, message.position
         else:
             self._release = message
             self.wake()
@@ -169,7 +171,7 @@ class LockActor(Job):
 
     def _wait_for_others(self, lines: Sequence[Line], reason: OtherHistory) -> None:
         """Raise AnotherStore unless all writers of other stores have ended."""
-        if self._has_written or not lines:
+        if self._has_written or not lines or self._was_displaced():
             return
         claims = [(line.claim, line.timeline.last_revision) for line in lines]
         claims.append((read_claim(self.world.objects, 0), 0))
@@ -190,6 +192,16 @@ class LockActor(Job):
                 f"this store is not archived yet: it continues no timeline of {self.world.objects.url}, and begins "
                 f"one when the writer of the other store has been silent for {STALE_S:.0f} s"
             ) from reason
+
+    def _was_displaced(self) -> bool:
+        """Return whether this process has written for the present store, whose timeline a copy of its disk now has."""
+        if self._held_at is None:
+            return False
+        try:
+            check_position(self.world.source, Known(0, self._held_at, {}))
+        except OtherHistory:
+            self._held_at = None
+        return self._held_at is not None
 
     def _begin(self, lines: Sequence[Line], reason: OtherHistory) -> None:
         world = self.world

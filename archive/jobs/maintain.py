@@ -97,7 +97,9 @@ class UpkeepActor(Job):
         sound = timeline.without(self._damaged)
         for group in upkeep.merges(sound, order.time_ms):
             self._merge(group)
-        self._delete(upkeep.superseded(sound))
+        # If two stores have written, the wider segment may be that of the other one.
+        needed = set(cover.changes if cover else sound.changes)
+        self._delete({entry: wider for entry, wider in upkeep.superseded(sound).items() if entry not in needed})
         self._forget(timeline, cover, order.time_ms)
         self._has_worked = True
         return ROUND_S

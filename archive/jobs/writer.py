@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final, final
 from actcd.actors.runtime.actor import NodeActor
 from actcd.archive.error_log import ErrorLog
 from actcd.archive.errors import BrokenTimeline, OtherHistory
+from actcd.archive.events import Received
 from actcd.archive.identity import Refused
 from actcd.archive.jobs import messages as m
 from actcd.archive.jobs.lock import LockActor
@@ -88,6 +89,8 @@ class WriterActor(NodeActor[object]):
                 self._stop()
             case m.Failed() if not self._is_stopping:
                 self._errors.note(message.job, message.error)
+                if self._session is None:
+                    self._errors.keep_only(message.job)
                 self._lag_from_ms = min(self._lag_from_ms, self._world.clocks().monotonic_ms)
             case m.Recovered():
                 self._errors.clear(message.job)
@@ -131,7 +134,7 @@ class WriterActor(NodeActor[object]):
             self._errors.clear(message.job)
         elif isinstance(message, m.Failed):
             self._fail(session, message)
-        if session.progress != self._progress:
+        if not isinstance(message, Received) and session.progress != self._progress:
             self._progress = session.progress
             self._lock.tell(self._progress)
 

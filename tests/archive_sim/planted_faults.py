@@ -61,16 +61,16 @@ def a_restore_does_not_miss_users(patch):
 @pytest.mark.parametrize(
     ("plant", "first_seed"),
     [
-        (the_newest_timeline_is_always_the_default, 0),
+        (the_newest_timeline_is_always_the_default, 4),
         (stores_are_known_only_by_their_revisions, 0),
-        (segments_are_joined_by_their_numbers, 4),
-        (a_timeline_begins_with_its_oldest_base, 2),
-        (the_end_of_a_timeline_is_not_noted, 8),
-        (pruning_trusts_bases, 4),
-        (readers_list_only_once, 0),
+        (segments_are_joined_by_their_numbers, 6),
+        (a_timeline_begins_with_its_oldest_base, 3),
+        (the_end_of_a_timeline_is_not_noted, 40),
+        (pruning_trusts_bases, 7),
+        (readers_list_only_once, 46),
         (a_denied_deletion_stops_the_upkeep, 1),
-        (only_keys_count_for_the_alert, 10),
-        (a_restore_does_not_miss_users, 5),
+        (only_keys_count_for_the_alert, 20),
+        (a_restore_does_not_miss_users, 38),
     ],
 )
 def test_a_planted_fault_is_found(plant, first_seed):
