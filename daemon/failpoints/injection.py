@@ -16,13 +16,12 @@ from actcd.actors.messages.raft import SetTransport
 from actcd.actors.messages.wal import Append, ObserveStalls, SaveSnapshot
 from actcd.actors.raft import RaftActor
 from actcd.actors.wal import WalActor
-from actcd.core.mvcc.backend import ListedBatch
 from actcd.core.mvcc.compaction import FINISHED, SCHEDULED
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX, RECORDS
 from actcd.core.raft.messages import EntryType, MessageType
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
+    from collections.abc import Callable, Iterable
     from pathlib import Path
 
     from actcd.actors.runtime.actor import Dispatcher, NodeActor
@@ -34,6 +33,7 @@ if TYPE_CHECKING:
     from actcd.wal.filesystem import File, FileSystem
 
     Names = tuple[str, ...]
+    Changes = list[tuple[bytes, bytes | None]]
 
 P = ParamSpec("P")
 M = TypeVar("M")
@@ -141,7 +141,9 @@ class FailpointBackend(ObjectProxy):
         if self._installing:
             self._installing = False
             self._points.hit("raftAfterApplySnap")
-        return ListedBatch(self.write)
+        made: Any = FailpointBatch(self._inner.batch(), self._points, self.write_around)
+        found: Batch = made
+        return found
 
     def clear(self) -> None:
         """Remove all data, between the failpoints of the installation."""
@@ -152,9 +154,13 @@ class FailpointBackend(ObjectProxy):
     def write(self, changes: Iterable[tuple[bytes, bytes | None]], *, sync: bool = False) -> None:
         """Write *changes*, between the failpoints for their purpose."""
         listed = list(changes)
-        before, after = self._names(listed)
+        self.write_around(partial(self._inner.write, listed), listed, sync)
+
+    def write_around(self, write: Callable[[], None], changes: Changes, sync: bool) -> None:
+        """Call *write*, which writes *changes*, between the failpoints for their purpose."""
+        before, after = self._names(changes)
         self._points.hit(*before)
-        self._inner.write(listed)
+        write()
         self._points.hit(*after)
         if sync:
             self.sync()
@@ -171,7 +177,7 @@ class FailpointBackend(ObjectProxy):
         self._inner.compact(*bounds)
         self._points.hit("defragBeforeRename")
 
-    def _names(self, changes: Sequence[tuple[bytes, bytes | None]]) -> tuple[Names, Names]:
+    def _names(self, changes: Changes) -> tuple[Names, Names]:
         """Return the failpoints before and after a write of *changes*."""
         by_key = dict(changes)
         if by_key.get(APPLIED_INDEX, b"") is None:
@@ -190,6 +196,30 @@ class FailpointBackend(ObjectProxy):
             for when in ("Before", "After")
         )
         return before, after
+
+
+class FailpointBatch(ObjectProxy):
+    """A Batch that lists its changes, which determine the failpoints around its write."""
+
+    _inner: Batch
+
+    def __init__(
+        self, inner: Batch, points: Failpoints, around: Callable[[Callable[[], None], Changes, bool], None]
+    ) -> None:
+        super().__init__(inner, points)
+        self._around = around
+        self._changes: Changes = []
+
+    def put(self, key: bytes, value: bytes) -> None:
+        self._changes.append((key, value))
+        self._inner.put(key, value)
+
+    def delete(self, key: bytes) -> None:
+        self._changes.append((key, None))
+        self._inner.delete(key)
+
+    def write(self, *, sync: bool = False) -> None:
+        self._around(self._inner.write, self._changes, sync)
 
 
 class FailpointActorSystem:
