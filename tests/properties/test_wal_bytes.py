@@ -180,6 +180,8 @@ def test_no_bytes_break_a_snapshot(snapshot: Snapshot, damage: bytes | list[tupl
     data = content(fs, name)
     data = damage if isinstance(damage, bytes) else spliced(data, damage)
     fs = disk_with(name, data)
-    found = Snapshotter(FOLDER, fs, 0).newest({(snapshot.metadata.index, snapshot.metadata.term)})
+    snapshots = Snapshotter(FOLDER, fs, 0)
+    found = snapshots.newest({(snapshot.metadata.index, snapshot.metadata.term)})
     assert found in {None, snapshot}
+    snapshots.set_damaged_aside()
     assert fs.list(FOLDER) == [name if found else f"{name}.broken"]
