@@ -62,9 +62,15 @@ def test_a_restored_copy_is_archived_only_instead_of_production(maker, flags, ma
     """Although its writer has the same name. Afterwards it begins a timeline, which is the default."""
     monkeypatch.setattr(lock, "STALE_S", 3600)
     production, objects = make_server(maker()), Folder(tmp_path / "archive")
+
+    def has_a_longer_log_than_a_new_store():
+        reaches(objects, client.put("owner", "production"))
+        stamps = [objects.segment(each.path).stamp for each in Catalog.of(objects.list()).newest.changes[-1:]]
+        return any(each.position.log_index > each.position.revision + 8 for each in stamps)
+
     with Client(production.endpoint) as client, recording(production, objects) as (writer, _):
         reaches(objects, 1)
-        reaches(objects, client.put("owner", "production"))
+        wait_for(has_a_longer_log_than_a_new_store, WAIT_S, "the archive has a late position")
         copy = copy_of(production, objects.url, tmp_path / "copy", *flags)
         with running(copy), Client(copy.endpoint) as other, recording(copy, objects) as (intruder, _):
             revision = other.put("owner", "copy")
@@ -103,12 +109,15 @@ def test_a_member_without_data_does_not_start_empty_beside_its_archive(make_serv
 
 def test_users_that_cannot_be_archived_raise_the_alert_and_stop_a_restore(make_server, tmp_path, capsys):
     server, objects = make_server(settings={"bcrypt-cost": 4}), Folder(tmp_path / "archive")
-    with recording(server, objects) as (writer, _), connect(server.endpoint) as stubs:
+    with recording(server, objects) as (writer, log), connect(server.endpoint) as stubs:
         reaches(objects, 1)
+        reaches(objects, stubs.kv.Put(rpc.PutRequest(key=b"watched")).header.revision)
+        wait_for(lambda: Catalog.of(objects.list()).newest.changes, WAIT_S, "the watch is open")
         stubs.auth.UserAdd(rpc.AuthUserAddRequest(name="root", password="secret"))
         stubs.auth.UserGrantRole(rpc.AuthUserGrantRoleRequest(user="root", role="root"))
         stubs.auth.AuthEnable(rpc.AuthEnableRequest())
-        wait_for(lambda: writer.status().failing_count >= 2 and writer.status().lag_s > 0, WAIT_S, "the alerts fire")
+        wait_for(lambda: any("the role root" in each.get("error", "") for _, each in log), WAIT_S, "it is logged")
+        wait_for(lambda: writer.status().failing_count and writer.status().lag_s > 0, WAIT_S, "the alerts fire")
         with Client(server.endpoint, user="root", password="secret") as client:
             reaches(objects, client.put("secret", "value"))
     assert run("restore", objects.url, f"--data-dir={tmp_path / 'new'}") == 1
