@@ -37,6 +37,8 @@ _CLOCK_BEHIND_MS_MAX: Final = 3_600_000
 """Recorded times stand still for at most this long. A clock that is set back further begins a new timeline."""
 _SILENT_MS_MAX: Final = 60_000
 """A watch that delivers nothing for this long, although the store has later revisions, ends the session."""
+_COMPARED_AFTER_PAUSE: Final = 2
+"""Revisions that are read again after a full buffer has ended the watch. More would slow down catching up."""
 _CHECK: Final = "check"
 """The name under which a timeline that cannot be restored counts as a failing job, until a base has mended it."""
 
@@ -74,7 +76,7 @@ class Session:
         self._fault_ms: int | None = None
         """Since then, the timeline cannot be restored."""
         self._is_base_ordered = self._is_uploader_ready = self._is_watch_waiting = self._is_checking = False
-        self.is_ending = False
+        self.is_ending = self._was_full = False
         spawn, maker = world.host.spawn, Maker(self._source, self.timeline, world.options.folder, world.recipients)
         self._watch = spawn(WatchActor, world, tell)
         self._upload = spawn(UploadActor, world, tell, self.timeline)
@@ -153,6 +155,7 @@ class Session:
                 self._received_ms = now.monotonic_ms
                 recorder.connect(message.store_revision, now)
             case m.Paused(is_open=True):
+                self._was_full = recorder.is_full
                 self._watch.tell(m.Disconnect() if recorder.is_full else m.Resume(None))
             case m.Paused() | m.Failed(job=WatchActor.name):
                 recorder.disconnect(now)
@@ -197,7 +200,11 @@ class Session:
             return
         if self._is_watch_waiting and recorder.has_room:
             self._is_watch_waiting = False
-            self._watch.tell(m.Resume(self._known))
+            known = self._known
+            if self._was_full:
+                known = known._replace(digests=dict(sorted(known.digests.items())[-_COMPARED_AFTER_PAUSE:]))
+            self._was_full = False
+            self._watch.tell(m.Resume(known))
         if recorder.needs_base:
             self._order_base("the archive does not contain the whole state")
 
