@@ -36,8 +36,8 @@ run: $(VENV)/run.stamp
 # Three members on 127.0.0.1:2379, :22379 and :32379; Ctrl-C stops them. The process ids are printed, so that you can kill
 # one and watch the others, for example at http://127.0.0.1:22379/console.
 cluster: $(VENV)/run.stamp
-	$(COMPILE_BEHIND)
-	$(BIN)/python -m tools.cluster $(sort $(wildcard actcd/config/three-node/*.yaml))
+	@$(COMPILE_BEHIND)
+	@$(BIN)/python -m tools.cluster $(sort $(wildcard actcd/config/three-node/*.yaml))
 
 # Removes the compiled modules, so that the next start runs the sources. ACTCD_PURE=1 ignores compiled modules.
 pure:

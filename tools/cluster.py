@@ -1,68 +1,188 @@
 """Run several members on this machine until Ctrl-C: python -m tools.cluster config/three-node/*.yaml.
 
-Each member is a process.  Its output is shown here, each line prefixed with the name of its configuration file.  If a
-member ends or is killed, the others continue, so that you can watch how the cluster reacts.
+Each member is a process, whose log goes to NAME.log in the current folder.  If one cannot start, all are stopped.  If
+one ends later, the others continue, so that you can watch how the cluster reacts.
 """
 
 from __future__ import annotations
 
+import json
+import os
 import signal
+import socket
 import subprocess
 import sys
-import threading
+import tempfile
+import time
+from contextlib import ExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from types import FrameType
+from actcd.config.errors import ConfigError
+from actcd.config.load import load_file
+from actcd.daemon.process.system import THIS_MACHINE
 
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+POLL_S = 0.05
 STOP_TIMEOUT_S = 20.0
+SLOW_START_S = 15.0
+"""Time after which the members that are not ready are named."""
+READY = b"READY=1"
+FIRST_STEPS = """
+The cluster is ready, and Ctrl-C stops it.
+
+{table}
+
+Try it in another terminal:
+
+    {actcd} put greeting hello
+    {actcd} status --cluster -w table
+
+{url}/console shows what it is doing. Crash a member with `kill -9 {pid}`:
+the others continue.
+
+"""
+
+
+class Member:
+    """The process of one member."""
+
+    def __init__(self, config_file: str, url: str, folder: str, resources: ExitStack) -> None:
+        """Start it.  It notifies a socket in *folder* when it is ready; *resources* closes that."""
+        self.config_file = config_file
+        self.url = url
+        self.name = Path(config_file).stem
+        self.log = Path(f"{self.name}.log")
+        self._is_ready = False
+        self._notifications = resources.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
+        self._notifications.bind(path := f"{folder}/{self._notifications.fileno()}")
+        self._notifications.setblocking(False)
+        with self.log.open("ab") as log:
+            self._log_start = log.tell()
+            # In a session of its own, so that only this process receives Ctrl-C, and stops the members.
+            self.process = subprocess.Popen(
+                [sys.executable, "-m", "actcd", "--config-file", config_file],
+                stdout=log,
+                stderr=log,
+                env={**os.environ, "NOTIFY_SOCKET": path},
+                start_new_session=True,
+            )
+
+    def is_ready(self) -> bool:
+        """Whether it has begun to serve clients."""
+        try:
+            self._is_ready = self._is_ready or self._notifications.recv(64) == READY
+        except BlockingIOError:
+            return False
+        return self._is_ready
+
+    def has_ended(self) -> bool:
+        """Whether the process has ended."""
+        return self.process.poll() is not None
+
+    def reason(self) -> str:
+        """Return why the process has ended: a signal, or its last error or warning."""
+        code = self.process.returncode
+        if code < 0:
+            return signal.strsignal(-code) or f"signal {-code}"
+        for line in reversed(self.log.read_bytes()[self._log_start :].decode(errors="replace").splitlines()):
+            try:
+                fields = json.loads(line)
+                if fields["level"] in {"fatal", "error"} or fields.get("event") == "member-removed":
+                    return str(fields.get("error", fields["msg"]))
+            except (ValueError, TypeError, KeyError):
+                return line
+        return f"exit code {code}"
 
 
 def main(config_files: Sequence[str]) -> int:
-    """Start a member for each of *config_files*, and wait until all have ended."""
+    """Run a member for each of *config_files*.  Return 0 after a signal, and 1 if the members end by themselves."""
     if not config_files:
-        sys.stderr.write("usage: python -m tools.cluster CONFIG_FILE...\n")
+        say("usage: python -m tools.cluster CONFIG_FILE...")
         return 2
-    members = {Path(file).stem: _start(file) for file in config_files}
-    copiers = [threading.Thread(target=_copy, args=member) for member in members.items()]
-    for copier in copiers:
-        copier.start()
-
-    def stop(_number: int, _frame: FrameType | None) -> None:
-        for process in members.values():
-            if process.poll() is None:
-                process.terminate()
-
-    for number in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(number, stop)
-    for name, process in members.items():
-        process.wait()
-        sys.stderr.write(f"{name} (process {process.pid}) has ended\n")
-    for copier in copiers:
-        copier.join(STOP_TIMEOUT_S)
-    return 0
-
-
-def _start(config_file: str) -> subprocess.Popen[str]:
-    # In a session of its own, so that only this process receives Ctrl-C, and stops the members.
-    process = subprocess.Popen(
-        [sys.executable, "-m", "actcd", "--config-file", config_file],
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        start_new_session=True,
-    )
-    sys.stderr.write(f"{Path(config_file).stem} is process {process.pid}\n")
-    return process
+    urls = {}
+    for file in config_files:
+        try:
+            urls[file] = str(load_file(file, THIS_MACHINE).config.clustering.advertise_client_urls[0])
+        except ConfigError as refused:
+            say(f"{Path(file).stem} cannot start: {'; '.join(map(str, refused.faults))}")
+            return 1
+    signals: list[int] = []
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, lambda caught, _frame: signals.append(caught))
+    members: list[Member] = []
+    with ExitStack() as resources:
+        folder = resources.enter_context(tempfile.TemporaryDirectory(prefix="actcd-"))
+        resources.callback(stop, members)
+        for file, url in urls.items():
+            members.append(Member(file, url, folder, resources))
+        say(f"Starting {', '.join(member.name for member in members)} ...")
+        if wait_until_ready(members, lambda: bool(signals)):
+            print_first_steps(members)
+            report_ends(members, lambda: bool(signals))
+    return 0 if signals else 1
 
 
-def _copy(name: str, process: subprocess.Popen[str]) -> None:
-    assert process.stdout is not None, name
-    for line in process.stdout:
-        sys.stdout.write(f"{name} | {line}")
-        sys.stdout.flush()
+def wait_until_ready(members: Sequence[Member], is_stopped: Callable[[], bool]) -> bool:
+    """Return whether all *members* became ready before a signal came.  If one ends, print its reason."""
+    slow_s: float | None = time.monotonic() + SLOW_START_S
+    while not is_stopped():
+        if ended := [member for member in members if member.has_ended()]:
+            for member in ended:
+                say(f"{member.name} cannot start: {member.reason()}\nIts log is {member.log}.")
+            return False
+        waiting = [member for member in members if not member.is_ready()]
+        if not waiting:
+            return True
+        if slow_s is not None and time.monotonic() > slow_s:
+            slow_s = None
+            say(f"Not all members are ready yet: see {', '.join(str(member.log) for member in waiting)}.")
+        time.sleep(POLL_S)
+    return False
+
+
+def print_first_steps(members: Sequence[Member]) -> None:
+    """Print the addresses and processes of the *members*, and commands to try."""
+    width = max(len(member.url) for member in members)
+    rows = (f"    {each.name}  {each.url:{width}}  process {each.process.pid}  log {each.log}" for each in members)
+    steps = FIRST_STEPS.format(table="\n".join(rows), actcd=program(), url=members[0].url, pid=members[-1].process.pid)
+    sys.stderr.write(steps)
+
+
+def report_ends(members: Sequence[Member], is_stopped: Callable[[], bool]) -> None:
+    """Print a line for each member that ends.  Return when all have ended, or a signal came."""
+    running = list(members)
+    while running and not is_stopped():
+        for member in [member for member in running if member.has_ended()]:
+            running.remove(member)
+            again = f"{program()} --config-file {member.config_file}"
+            say(f"{member.name} has ended: {member.reason()}. To start it again: {again}")
+        time.sleep(POLL_S)
+
+
+def stop(members: Sequence[Member]) -> None:
+    """End the processes of all *members*."""
+    for member in members:
+        member.process.terminate()
+    for member in members:
+        try:
+            member.process.wait(STOP_TIMEOUT_S)
+        except subprocess.TimeoutExpired:
+            member.process.kill()
+            member.process.wait()
+    say("All members are stopped.")
+
+
+def program() -> str:
+    """Return the path of the command actcd."""
+    return os.path.relpath(Path(sys.executable).with_name("actcd"))
+
+
+def say(line: str) -> None:
+    """Print *line* for the user."""
+    sys.stderr.write(f"{line}\n")
 
 
 if __name__ == "__main__":
