@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from contextlib import ExitStack, suppress
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple, Self
+from typing import TYPE_CHECKING, Final, NamedTuple, Self
 
 from actcd.core.raft.messages import HardState  # noqa: TC001 - a compiled NamedTuple wants it when it runs
 from actcd.core.tuples import make_tuple
@@ -43,6 +43,12 @@ if TYPE_CHECKING:
 
     from actcd.core.raft.messages import Entry, Snapshot
     from actcd.wal.filesystem import File, FileSystem
+
+VOLUME_NAMES: Final = frozenset({"lost+found", ".snapshot"})
+"""Entries that ext4 and NFS servers put into an empty volume."""
+
+_FIRST_SEGMENT: Final = "first.tmp"
+"""Name of a new log's segment until it is durable."""
 
 _RETRIES_PER_SEGMENT = 64
 """If there is no space for the next segment, try again after this fraction of a segment."""
@@ -137,18 +143,18 @@ class WriteAheadLog:
         `release` keeps *max_wals* segments, or all for 0. Raises DiskFull or WalFailed, the latter also if the folder
         is not empty.
         """
-        building = folder.with_name(folder.name + ".tmp")
+        building = folder / _FIRST_SEGMENT  # the folder may be a mount point, which cannot be renamed
         name = SegmentName(0, Index(0))
         snapshot = encode_snapshot_record(SnapshotRecord(Index(0), Term(0), None))
+        opened = ExitStack()
         try:
-            if fs.exists(folder) and (found := fs.list(folder)):
+            fs.make_folder(folder)
+            if found := [each for each in fs.list(folder) if each not in VOLUME_NAMES and each != _FIRST_SEGMENT]:
                 raise WalFailed(str(folder), f"a new log needs an empty folder, but this one contains {found[0]}")
-            if fs.exists(building):
-                fs.remove_folder(building)
-            fs.make_folder(building)
-            file = fs.create(building / str(name))
+            file = fs.create(building)
+            opened.callback(file.close)
             file.lock()
-            reserve(file, segment_size_bytes, fs.free_bytes(building))
+            reserve(file, segment_size_bytes, fs.free_bytes(folder))
             segment = Segment(file, name, Position(0, 0))
             _write_head(segment, metadata, NO_HARD_STATE)
             segment.write(*frame_record(SNAPSHOT, snapshot, segment.end.crc))
@@ -158,13 +164,14 @@ class WriteAheadLog:
                 frames.append(frame)
             segment.write(b"".join(frames), crc)
             segment.sync()
-            fs.fsync_folder(building)
-            if fs.exists(folder):
-                fs.remove_folder(folder)
-            fs.rename(building, folder)
-            fs.fsync_folder(folder.parent)
+            fs.rename(building, folder / str(name))
+            for each in (folder, folder.parent):
+                fs.fsync_folder(each)
+            opened.pop_all()
         except OSError as error:
             raise failure(str(folder), error) from error
+        finally:
+            opened.close()
         saved = _Saved(hard_state, entries[-1].index if entries else Index(0))
         return cls(folder, fs, metadata, [segment], saved, segment_size_bytes, max_wals)
 

@@ -81,7 +81,8 @@ def _to_file(given: Given, url: str, path: Path, progress: Progress) -> None:
 def _to_directory(given: Given, url: str, progress: Progress) -> None:
     options = restore_options(given, Path(), skip_hash_check=True)
     check(options)
-    existing = next(each for each in options.data_dir.absolute().parents if each.is_dir())
+    target = options.data_dir.absolute()  # if it is a volume, its parent may be small or read-only
+    existing = next(each for each in (target, *target.parents) if each.is_dir())
     with tempfile.TemporaryDirectory(prefix=f".{options.data_dir.name}-", dir=existing) as folder:
         options = replace(options, snapshot=Path(folder) / "snapshot")
         plan = _prepared(given, url, Path(folder), options.data_dir, progress)

@@ -8,7 +8,7 @@ start.  Spec: `etcdutl snapshot restore`.
 from __future__ import annotations
 
 import shutil
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -45,7 +45,7 @@ from actcd.storage.bbolt.load import import_into
 from actcd.storage.bbolt.status import check_trailer
 from actcd.storage.leveldb import open_leveldb
 from actcd.wal.codec import Metadata, decode_change, encode_conf_change
-from actcd.wal.log import WriteAheadLog
+from actcd.wal.log import VOLUME_NAMES, WriteAheadLog
 from actcd.wal.snapshots import Snapshotter
 
 if TYPE_CHECKING:
@@ -108,17 +108,21 @@ def restore(options: RestoreOptions, fs: FileSystem, progress: Callable[[str, in
     check(options)
     if not options.skip_hash_check:
         check_trailer(options.snapshot)
-    made = [path for path in (options.data_dir, options.wal_dir) if not path.exists()]
+    member = options.data_dir / "member"
+    made = [path for path in (options.data_dir, options.wal_dir, member) if not path.exists()]
     try:
         return _restore(options, fs, progress)
     except BaseException:
-        for path in (*made, options.data_dir / "member"):
+        for path in (*made, member / "snap", member / "db"):
             shutil.rmtree(path, ignore_errors=True)
+        with suppress(OSError):
+            for path in (*options.wal_dir.glob("*.wal"), *options.wal_dir.glob("*.tmp")):
+                path.unlink()
         raise
 
 
 def check(options: RestoreOptions) -> None:
-    """Raise RestoreError if the options are invalid, or a directory exists."""
+    """Raise RestoreError if the options are invalid, or a directory is not empty."""
     config = Config()
     config = config._replace(
         member=config.member._replace(name=options.name),
@@ -131,10 +135,28 @@ def check(options: RestoreOptions) -> None:
     faults = validate_bootstrap(config, resolve)
     if faults:
         raise RestoreError("; ".join(str(fault) for fault in faults))
-    if options.data_dir.exists() and (not options.data_dir.is_dir() or any(options.data_dir.iterdir())):
-        raise RestoreError(f"data-dir {options.data_dir} is not empty: choose another one, or remove it")
-    if options.wal_dir.exists():
-        raise RestoreError(f"wal-dir {options.wal_dir} exists: choose another one, or remove it")
+    for flag, folder in (("data-dir", options.data_dir), ("wal-dir", options.wal_dir)):
+        if (found := _obstacle(folder, options)) is not None:
+            raise RestoreError(f"{flag} {folder} is not empty: choose another one, or remove {found}")
+
+
+def _obstacle(folder: Path, options: RestoreOptions) -> Path | None:
+    """Return an entry of *folder* that prevents a restore, or None.
+
+    A volume may contain its file system's own entries and the mount point of the log.  The data directory may also
+    contain the snapshot, outside the member's folder.
+    """
+    if not folder.is_dir():
+        return folder if folder.exists() else None
+    for entry in sorted(folder.iterdir()):
+        real = entry.resolve()
+        has_snapshot = options.snapshot.resolve().is_relative_to(real)
+        if entry.name in VOLUME_NAMES or (has_snapshot and folder == options.data_dir and entry.name != "member"):
+            continue
+        leads_to_log = not entry.is_symlink() and options.wal_dir.resolve().is_relative_to(real)
+        if (found := _obstacle(entry, options) if leads_to_log else entry) is not None:
+            return found
+    return None
 
 
 def _restore(options: RestoreOptions, fs: FileSystem, progress: Callable[[str, int], None]) -> Restored:

@@ -20,6 +20,7 @@ from typing import NamedTuple, Protocol
 from urllib.parse import urlsplit
 
 from actcd.wal.datasync import sync_path
+from actcd.wal.log import VOLUME_NAMES
 
 DIRECTORY_MODE = 0o700
 FILE_MODE = 0o600
@@ -106,7 +107,7 @@ def identify(path: str | Path, wal_dir: str | Path = "") -> Identified:
     except UnicodeEncodeError as error:
         text = f"the locale has no name for the data directory {root}: set LC_ALL=C.UTF-8"
         raise DataDirectoryError(text) from error
-    unknown = tuple(name for name in names if name not in {"member", "proxy", "fixtures"})
+    unknown = tuple(name for name in names if name not in {"member", "proxy", "fixtures", *VOLUME_NAMES})
     if "member" in names and "proxy" in names:
         raise DataDirectoryError(f"invalid datadir; both member and proxy directories exist: {root}")
     if "member" in names:

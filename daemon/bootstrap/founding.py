@@ -32,7 +32,8 @@ def consult_extensions(
         return
     from actcd.actors.extensions.founding import Founding, FoundingRefused  # only needed with extensions
 
-    new_dir, new_wal = directory.member / "restoring", directory.wal.with_name(f"{directory.wal.name}.restoring")
+    # Each on the file system of its destination, which may be a mount point.
+    new_dir, new_wal = directory.member / "restoring", directory.wal / "restoring"
     if not directory.db.exists():
         for folder in (new_dir, new_wal):  # of an interrupted attempt
             shutil.rmtree(folder, ignore_errors=True)
@@ -59,6 +60,9 @@ def consult_extensions(
             (new_dir / "member" / "db").replace(directory.db)
             sync_path(directory.member)
     if new_wal.exists():  # last, because the log decides whether there is data; also after a crash right before this
-        new_wal.replace(directory.wal)
-        sync_path(directory.wal.absolute().parent)
-        shutil.rmtree(new_dir, ignore_errors=True)
+        # Newest first: a log without its beginning is refused, but one without its end would be used.
+        for segment in sorted(new_wal.glob("*.wal"), reverse=True):
+            segment.replace(directory.wal / segment.name)
+            sync_path(directory.wal)
+        for folder in (new_dir, new_wal):
+            shutil.rmtree(folder, ignore_errors=True)

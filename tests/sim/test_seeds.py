@@ -26,12 +26,12 @@ CAUGHT_BY = {
     "acknowledge-before-sync": 1,
     "cache-is-durable": 5,
     "checkpoint-before-commit": 9,
-    "entries-behind-snapshot": 4,
+    "entries-behind-snapshot": 10,
     "hang-at-second-snapshot": 11,
-    "header-of-the-newest": 3,
+    "header-of-the-newest": 2,
     "keep-received-snapshots": 1,
     "live-keys-last": 21,
-    "read-without-quorum": 1,
+    "read-without-quorum": 3,
     "revive-deleted-keys": 5,
 }
 """The seed that is tried first, for bugs that not every seed detects.  Changes of the code change the effect of a seed;

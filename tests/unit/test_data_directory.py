@@ -37,7 +37,8 @@ def taken(root: Path, log: Warnings | None = None) -> DataDirectory:
         (["member"], Content.MEMBER, ()),
         (["fixtures", "member"], Content.MEMBER, ()),
         (["proxy"], Content.PROXY, ()),
-        (["lost+found", "x"], Content.OTHER, ("lost+found", "x")),
+        (["lost+found", "x"], Content.OTHER, ("x",)),
+        (["lost+found"], Content.EMPTY, ()),
         (["member", "x"], Content.MEMBER, ("x",)),
     ],
 )
@@ -162,13 +163,14 @@ def test_other_modes_only_warn(tmp_path: Path) -> None:
 
 
 def test_unknown_content_only_warns(tmp_path: Path) -> None:
-    """A mounted disk has a lost+found."""
+    """The lost+found of a mounted disk is expected."""
     tmp_path.chmod(0o700)
     (tmp_path / "lost+found").mkdir()
+    (tmp_path / "notes").touch()
     log = Warnings()
     directory = taken(tmp_path, log)
     assert directory.content is Content.OTHER
-    assert [fields["filename"] for _, fields in log.lines] == ["lost+found"]
+    assert [fields["filename"] for _, fields in log.lines] == ["notes"]
     directory.close()
 
 

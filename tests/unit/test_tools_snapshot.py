@@ -180,10 +180,37 @@ def test_a_directory_in_use_is_left_alone(snapshot: Path, tmp_path: Path, capsys
     assert "is not empty" in capsys.readouterr().err
     wal_dir = tmp_path / "wal"
     wal_dir.mkdir()
+    (wal_dir / "precious.wal").touch()
     assert run(["restore", str(snapshot), f"--data-dir={tmp_path / 'other'}", f"--wal-dir={wal_dir}"]) == EXIT_FAILED
-    assert "exists: choose another one" in capsys.readouterr().err
+    assert f"is not empty: choose another one, or remove {wal_dir / 'precious.wal'}" in capsys.readouterr().err
     assert sorted(path.name for path in tmp_path.iterdir()) == ["backup.db", "data", "wal"]
     assert [path.name for path in data_dir.iterdir()] == ["precious"]
+
+
+@pytest.mark.parametrize("wal", ["log", "data/log", "data/member/wal"])
+def test_a_restore_onto_empty_volumes(snapshot: Path, tmp_path: Path, wal: str) -> None:
+    """They contain lost+found, and the data's may contain the snapshot. A failed restore leaves them as they were."""
+    data_dir, wal_dir = tmp_path / "data", tmp_path / wal
+    for volume in (data_dir, wal_dir):
+        (volume / "lost+found").mkdir(parents=True)
+    (data_dir / "backup.db").write_bytes(b"damaged" * 2000)
+    before = sorted(tmp_path.rglob("*"))
+    arguments = ["restore", str(data_dir / "backup.db"), f"--data-dir={data_dir}", f"--wal-dir={wal_dir}"]
+    assert run([*arguments, "--skip-hash-check"]) == EXIT_FAILED
+    assert sorted(tmp_path.rglob("*")) == before
+    (data_dir / "backup.db").write_bytes(snapshot.read_bytes())
+    assert run(arguments) == 0
+    assert sorted(path.suffix or path.name for path in wal_dir.iterdir()) == [".wal", "lost+found"]
+    assert run(arguments) == EXIT_FAILED
+
+
+def test_a_store_is_not_restored_over_itself(snapshot: Path, tmp_path: Path) -> None:
+    """The store in a data directory of etcd is a valid snapshot."""
+    store = tmp_path / "data" / "member" / "snap" / "db"
+    store.parent.mkdir(parents=True)
+    store.write_bytes(snapshot.read_bytes())
+    assert run(["restore", str(store), f"--data-dir={tmp_path / 'data'}"]) == EXIT_FAILED
+    assert store.read_bytes() == snapshot.read_bytes()
 
 
 def test_a_newer_cluster_version_is_dropped(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

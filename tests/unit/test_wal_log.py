@@ -104,7 +104,7 @@ def test_a_new_log_is_etcds() -> None:
     assert not exists(FOLDER, fs)
     new_log(fs).close()
     assert exists(FOLDER, fs)
-    assert fs.list(FOLDER.parent) == ["wal"]
+    assert fs.list(FOLDER) == [FIRST_NAME]
     assert fs.list(FOLDER) == [FIRST_NAME]
     metadata, crc = frame_record(METADATA, bytes.fromhex("08b424 10f8ac01"), 0)
     snapshot, _ = frame_record(SNAPSHOT, bytes.fromhex("0800 1000"), crc)
@@ -129,8 +129,8 @@ def test_a_new_log_may_begin_with_entries() -> None:
 def test_a_new_log_is_created_atomically() -> None:
     """It survives a crash right after its creation. A partly created one is created again."""
     fs = MemoryFileSystem()
-    fs.make_folder(FOLDER.with_name("wal.tmp"))
-    fs.create(FOLDER.with_name("wal.tmp") / "left over").close()
+    fs.make_folder(FOLDER)
+    fs.create(FOLDER / "first.tmp").write_at(0, b"left over" * 1000)
     assert not exists(FOLDER, fs)
     new_log(fs)
     fs.crash()
@@ -140,13 +140,13 @@ def test_a_new_log_is_created_atomically() -> None:
     assert replay.hard_state == HardState(Term(0), MemberId(0), Index(0))
 
 
-def test_a_new_log_takes_the_place_of_an_empty_folder() -> None:
-    """The operator may have created it together with the data folder."""
+def test_a_new_log_is_created_in_an_empty_volume() -> None:
+    """The operator may have mounted one there, which contains lost+found."""
     fs = MemoryFileSystem()
-    fs.make_folder(FOLDER)
+    fs.make_folder(FOLDER / "lost+found")
     assert not exists(FOLDER, fs)
     new_log(fs).close()
-    assert fs.list(FOLDER) == [FIRST_NAME]
+    assert fs.list(FOLDER) == [FIRST_NAME, "lost+found"]
 
 
 def test_a_new_log_removes_nothing() -> None:
