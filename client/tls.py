@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.net.tls.pem import CERTIFICATE, Pair, blocks
-from actcd.net.tls.session import Session, allow_short_keys
+from actcd.net.tls.session import SessionContext, allow_short_keys
 
 if TYPE_CHECKING:
     from actcd.client.settings import Pem
@@ -97,12 +97,8 @@ def _unreadable(ca: Pem, error: Exception) -> ValueError:
     return ValueError(f"cannot read the certificates of authorities in {_name(ca)}: {error}")
 
 
-class _Context(ssl.SSLContext):
-    sslobject_class = Session
-
-
 def _context(pair: Pair | None, files: TlsFiles) -> ssl.SSLContext:
-    context = _Context(ssl.PROTOCOL_TLS_CLIENT)
+    context = SessionContext(ssl.PROTOCOL_TLS_CLIENT)
     allow_short_keys(context)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.set_alpn_protocols(["h2"])

@@ -7,6 +7,7 @@ Certificates are given as the mapping of `ssl.SSLObject.getpeercert`.
 from __future__ import annotations
 
 import ipaddress
+import re
 from typing import TYPE_CHECKING, Any
 
 from actcd.net.tls.pem import REVOCATION_LIST, blocks
@@ -19,6 +20,8 @@ if TYPE_CHECKING:
 
 NOT_ALLOWED = "client certificate authentication failed"
 """etcd's error text, for servers and clients."""
+
+_LABEL = re.compile(r"\w[\w-]*", re.ASCII)
 
 
 class UnreadableList(Exception):
@@ -45,11 +48,19 @@ def is_allowed(certificate: Certificate, common_names: Collection[str], host_nam
 
 
 def names_host(certificate: Certificate, host: str) -> bool:
-    """Whether the certificate is for *host*, a name or an IP address; a wildcard matches one label."""
-    address = _address(host)
+    """Whether the certificate is for *host*, a name or an IP address; a wildcard matches one label.
+
+    The rules are Go's.  Unlike OpenSSL's, they allow a final dot in *host*, underscores, and wildcards such as *.etcd.
+    """
+    address = address_in(host)
     if address is not None:
-        return any(_address(text) == address for text in alternatives(certificate, "IP Address"))
+        return any(address_in(text) == address for text in alternatives(certificate, "IP Address"))
     return any(_matches(pattern, host) for pattern in alternatives(certificate, "DNS"))
+
+
+def is_host_name(text: str) -> bool:
+    """Whether *text* consists of labels of letters, digits, underscores and hyphens, none with a hyphen first."""
+    return all(_LABEL.fullmatch(label) for label in text.split("."))
 
 
 def alternatives(certificate: Certificate, kind: str) -> list[str]:
@@ -87,8 +98,8 @@ def fits_names(
         name = found.lower().rstrip(".")
         if name in names or (suffixes and name.endswith(suffixes)):
             return True
-    address = _address(host)
-    return any(_address(found) == address for name in names for found in addresses_of(name))
+    address = address_in(host)
+    return any(address_in(found) == address for name in names for found in addresses_of(name))
 
 
 class RevocationList:
@@ -123,7 +134,7 @@ class RevocationList:
         return next((serial for serial in serials if serial in listed), None)
 
 
-def _address(text: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
+def address_in(text: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
     """Return the IP address in *text*, or None.  An IPv4 address mapped to IPv6 is returned as IPv4."""
     try:
         address = ipaddress.ip_address(text.partition("%")[0])
@@ -133,7 +144,11 @@ def _address(text: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
 
 
 def _matches(pattern: str, name: str) -> bool:
-    pattern, name = pattern.lower().rstrip("."), name.lower().rstrip(".")
-    if pattern.startswith("*."):
-        return name.partition(".")[2] == pattern[2:] and bool(name.partition(".")[0])
-    return pattern == name
+    """Whether a DNS name in a certificate covers *name*.  If either is no valid host name, they must be equal."""
+    if not (pattern.isascii() and name.isascii()):
+        return False
+    pattern, name = pattern.lower(), name.lower()
+    host = name.removesuffix(".")
+    if not (is_host_name(host) and is_host_name(pattern.removeprefix("*."))):
+        return pattern == name and name not in {"", "."}
+    return pattern in {host, f"*.{host.partition('.')[2]}"}

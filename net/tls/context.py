@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeVar
 from actcd.net.tls.certificates import NOT_ALLOWED, RevocationList, UnreadableList, is_allowed
 from actcd.net.tls.leniency import allow_ecdsa_suites
 from actcd.net.tls.pem import Pair
-from actcd.net.tls.session import Session, allow_short_keys
+from actcd.net.tls.session import Session, SessionContext, allow_short_keys
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -105,7 +105,7 @@ _AFTER_HANDSHAKE: Final = _context_after_handshake()
 """Context of connections after their handshake.  It has no callbacks."""
 
 
-class _Context(ssl.SSLContext):
+class _Context(SessionContext):
     """A context that creates Handshake objects."""
 
     sslobject_class: type[ssl.SSLObject] = Handshake
@@ -162,12 +162,12 @@ class ServerTls:
 class ClientTls:
     """TLS of a client.  Used by one thread only.  Without a certificate in the files, none is sent."""
 
-    def __init__(self, files: TlsFiles, log: Any) -> None:
-        """Read the files; raises TlsConfigurationError."""
+    def __init__(self, files: TlsFiles, log: Any, *, lazy: bool = False) -> None:
+        """Read the files, or if *lazy* leave that to the first connection.  Raises TlsConfigurationError."""
         self._files = files
         self._log = log
         # TLS needs a large library, and most clients without files never use it.
-        self._current = None if files == TlsFiles() else self._read()
+        self._current = None if lazy or files == TlsFiles() else self._read()
 
     @property
     def server_name(self) -> str:

@@ -16,6 +16,7 @@ from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from actcd.net.tls.certificates import alternatives, names_host
 from actcd.net.tls.chains import Authorities, Certificate, Chain, Rejected
 from actcd.net.tls.leniency import ignore_purposes
 from actcd.net.tls.pem import CERTIFICATE, blocks, in_memory
@@ -59,7 +60,11 @@ class Decision:
         self._accepted: dict[tuple[bytes, ...], tuple[Chain, ssl.SSLContext]] = {}
 
     def apply_to(self, context: ssl.SSLContext) -> None:
-        """Decide about the certificates in the handshakes of *context*, which must have no authorities."""
+        """Decide about the certificates in the handshakes of *context*, which must have no authorities.
+
+        A client's context must be a SessionContext, whose sessions know the server's name.
+        """
+        context.check_hostname = False  # _check_name takes its place
         context.verify_mode = ssl.CERT_REQUIRED
         context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
         # Private, but present since Python 3.8.  No other hook runs before a certificate is verified.
@@ -84,6 +89,8 @@ class Decision:
                 while len(self._accepted) >= ACCEPTED_MAX:
                     del self._accepted[next(iter(self._accepted))]
                 self._accepted[shown] = (chain, context)
+            if self._use == "server":
+                _check_name(chain, connection.server_name)
             if self._check is not None:
                 self._check(chain)
             connection.context = context
@@ -92,6 +99,14 @@ class Decision:
             if error.fault != "unknown":  # OpenSSL rejects an unknown authority by itself
                 # OpenSSL finds by itself that a certificate has expired, and says so in the alert.
                 connection.context = anchored(self._make(), shown[0], is_accepted=error.fault == "expired")
+
+
+def _check_name(chain: Chain, host: str) -> None:
+    """Raise Rejected unless the server's certificate is for *host*."""
+    names = chain.shown[0].names()
+    if not names_host(names, host):
+        valid = ", ".join((*alternatives(names, "DNS"), *alternatives(names, "IP Address"))) or "no host"
+        raise Rejected(f"Hostname mismatch: the certificate is valid for {valid}, not {host}")
 
 
 def _accepting(context: ssl.SSLContext, chain: Chain, use: Use) -> ssl.SSLContext:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ssl
+from typing import Any
 
 
 class Session(ssl.SSLObject):
@@ -10,6 +11,8 @@ class Session(ssl.SSLObject):
 
     rejection = ""
     """Why the other end's certificate was rejected.  Set by decision.py."""
+    server_name = ""
+    """The name that a server's certificate must cover."""
 
     def do_handshake(self) -> None:
         """Continue the handshake.  Raises ssl.SSLError."""
@@ -23,6 +26,48 @@ class Session(ssl.SSLObject):
             raise
         if self.rejection:
             raise _error(self.rejection)
+
+
+class SessionContext(ssl.SSLContext):
+    """A context that creates Sessions.
+
+    The final dot of a server's name is not sent, because Go's servers end such a handshake.
+    """
+
+    sslobject_class: type[ssl.SSLObject] = Session
+
+    def wrap_bio(
+        self,
+        incoming: ssl.MemoryBIO,
+        outgoing: ssl.MemoryBIO,
+        server_side: bool = False,
+        server_hostname: str | bytes | None = None,
+        session: ssl.SSLSession | None = None,
+    ) -> ssl.SSLObject:
+        """Return a Session."""
+        name = _ascii(server_hostname)
+        made = super().wrap_bio(incoming, outgoing, server_side, name.rstrip(".") or None, session)
+        assert isinstance(made, Session), made
+        made.server_name = name
+        return made
+
+    def wrap_socket(self, sock: Any, *, server_hostname: str | None = None) -> ssl.SSLSocket:  # type: ignore[override]
+        """Return the client's end of the connected *sock*, after the handshake.  Raises OSError."""
+        name = _ascii(server_hostname)
+        made = super().wrap_socket(sock, do_handshake_on_connect=False, server_hostname=name.rstrip(".") or None)
+        vars(made).update(server_name=name, rejection="")
+        try:
+            made.do_handshake()
+        except OSError as error:
+            made.close()
+            if rejection := vars(made)["rejection"]:
+                raise _error(rejection) from error
+            raise
+        return made
+
+
+def _ascii(name: str | bytes | None) -> str:
+    return (name.encode("idna") if isinstance(name, str) else name or b"").decode("ascii")
 
 
 def _error(reason: str) -> ssl.SSLCertVerificationError:

@@ -75,12 +75,12 @@ def test_clients(row: Row, version: ssl.TLSVersion, tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: row.title)
-def test_servers(row: Row, version: ssl.TLSVersion, tmp_path: Path) -> None:
+def test_servers(row: Row, version: ssl.TLSVersion, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Members dial each other with ClientTls; programs and actcd's commands use the Python client."""
+    monkeypatch.setattr("actcd.net.tls.decision.names_host", lambda *_: True)  # the rows are not for this host
     made = make(exchanged(row, version))
     trusted = authorities(made, tmp_path)
     for client in (ClientTls(TlsFiles(trusted_ca=trusted), LOG).context(), tls.make_context(tls.TlsFiles(ca=trusted))):
-        client.check_hostname = False
         assert shakes_hands(showing(made, tmp_path, ssl.PROTOCOL_TLS_SERVER), client, version) == row.accepted
 
 
