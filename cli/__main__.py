@@ -10,6 +10,7 @@ from io import TextIOWrapper
 from typing import NoReturn
 
 from actcd.cli.names import is_for_client
+from actcd.cli.signals import end_on
 
 
 def main() -> NoReturn:
@@ -19,10 +20,11 @@ def main() -> NoReturn:
     the start.
     """
     gc.disable()
+    end_on(signal.SIGTERM)  # until a command has a handler of its own
     if is_for_client(sys.argv[1:]):
         # SIGINT and SIGPIPE end client commands silently, as with etcdctl.
         for number in (signal.SIGINT, signal.SIGPIPE):
-            signal.signal(number, signal.SIG_DFL)
+            end_on(number)
         os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # the command reports gRPC's errors itself
         from actcd.cli.client.program import main as run_client  # after GRPC_VERBOSITY is set
 

@@ -46,6 +46,7 @@ GLOBAL_FLAGS: Final = frozenset(
         "insecure-skip-tls-verify",
         "dial-timeout",
         "command-timeout",
+        "proxy-from-environment",
     }
 )
 """Flags of all client commands.  They can also precede the command: ``actcd --endpoints=10.0.0.1:2379 get a``."""

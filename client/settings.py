@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 from actcd.client.endpoints import Endpoint, read_endpoints
 from actcd.client.headers import checked_fields
 from actcd.client.http2 import LIMITS, Limits
+from actcd.net.http_proxy import DIRECT, Proxies
 
 if TYPE_CHECKING:
     import ssl
@@ -65,6 +66,7 @@ class Settings(NamedTuple):
     srv_domain: str = ""
     srv_name: str = ""
     sync_interval_s: float = 0.0
+    proxies: Proxies = DIRECT
 
     def __repr__(self) -> str:
         """Omit passwords, keys, tokens and headers."""

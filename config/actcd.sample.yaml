@@ -288,6 +288,8 @@
 #emulated-version: '3.7'
 # Whether to serve gRPC server reflection, for tools such as grpcurl.
 #enable-grpc-reflection: false
+# Whether connections to peers and discovery-endpoints follow HTTP_PROXY, HTTPS_PROXY and NO_PROXY, as in etcd.
+#peer-proxy-from-environment: false
 # Minimum length of a user's password, in characters; 0 also accepts an empty one, as etcd does.
 #auth-password-characters-min: 0
 # From etcd up to 3.5: run a gRPC proxy for the initial cluster instead of a member (readonly: reads only).

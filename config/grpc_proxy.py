@@ -86,6 +86,9 @@ class ProxyFlags:
         "",
     )
     experimental_enable_grpc_logging: bool = flag("Whether to log every call.", SWITCH, False)
+    proxy_from_environment: bool = flag(
+        "Whether connections to the members follow HTTPS_PROXY and NO_PROXY, as in etcd.", SWITCH, False
+    )
     debug: bool = flag("Whether to log debug messages.", SWITCH, False)
 
 

@@ -835,6 +835,12 @@ class ActcdOptions(NamedTuple):
     enable_grpc_reflection: bool = setting(
         "enable-grpc-reflection", SWITCH, False, "Whether to serve gRPC server reflection, for tools such as grpcurl."
     )
+    peer_proxy_from_environment: bool = setting(
+        "peer-proxy-from-environment",
+        SWITCH,
+        False,
+        "Whether connections to peers and discovery-endpoints follow HTTP_PROXY, HTTPS_PROXY and NO_PROXY, as in etcd.",
+    )
     auth_password_characters_min: int = setting(
         "auth-password-characters-min",
         UNSIGNED,

@@ -26,15 +26,16 @@ from actcd.core.version import RELEASES
 from actcd.daemon.bootstrap.datadir import DataDirectoryError, take
 from actcd.daemon.bootstrap.discovery import ClusterDiscoveryError, discover_by_srv, discover_by_token, discovers
 from actcd.daemon.bootstrap.existing_cluster import JoinError, fetch_remote_cluster
+from actcd.daemon.bootstrap.first_contact import ask_others
 from actcd.daemon.bootstrap.founding import consult_extensions
+from actcd.daemon.bootstrap.late_names import LateNames
 from actcd.daemon.bootstrap.storage import BootstrapEnv, BootstrapError, bootstrap_storage
 from actcd.daemon.discovery.cancellation import StopToken
 from actcd.daemon.listeners.engines import ClientListener, PeerListener, client_places, client_security, peer_security
-from actcd.daemon.listeners.peer_dialer import local_address
+from actcd.daemon.listeners.peer_dialer import local_address, proxies_of
 from actcd.daemon.listeners.sockets import ListenError, listen
 from actcd.daemon.process import compiled
 from actcd.daemon.process.metrics import process_samples
-from actcd.daemon.process.system import resolve
 from actcd.daemon.process.ticker import Ticker
 from actcd.daemon.process.tracing import NoTracing, start_tracing
 from actcd.daemon.tls.load import load_member_tls
@@ -64,7 +65,6 @@ if TYPE_CHECKING:
     from actcd.config.schema import Config
     from actcd.config.urls import Url
     from actcd.daemon.bootstrap.datadir import DataDirectory
-    from actcd.daemon.bootstrap.existing_cluster import RemoteCluster
     from actcd.daemon.bootstrap.storage import BootstrappedServer
     from actcd.daemon.process.actor_system import ActorSystem, ThreadActorSystem
     from actcd.daemon.tls.load import MemberTls
@@ -218,7 +218,7 @@ def launch(
 ) -> RunningMember:
     """Start a member's actors on *host*.  Raises one of REFUSALS, after releasing all resources.
 
-    A member that uses discovery waits for the others until *given_up* returns true, and then raises Cancelled.  The
+    A new member waits for names, peers and discovery until *given_up* returns true, and then raises Cancelled.  The
     *extensions* of its configuration are imported here, unless the caller has done so.
     """
     logger.info(
@@ -237,14 +237,20 @@ def launch(
     for entry in config.own.extensions:
         if (module_name := entry.actor.partition(":")[0]) in EARLIER_NAMES:
             logger.warning("an extension was renamed", extension=entry.actor, module=EARLIER_NAMES[module_name])
+    try:
+        proxies = proxies_of(config)
+    except ValueError as error:
+        raise StartError(str(error)) from error
+    cancellation = StopToken(given_up)
+    names = LateNames(cancellation, logger)
     with named_files(), ExitStack() as resources:
         durable = not config.unsafe.unsafe_no_fsync
         directory = take(config.member.data_dir, config.member.wal_dir, logger, durable=durable)
         resources.callback(directory.close)
         is_new = not exists(directory.wal, PosixFileSystem())
         if is_new:
-            config = discover_by_srv(config, logger)
-            faults = validate_bootstrap(config, resolve)
+            config = discover_by_srv(config, logger, names.resolve)
+            faults = validate_bootstrap(config, names.resolve)
             if faults:
                 raise StartError("; ".join(str(fault) for fault in faults))
         elif discovers(config.clustering):
@@ -252,17 +258,19 @@ def launch(
         trace = tracing_of(config, resources)
         new_token_provider(config.auth, clock, logger)  # invalid keys must prevent the start early
         transport = load_member_tls(config, logger)
+        fetch = partial(
+            fetch_remote_cluster, tls=transport.dialling, local_address=local_address(config), proxies=proxies
+        )
         # Asked before this member listens: two members that start together must not wait for each other.
-        found = ask_others(config, transport, logger) if is_new else None
+        found = ask_others(config, fetch, names, cancellation, logger) if is_new else None
         listeners = bind_listeners(config, transport, resources)
         if is_new:
-            config = discover_by_token(config, StopToken(given_up), logger)
+            config = discover_by_token(config, cancellation, logger)
             if found is None:
                 consult_extensions(config, directory, extensions, given_up, logger)
         files = PosixFileSystem() if durable else UnsyncedFileSystem()
-        fetch = partial(fetch_remote_cluster, tls=transport.dialling, local_address=local_address(config))
         open_store = partial(open_leveldb, durable=durable, on_trial=True)
-        env = BootstrapEnv(files, open_store, Random(), found=found, fetch_cluster=fetch)
+        env = BootstrapEnv(files, open_store, Random(), found=found, fetch_cluster=fetch, resolve=names.resolve)
         booted = bootstrap_storage(config, directory, env if injector is None else injector.bootstrap_env(env), logger)
         resources.callback(booted.applier.close)
         log_bootstrap_result(booted, logger)
@@ -311,37 +319,12 @@ def tracing_of(config: Config, resources: ExitStack) -> StartSpan | None:
     return trace
 
 
-def ask_others(config: Config, transport: MemberTls, logger: structlog.stdlib.BoundLogger) -> RemoteCluster | None:
-    """Return the cluster as other members describe it; None if none responds.
-
-    Failures are logged only if this member joins a cluster, because the members of a new one need not run yet.
-    """
-    joins = config.clustering.initial_cluster_state == "existing"
-
-    def complain(url: str, reason: str) -> None:
-        if joins:
-            logger.warning("failed to get cluster response", address=url, reason=reason)
-
-    return fetch_remote_cluster(
-        others_urls(config),
-        transport.dialling,
-        with_versions=joins,
-        local_address=local_address(config),
-        complain=complain,
-    )
-
-
-def others_urls(config: Config) -> list[str]:
-    """Return the peer URLs of the other members of the initial cluster."""
-    name = config.member.name
-    return [str(url) for member in config.clustering.initial_cluster if member.name != name for url in member.peer_urls]
-
-
 def bind_listeners(config: Config, transport: MemberTls, resources: ExitStack) -> Listeners:
     """Open all listening sockets.  *resources* closes those that are still open at the end."""
+    all_urls = [*config.member.listen_peer_urls, *(urls[0] for urls, _ in client_places(config))]
 
     def opened(url: Url) -> socket.socket:
-        return resources.enter_context(listen(url, reuse_port=config.member.socket_reuse_port))
+        return resources.enter_context(listen(url, reuse_port=config.member.socket_reuse_port, beside=all_urls))
 
     native = config.own.engine == "native"
     peers = [PeerListener(opened(url), peer_security(config, url, transport)) for url in config.member.listen_peer_urls]

@@ -19,11 +19,16 @@ STALL_S: Final = 10.0
 """A client that reads nothing for this long is disconnected, even if its last response is not fully sent."""
 
 
+def unmapped(host: str) -> str:
+    """Return the address *host* as its client knows it: a listener for both families shows IPv4 as ::ffff:10.0.0.1."""
+    return host.removeprefix("::ffff:") if "." in host else host
+
+
 def peer_name(transport: asyncio.BaseTransport) -> str:
     """Return the client's address, ``host:port`` or the path of a unix socket."""
     name = transport.get_extra_info("peername")
     if isinstance(name, tuple):
-        host, port = name[:2]
+        host, port = unmapped(name[0]), name[1]
         return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
     return str(name or "")
 

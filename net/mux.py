@@ -36,6 +36,14 @@ class Http2Protocol(asyncio.BufferedProtocol):
         self.connection_lost = connection.connection_lost  # type: ignore[method-assign]
 
 
+def has_room(server: ServerState, transport: asyncio.BaseTransport) -> bool:
+    """Whether the listener may keep the new connection *transport*."""
+    limits = server.limits
+    if server.draining or len(server.connections) >= limits.connections_max:
+        return False
+    return not limits.descriptor_max or transport.get_extra_info("socket").fileno() <= limits.descriptor_max
+
+
 class MuxConnection(SharedBufferProtocol):
     """A connection whose protocol is not known yet."""
 
@@ -50,7 +58,7 @@ class MuxConnection(SharedBufferProtocol):
         """Register the connection, or close it if there are too many.  Called by asyncio."""
         assert isinstance(transport, asyncio.Transport), transport
         self._transport = transport
-        if len(self._server.connections) >= self._server.limits.connections_max or self._server.draining:
+        if not has_room(self._server, transport):
             transport.abort()
             return
         self._server.register(self)

@@ -1,4 +1,4 @@
-"""A name server on loopback that returns SRV records over UDP."""
+"""A name server on loopback that returns SRV and PTR records over UDP."""
 
 from __future__ import annotations
 
@@ -53,5 +53,5 @@ def _serve(server: socket.socket, records: Mapping[str, list[str]]) -> None:
         if texts is None:
             answer.set_rcode(dns.rcode.NXDOMAIN)
         elif texts:
-            answer.answer.append(dns.rrset.from_text_list(name, 60, "IN", "SRV", texts))
+            answer.answer.append(dns.rrset.from_text_list(name, 60, "IN", query.question[0].rdtype, texts))
         server.sendto(answer.to_wire(), client)

@@ -6,6 +6,7 @@ Writes are never repeated, because the first attempt may have taken effect.
 
 from __future__ import annotations
 
+import os
 import warnings
 from contextlib import suppress
 from getpass import GetPassWarning, getpass
@@ -21,6 +22,7 @@ from actcd.client.endpoints import read_endpoints
 from actcd.client.errors import EtcdError, Unavailable, error_of
 from actcd.client.settings import USER_AGENT
 from actcd.client.settings import Settings as ClientSettings
+from actcd.net.http_proxy import DIRECT, proxies_in
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator
@@ -91,6 +93,7 @@ class Settings(NamedTuple):
     dial_timeout_s: float = 2.0
     command_timeout_s: float = 5.0
     user_agent: str = ""
+    proxy_from_environment: bool = False
 
     def __repr__(self) -> str:
         """Omit the password."""
@@ -219,6 +222,7 @@ def client_settings(settings: Settings) -> ClientSettings:
             server_name="",
             wants_tls=wants_tls,
             user_agent=settings.user_agent or USER_AGENT,
+            proxies=proxies_in(os.environ) if settings.proxy_from_environment else DIRECT,
         )
     except ValueError as error:
         raise CommandError(str(error)) from error

@@ -22,6 +22,7 @@ from actcd.cli.client.lease import KEEP_ALIVES_PER_TTL, renew_patiently
 from actcd.cli.client.options import GLOBAL, print_options, settings_of
 from actcd.cli.client.printing import print_response
 from actcd.cli.client.watch import events
+from actcd.cli.signals import end_on
 from actcd.cli.tools.commands import Command, Word, number_option, switch
 from actcd.proto.election_pb2 import CampaignRequest, LeaderRequest
 from actcd.proto.lock_pb2 import LockRequest
@@ -118,7 +119,7 @@ class Session:
         raise CommandError("session expired")
 
     def _interrupt(self, number: int, _frame: FrameType | None) -> None:
-        signal.signal(number, signal.SIG_DFL)  # a second signal ends the process immediately
+        end_on(number)  # a second signal ends the process immediately
         self._news.put(Interrupted("context canceled"))
 
 

@@ -59,6 +59,7 @@ def _destination(given: Given, like: Settings) -> Settings:
         password=password_of(given[_USER], given[_PASSWORD], "Destination Password: ", "--dest-password"),
         dial_timeout_s=like.dial_timeout_s,
         command_timeout_s=like.command_timeout_s,
+        proxy_from_environment=like.proxy_from_environment,
     )
 
 

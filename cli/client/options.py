@@ -29,6 +29,7 @@ INSECURE = switch("insecure-transport", "No TLS unless the scheme or another fla
 SKIP_VERIFY = switch("insecure-skip-tls-verify", "Do not verify the certificates of members; for tests only")
 DIAL_TIMEOUT = duration_option("dial-timeout", "Timeout of a connection attempt", 2.0)
 COMMAND_TIMEOUT = duration_option("command-timeout", "Timeout of a request", 5.0)
+PROXY = switch("proxy-from-environment", "Follow HTTPS_PROXY and NO_PROXY, as etcdctl does")
 
 GLOBAL: Final[tuple[Option[Any], ...]] = (
     ENDPOINTS,
@@ -43,6 +44,7 @@ GLOBAL: Final[tuple[Option[Any], ...]] = (
     SKIP_VERIFY,
     DIAL_TIMEOUT,
     COMMAND_TIMEOUT,
+    PROXY,
 )
 
 
@@ -59,6 +61,7 @@ def settings_of(given: Given) -> Settings:
         password=password_of(given[USER], given[PASSWORD]),
         dial_timeout_s=given[DIAL_TIMEOUT],
         command_timeout_s=given[COMMAND_TIMEOUT],
+        proxy_from_environment=given[PROXY],
     )
 
 

@@ -120,7 +120,7 @@ def parse(arguments: Sequence[str], environ: Mapping[str, str], machine: SystemI
 
 def check_config(command: CheckConfig, machine: SystemInfo = THIS_MACHINE) -> Report:
     """Load the file like a start, and report all errors and warnings.  Does not change the data directory."""
-    from actcd.daemon.tls.load import check_files
+    from actcd.daemon.tls.load import check_files, unused_missing_files
     from actcd.daemon.wiring.extension_loader import ExtensionLoadError, find_extensions  # only needed by this command
     from actcd.net.tls.context import TlsConfigurationError
 
@@ -140,6 +140,8 @@ def check_config(command: CheckConfig, machine: SystemInfo = THIS_MACHINE) -> Re
         return Report(EXIT_REFUSED, (f"error: {refused}",))
     idle = {UNKNOWN_KEY, NOT_FOR_FILES} if command.strict else set()
     lines = tuple(f"{'error' if note.text in idle else note.level}: {note}" for note in loaded.notes)
+    missing = unused_missing_files(loaded.config).values()
+    lines += tuple(f"warning: the TLS file {path} is missing, but no URL needs it" for path in missing)
     if any(note.text in idle for note in loaded.notes):
         return Report(EXIT_REFUSED, lines)
     return Report(0, (*lines, f"{command.path}: the configuration is valid"))

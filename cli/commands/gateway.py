@@ -12,10 +12,13 @@ import sys
 from random import SystemRandom
 from typing import TYPE_CHECKING, NoReturn
 
+from actcd.cli.signals import end_on
 from actcd.config.flagset import FlagError, HelpWanted
 from actcd.config.gateway import ENDPOINTS_DEFAULT, help_text, read_flags
 from actcd.config.schema import Logging
+from actcd.daemon.listeners.sockets import listen_tcp
 from actcd.daemon.logging.logger import make_logger
+from actcd.daemon.process.rlimit import raise_limit
 from actcd.daemon.process.systemd import notify_ready
 from actcd.net.dns_srv import LookupFailed, Srv, find_clients, lookup_srv
 from actcd.proxy.tcpproxy.remotes import Remotes
@@ -34,7 +37,6 @@ EXIT_FAILED = 1
 RETRY_DELAY_0_S = 300.0
 """Used if retry-delay is 0."""
 
-LISTEN_BACKLOG = 1024
 PORT_MAX = 65535
 
 
@@ -57,7 +59,8 @@ def run(arguments: Sequence[str]) -> int:
         print(refused, file=sys.stderr)  # noqa: T201 - as in etcd, whose log begins later
         return EXIT_FAILED
     # There is nothing to complete: connections end as they would after a crash of the machine.
-    signal.signal(signal.SIGINT, signal.SIG_DFL)
+    end_on(signal.SIGINT)
+    raise_limit(logger)
     notify_ready(logger)
     gateway = TcpProxy(Remotes(endpoints, SystemRandom()), flags.retry_delay or RETRY_DELAY_0_S, logger)
     try:
@@ -168,8 +171,7 @@ def _is_local(address: str) -> bool:
 
 def _listen(address: str) -> socket.socket:
     host, port = _parsed(address) or _refuse(f"failed to validate listen address: {address}")
-    family = socket.AF_INET6 if ":" in host else socket.AF_INET
     try:
-        return socket.create_server((host, port), family=family, backlog=LISTEN_BACKLOG)
+        return listen_tcp(host, port)
     except OSError as error:
         raise GatewayError(f"listen tcp {address}: {(error.strerror or str(error)).lower()}") from error

@@ -25,10 +25,11 @@ from actcd.config.tls import CIPHER_SUITES, TLS_13_SUITES
 from actcd.core.metrics import Sample
 from actcd.core.version import SERVER_VERSION
 from actcd.daemon.listeners.engines import NativeEngine
-from actcd.daemon.listeners.sockets import LISTEN_BACKLOG
+from actcd.daemon.listeners.sockets import listen_tcp
 from actcd.daemon.logging.logger import make_logger, route_standard_library
 from actcd.daemon.process.actor_system import ThreadActorSystem
 from actcd.daemon.process.pprof import PROFILES
+from actcd.daemon.process.rlimit import raise_limit
 from actcd.daemon.process.run import SWITCH_INTERVAL_S, StopSignal, tune_gc
 from actcd.daemon.process.system import SystemClock
 from actcd.daemon.process.systemd import notify_ready, notify_stopping
@@ -37,6 +38,7 @@ from actcd.daemon.server import close_listeners
 from actcd.daemon.tls.self_signed import SelfSignedError, self_signed
 from actcd.daemon.wiring.environment import Spawner
 from actcd.net.dns_srv import LookupFailed, find_clients
+from actcd.net.http_proxy import DIRECT, proxies_in
 from actcd.net.listener import NativeListener
 from actcd.net.rpc import Limits, Routes
 from actcd.net.tls.context import ClientTls, ReloadingValue, ServerTls, TlsConfigurationError, TlsFiles
@@ -111,6 +113,7 @@ def run(arguments: Sequence[str]) -> int:
 def run_plan(make_plan: Callable[[Callable[[], bool]], Plan | None], logger: structlog.stdlib.BoundLogger) -> int:
     """Run a proxy until it is stopped.  After a signal or a crash, the process ends in here."""
     stop = StopSignal()
+    raise_limit(logger)
     sys.setswitchinterval(SWITCH_INTERVAL_S)
     try:
         made = make_plan(stop.came)
@@ -216,7 +219,7 @@ def assemble(
             leases=leases,
             worker=worker,
             metrics=metrics,
-            fetch_metrics=partial(fetch_page, endpoints, "/metrics", plan.fetching),
+            fetch_metrics=partial(fetch_page, endpoints, "/metrics", plan.fetching, plan.upstream.proxies),
             make_engine=make_engine,
             clock=clock,
             opened=(lambda: None) if for_pages else report_ready,
@@ -259,6 +262,10 @@ def plan(flags: ProxyFlags, logger: structlog.stdlib.BoundLogger) -> Plan:
             "--insecure-skip-tls-verify was given, this grpc proxy process skips authentication of etcd server TLS "
             "certificates. This option should be enabled only for testing purposes."
         )
+    try:
+        proxies = proxies_in(os.environ) if flags.proxy_from_environment else DIRECT
+    except ValueError as error:
+        raise ProxyStartError(str(error)) from error
     upstream = Upstream(
         endpoints=tuple(address_of(url) for url in urls),
         tls=tls,
@@ -268,6 +275,7 @@ def plan(flags: ProxyFlags, logger: structlog.stdlib.BoundLogger) -> Plan:
         keepalive_when_idle=flags.permit_without_stream,
         send_bytes_max=flags.max_send_bytes,
         receive_bytes_max=flags.max_recv_bytes,
+        proxies=proxies,
     )
     front = ProxyOptions(
         profiles=PROFILES if flags.enable_pprof else {},
@@ -384,14 +392,7 @@ def listen(address: str) -> socket.socket:
         raise ProxyStartError(f"listen tcp: address {address}: missing port in address")
     if int(port) > PORT_MAX:
         raise ProxyStartError(f"listen tcp: address {port}: invalid port")
-    family = socket.AF_INET6 if ":" in host else socket.AF_INET
-    listening = socket.socket(family, socket.SOCK_STREAM, socket.IPPROTO_TCP)
-    listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     try:
-        listening.bind((host, int(port)))
-        listening.listen(LISTEN_BACKLOG)
+        return listen_tcp(host, int(port))
     except OSError as error:
-        listening.close()
         raise ProxyStartError(f"listen tcp {address}: {(error.strerror or str(error)).lower()}") from error
-    listening.setblocking(False)
-    return listening

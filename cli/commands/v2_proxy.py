@@ -15,6 +15,7 @@ from actcd.cli.commands.grpc_proxy import RECEIVE_BYTES_MAX, Plan, ProxyStartErr
 from actcd.config.tls import peers_side
 from actcd.daemon.bootstrap.existing_cluster import fetch_remote_cluster
 from actcd.daemon.listeners.engines import client_limits
+from actcd.daemon.listeners.peer_dialer import proxies_of
 from actcd.daemon.listeners.sockets import ListenError, listen
 from actcd.daemon.logging.logger import make_logger, route_standard_library, write_notes
 from actcd.daemon.process.pprof import PROFILES
@@ -57,9 +58,13 @@ def plan(config: Config, logger: structlog.stdlib.BoundLogger, stopped: Callable
     """
     transport = load_member_tls(config, logger)
     peers = [str(url) for member in config.clustering.initial_cluster for url in member.peer_urls]
+    try:
+        proxies = proxies_of(config)
+    except ValueError as error:
+        raise ProxyStartError(str(error)) from error
     is_logged = False
     while True:
-        found = fetch_remote_cluster(peers, transport.dialling)
+        found = fetch_remote_cluster(peers, transport.dialling, proxies=proxies)
         urls = [] if found is None else [url for member in found.members for url in member.client_urls]
         if urls:
             break
@@ -73,9 +78,10 @@ def plan(config: Config, logger: structlog.stdlib.BoundLogger, stopped: Callable
     tls = None
     if secure_members:
         tls = ReloadingValue(tls_files(config, peers_side(config)), upstream_tls, logger.bind(tls="members"))
+    own_urls = config.member.listen_client_urls
     with ExitStack() as opened:
         try:
-            sockets = tuple(opened.enter_context(listen(url)) for url in config.member.listen_client_urls)
+            sockets = tuple(opened.enter_context(listen(url, beside=own_urls)) for url in own_urls)
             pages = tuple(opened.enter_context(listen(url)) for url in config.metrics.listen_metrics_urls)
         except ListenError as refused:
             raise ProxyStartError(str(refused)) from refused
@@ -83,7 +89,9 @@ def plan(config: Config, logger: structlog.stdlib.BoundLogger, stopped: Callable
     for url in config.member.listen_client_urls:
         logger.info("listening for client requests on", address=str(url))
     return Plan(
-        upstream=Upstream(endpoints=tuple(address_of(url) for url in urls), tls=tls, sync_interval_s=SYNC_S),
+        upstream=Upstream(
+            endpoints=tuple(address_of(url) for url in urls), tls=tls, sync_interval_s=SYNC_S, proxies=proxies
+        ),
         front=ProxyOptions(
             profiles=PROFILES if config.metrics.enable_pprof else {}, read_only=config.own.proxy == "readonly"
         ),

@@ -243,7 +243,8 @@ class Caller:
             old.retire()
         self._channels = [old for old in self._channels if not old.is_closed]
         timeout_s = max(min(self.settings.connect_timeout_s, connect_s), CONNECT_S_MIN)
-        channel = await Channel.connect(endpoint, self.settings.context(endpoint), self.settings.limits, timeout_s)
+        context = self.settings.context(endpoint)
+        channel = await Channel.connect(endpoint, context, self.settings.limits, timeout_s, self.settings.proxies)
         self._channels.append(channel)
         self._called_s = now()
         if self.closing.count:

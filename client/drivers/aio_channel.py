@@ -10,6 +10,8 @@ from actcd.client.drivers.system import READ_BYTES, READS_MAX, now, unix_family
 from actcd.client.forks import note_fork
 from actcd.client.outcome import MismatchError, WireError
 from actcd.client.wire import Wire
+from actcd.net.dialing import connect_async
+from actcd.net.http_proxy import DIRECT, Proxies, tunnel_async
 
 if TYPE_CHECKING:
     import ssl
@@ -101,7 +103,12 @@ class Channel:
 
     @classmethod
     async def connect(
-        cls, endpoint: Endpoint, context: ssl.SSLContext | None, limits: Limits, timeout_s: float
+        cls,
+        endpoint: Endpoint,
+        context: ssl.SSLContext | None,
+        limits: Limits,
+        timeout_s: float,
+        proxies: Proxies = DIRECT,
     ) -> Channel:
         """Connect, and wait for the server's SETTINGS; raises WireError and OSError."""
         if isinstance(asyncio.get_running_loop(), getattr(asyncio, "ProactorEventLoop", ())):
@@ -109,7 +116,7 @@ class Channel:
         channel = None
         try:
             async with asyncio.timeout(timeout_s):
-                plug = await _connect(endpoint)
+                plug = await _connect(endpoint, proxies)
                 channel = cls(endpoint, plug, Wire(endpoint, context, limits))
                 channel._loop.add_reader(plug, channel._read)
                 channel._flush()
@@ -312,26 +319,14 @@ class Channel:
             self._end("the connection was closed by the client")
 
 
-async def _connect(endpoint: Endpoint) -> socket.socket:
-    loop = asyncio.get_running_loop()
-    if endpoint.port is None:
-        return await _connected(unix_family(), endpoint.host)
-    try:  # an address needs no thread that asks DNS
-        found = socket.getaddrinfo(
-            endpoint.host, endpoint.port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST | socket.AI_NUMERICSERV
-        )
-    except socket.gaierror:
-        found = await loop.getaddrinfo(endpoint.host, endpoint.port, type=socket.SOCK_STREAM)
-    failure: OSError | None = None
-    for family, _, _, _, address in found:
-        try:
-            plug = await _connected(family, address)
-        except OSError as error:
-            failure = failure or error
-        else:
-            plug.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            return plug
-    raise failure or OSError(f"{endpoint.host} has no address")
+async def _connect(endpoint: Endpoint, proxies: Proxies) -> socket.socket:
+    host, port = endpoint.host, endpoint.port
+    if port is None:
+        return await _connected(unix_family(), host)
+    proxy = proxies.for_host(host, port, secure=True)
+    plug = await (connect_async(host, port) if proxy is None else tunnel_async(proxy, host, port))
+    plug.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    return plug
 
 
 async def _connected(family: int, address: Any) -> socket.socket:  # as the family has it

@@ -23,6 +23,7 @@ from actcd.client.drivers.system import READ_BYTES, READS_MAX, now, unix_family
 from actcd.client.forks import note_fork
 from actcd.client.outcome import WireError
 from actcd.client.wire import Wire
+from actcd.net.http_proxy import DIRECT, Proxies, connect_through
 
 if TYPE_CHECKING:
     import ssl
@@ -71,10 +72,17 @@ class Channel:
         note_fork(self)
 
     @classmethod
-    def connect(cls, endpoint: Endpoint, context: ssl.SSLContext | None, limits: Limits, timeout_s: float) -> Channel:
+    def connect(
+        cls,
+        endpoint: Endpoint,
+        context: ssl.SSLContext | None,
+        limits: Limits,
+        timeout_s: float,
+        proxies: Proxies = DIRECT,
+    ) -> Channel:
         """Connect, and wait for the server's SETTINGS; raises WireError and OSError."""
         deadline_s = now() + timeout_s
-        plug = _connect(endpoint, min(timeout_s, WAIT_S_MAX))
+        plug = _connect(endpoint, min(timeout_s, WAIT_S_MAX), proxies)
         try:
             plug.setblocking(False)
             channel = cls(endpoint, plug, Wire(endpoint, context, limits))
@@ -386,9 +394,9 @@ class _Poller:
         return self._number in ready, self._waker_number in ready
 
 
-def _connect(endpoint: Endpoint, timeout_s: float) -> socket.socket:
+def _connect(endpoint: Endpoint, timeout_s: float, proxies: Proxies) -> socket.socket:
     if endpoint.port is not None:
-        plug = socket.create_connection((endpoint.host, endpoint.port), timeout_s)
+        plug = connect_through(proxies, endpoint.host, endpoint.port, timeout_s)
         plug.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         return plug
     plug = socket.socket(unix_family())

@@ -9,14 +9,18 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from actcd.core.membership.member import Member
+from actcd.daemon.listeners.peer_dialer import proxies_of
 from actcd.daemon.process.system import resolve
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     import structlog
 
     from actcd.config.schema import Clustering, Config
     from actcd.daemon.discovery.cancellation import CancellationToken
     from actcd.daemon.discovery.registry import Registry
+    from actcd.net.http_proxy import Proxies
 
 
 class ClusterDiscoveryError(Exception):
@@ -28,7 +32,9 @@ def discovers(clustering: Clustering) -> bool:
     return bool(clustering.discovery_endpoints or clustering.discovery)
 
 
-def discover_by_srv(config: Config, logger: structlog.stdlib.BoundLogger) -> Config:
+def discover_by_srv(
+    config: Config, logger: structlog.stdlib.BoundLogger, resolve: Callable[[str], str] = resolve
+) -> Config:
     """Return *config* with the cluster in the records of discovery-srv.  Raises ClusterDiscoveryError."""
     clustering = config.clustering
     if not clustering.discovery_srv:
@@ -60,7 +66,7 @@ def discover_by_token(config: Config, cancellation: CancellationToken, logger: s
 
     urls = sorted(str(url) for url in clustering.initial_advertise_peer_urls)
     try:
-        registry, token = _registry(clustering, cancellation)
+        registry, token = _registry(clustering, cancellation, proxies_of(config))
     except ValueError as error:
         raise ClusterDiscoveryError(f"cannot connect to the discovery service: {error}") from error
     own = Member.new(config.member.name, urls, token)
@@ -80,7 +86,7 @@ def discover_by_token(config: Config, cancellation: CancellationToken, logger: s
 NEW_TOKEN = "Do not reuse discovery token; generate a new one to bootstrap a cluster"  # noqa: S105 - advice
 
 
-def _registry(clustering: Clustering, cancellation: CancellationToken) -> tuple[Registry, str]:
+def _registry(clustering: Clustering, cancellation: CancellationToken, proxies: Proxies) -> tuple[Registry, str]:
     """Return the registry, and the value that replaces initial-cluster-token in the computation of ids, as in etcd."""
     if clustering.discovery:
         from actcd.daemon.discovery.v2 import V2Registry  # only needed for a discovery service
@@ -108,6 +114,7 @@ def _registry(clustering: Clustering, cancellation: CancellationToken) -> tuple[
         keepalive_timeout_s=clustering.discovery_keepalive_timeout_s,
         send_bytes_max=clustering.discovery_max_request_bytes,
         receive_bytes_max=clustering.discovery_max_receive_bytes,
+        proxies=proxies,
     )
     return V3Registry(service, clustering.discovery_token, cancellation), clustering.discovery_token
 

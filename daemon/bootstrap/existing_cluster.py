@@ -18,6 +18,7 @@ from actcd.core.membership.member import MalformedMember, Member, member_from_fi
 from actcd.core.membership.strict_reconfig import quorum
 from actcd.core.membership.version import MalformedVersion, Version
 from actcd.core.version import MIN_CLUSTER_VERSION, SERVER_VERSION
+from actcd.net.http_proxy import DIRECT, Proxies
 from actcd.net.rafthttp.client import PeerClient, PeerUnreachable
 
 if TYPE_CHECKING:
@@ -30,6 +31,8 @@ if TYPE_CHECKING:
 ASK_TIMEOUT_S = 3.0
 """Time limit for all peers together.  Some may accept connections but never respond."""
 
+JOIN_TIMEOUT_S = 10.0
+"""The same for a member that joins, which cannot start without a response (etcd's value)."""
 
 DOWNGRADE_TIMEOUT_S = 1.0
 """Time limit for asking whether a downgrade is in progress.  While a second member joins, the first one cannot
@@ -58,11 +61,13 @@ def fetch_remote_cluster(
     *,
     with_versions: bool = False,
     local_address: str = "",
+    proxies: Proxies = DIRECT,
     complain: Callable[[str, str], object] = lambda _url, _reason: None,
 ) -> RemoteCluster | None:
     """Return the cluster as described by the first member to respond at *urls*; None after *timeout_s*."""
     # On a separate thread, because the calling thread may already run an event loop.
-    finding = _find(urls, PeerClient(tls, timeout_s, local_address=local_address), timeout_s, with_versions, complain)
+    client = PeerClient(tls, timeout_s, local_address=local_address, proxies=proxies)
+    finding = _find(urls, client, timeout_s, with_versions, complain)
     with ThreadPoolExecutor(1) as thread:
         return thread.submit(asyncio.run, finding).result()
 
@@ -90,6 +95,7 @@ async def _find(
 
 async def _with_versions(found: RemoteCluster, client: PeerClient, timeout_s: float) -> RemoteCluster:
     started = [member for member in found.members if member.started]
+    timeout_s = min(timeout_s, ASK_TIMEOUT_S)  # a member that does not respond must not delay the start for long
     pages = await asyncio.gather(*(_ask_member(member, "/version", client, timeout_s) for member in started))
     # The response needs a majority, which does not exist until a second member has started.
     downgrade_timeout_s = min(timeout_s, DOWNGRADE_TIMEOUT_S)
@@ -169,7 +175,9 @@ def match_member_id(
             "member with `actcd member add` first, and use the --initial-cluster that it prints"
         )
     spelled = {frozenset(map(str, member.peer_urls)): member.name for member in configured}
-    located = {_addresses(map(str, member.peer_urls), resolve): member.name for member in configured}
+    # Names are resolved only if URLs are spelled differently, because *resolve* may wait for them.
+    differ = any(frozenset(member.peer_urls) not in spelled for member in found.members)
+    located = {_addresses(urls, resolve): by for urls, by in spelled.items()} if differ else {}
     named: dict[str, Member] = {}
     for member in found.members:
         by = spelled.get(frozenset(member.peer_urls)) or located.get(_addresses(member.peer_urls, resolve))

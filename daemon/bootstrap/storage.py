@@ -86,6 +86,8 @@ class BootstrapEnv(NamedTuple):
     """The cluster that other members described; None if none was asked or none responded."""
     fetch_cluster: Callable[[Sequence[str]], RemoteCluster | None] = lambda _urls: None
     """Asks the member at these peer URLs for its cluster."""
+    resolve: Callable[[str], str] = resolve
+    """Returns the address of a host, or raises OSError."""
 
 
 class BootstrappedServer(NamedTuple):
@@ -273,7 +275,7 @@ def _join(config: Config, folder: Path, env: BootstrapEnv) -> _Recovered:
     """Create a log that contains only the ids.  The leader sends everything else."""
     found = env.found
     local = match_member_id(
-        config.clustering.initial_cluster, config.member.name, found, resolve, RELEASES[config.own.emulated_version]
+        config.clustering.initial_cluster, config.member.name, found, env.resolve, RELEASES[config.own.emulated_version]
     )
     assert found is not None, "refused otherwise"
     if Cluster(found.members, learners_max=config.features.max_learners).has_too_many_learners:

@@ -18,6 +18,7 @@ from actcd.client.items import prefix_end
 from actcd.client.methods import PUT, RANGE
 from actcd.client.settings import Settings
 from actcd.daemon.discovery.registry import Listing, Registration, Unavailable
+from actcd.net.http_proxy import DIRECT, Proxies
 from actcd.proto.rpc_pb2 import PutRequest, RangeRequest, RangeResponse
 
 if TYPE_CHECKING:
@@ -70,6 +71,7 @@ class Service(NamedTuple):
     keepalive_timeout_s: float = 6.0
     send_bytes_max: int = 0
     receive_bytes_max: int = 0
+    proxies: Proxies = DIRECT
 
     def client_settings(self) -> Settings:
         """Return the settings of the client.  Raises ValueError for an invalid endpoint."""
@@ -86,6 +88,7 @@ class Service(NamedTuple):
             verify=not secure.insecure_skip_tls_verify,
             server_name=secure.server_name,
             wants_tls=secure.wants_tls,
+            proxies=self.proxies,
             limits=Limits(
                 self.keepalive_time_s, max(self.keepalive_time_s, LIMITS.ping_interval_s), self.keepalive_timeout_s
             ),

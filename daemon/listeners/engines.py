@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from actcd.daemon.listeners.sockets import bind_host, file_of, remove_file
 from actcd.daemon.logging.logger import newest_lines
 from actcd.daemon.process.pprof import PROFILES
-from actcd.daemon.process.rlimit import connections_max
+from actcd.daemon.process.rlimit import connections_max, descriptor_max
 from actcd.net.listener import NativeListener
 from actcd.net.rpc import Engine, Limits, Routes
 from actcd.net.tls.handshake import TlsPolicy
@@ -41,6 +41,10 @@ JSON_FACTOR = 2
 
 PEER_BODY_BYTES_MAX = 64 * 1024 * 1024
 """Limit for one raft message in a POST request.  Snapshots and streams have no limit here."""
+
+METRICS_SPARE_SHARE, PEERS_SPARE_SHARE = 0.85, 0.65
+"""Parts of the spare file descriptors that these listeners leave free.  Probes and peers can connect when clients
+cannot."""
 
 
 class ClientListener(NamedTuple):
@@ -206,7 +210,7 @@ class InProcessEngine(Engine):
         pass
 
 
-def client_limits(config: Config) -> Limits:
+def client_limits(config: Config, serves: ListenerRole = ListenerRole.ALL) -> Limits:
     """Return the limits of a client listener."""
     message_bytes_max = config.member.max_request_bytes + GRPC_OVERHEAD_BYTES
     return Limits(
@@ -216,13 +220,8 @@ def client_limits(config: Config) -> Limits:
         keepalive_min_time_s=config.member.grpc_keepalive_min_time_s,
         keepalive_interval_s=config.member.grpc_keepalive_interval_s,
         keepalive_timeout_s=config.member.grpc_keepalive_timeout_s,
-        connections_max=connections_max(listener_count(config)),
+        descriptor_max=descriptor_max(METRICS_SPARE_SHARE if serves is ListenerRole.METRICS else 1.0),
     )
-
-
-def listener_count(config: Config) -> int:
-    """Return the number of listeners."""
-    return len(client_places(config)) + len(config.member.listen_peer_urls)
 
 
 def make_client_engine(
@@ -235,7 +234,7 @@ def make_client_engine(
     logger: structlog.stdlib.BoundLogger,
 ) -> Engine:
     """Return the engine of one client listener."""
-    limits = client_limits(config)
+    limits = client_limits(config, listening.serves)
 
     def crashed(error: BaseException) -> None:
         fatal("ServeActor", error)
@@ -247,7 +246,7 @@ def make_client_engine(
 
         grpcio = GrpcioListener(
             routes,
-            limits,
+            limits._replace(connections_max=connections_max(len(client_places(config)))),
             fatal=crashed,
             on_batch_end=on_batch_end,
             credentials=None if security is None else credentials(security.tls.files, logger),
@@ -267,7 +266,6 @@ def grpcio_address(url: Url) -> str:
 
 
 def make_peer_engine(
-    config: Config,
     http: HttpHandler,
     take_over: TakeOver,
     listeners: Sequence[PeerListener],
@@ -283,7 +281,7 @@ def make_peer_engine(
                     http,
                     Limits(
                         http_body_bytes_max=PEER_BODY_BYTES_MAX,
-                        connections_max=connections_max(listener_count(config)),
+                        descriptor_max=descriptor_max(PEERS_SPARE_SHARE),
                     ),
                     logger,
                     fatal=lambda error: fatal("PeerTransportActor", error),

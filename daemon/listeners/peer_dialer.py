@@ -1,4 +1,4 @@
-"""Connections to other members: timeouts, and the source address.
+"""Connections to other members: timeouts, the source address, and proxies.
 
 The protocol between members is in net/rafthttp.  Spec: etcd's ``--raft-read-timeout``, ``--raft-write-timeout`` and its
 feature gate SetMemberLocalAddr.
@@ -7,9 +7,11 @@ feature gate SetMemberLocalAddr.
 from __future__ import annotations
 
 import ipaddress
+import os
 from typing import TYPE_CHECKING, Final
 
 from actcd.config.feature_gates import is_on
+from actcd.net.http_proxy import DIRECT, Proxies, proxies_in
 from actcd.net.rafthttp.client import PeerClient
 
 if TYPE_CHECKING:
@@ -40,6 +42,11 @@ def local_address(config: Config) -> str:
     return ""
 
 
+def proxies_of(config: Config) -> Proxies:
+    """Return the proxies for outgoing connections.  Raises ValueError if the environment names an unusable one."""
+    return proxies_in(os.environ) if config.own.peer_proxy_from_environment else DIRECT
+
+
 def peer_client(config: Config, tls: ClientTls | None, logger: structlog.stdlib.BoundLogger) -> PeerClient:
     """Return the client for connections to peers."""
     member, address = config.member, local_address(config)
@@ -56,4 +63,5 @@ def peer_client(config: Config, tls: ClientTls | None, logger: structlog.stdlib.
         read_timeout_s=member.raft_read_timeout_s,
         write_timeout_s=member.raft_write_timeout_s,
         local_address=address,
+        proxies=proxies_of(config),
     )

@@ -6,13 +6,17 @@ import errno
 import os
 import socket
 import stat
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
     from actcd.config.urls import Url
 
 LISTEN_BACKLOG = 1024
+ALL_ADDRESSES = frozenset({"", "0.0.0.0", "::"})  # noqa: S104 - only if the operator asks for it
+"""Hosts that stand for all addresses of the machine, of IPv4 and IPv6, as in Go."""
 
 
 class ListenError(Exception):
@@ -24,29 +28,49 @@ def bind_host(url: Url) -> str:
     return "127.0.0.1" if url.host == "localhost" else url.host
 
 
-def listen(url: Url, *, reuse_port: bool = False) -> socket.socket:
+def listen(url: Url, *, reuse_port: bool = False, beside: Iterable[Url] = ()) -> socket.socket:
     """Return a listening socket for *url*.  Clients that connect early wait until they are served.
 
-    With *reuse_port*, several processes can listen on one port, and the kernel distributes the clients.  Raises
-    ListenError.
+    With *reuse_port*, several processes can listen on one port, and the kernel distributes the clients.  0.0.0.0 leaves
+    IPv6 to a URL *beside* it that has such an address and the same port.  Raises ListenError.
     """
-    listening = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) if url.is_unix else _tcp_socket(url, reuse_port)
     try:
         if url.is_unix:
-            path = url.host + url.path
-            _remove_stale(path)
-            listening.bind(path)
-        else:
-            listening.bind((bind_host(url), url.port))
-        listening.listen(LISTEN_BACKLOG)
+            return _listen_unix(url.host + url.path)
+        ipv6_is_taken = any(other != url and ":" in other.host and other.port == url.port for other in beside)
+        return listen_tcp(bind_host(url), url.port, reuse_port=reuse_port, both_families=not ipv6_is_taken)
     except OSError as error:
-        listening.close()
         reason = error.strerror or str(error)
         raise ListenError(
             f"cannot listen on {url}: {reason}. Is another server running there? Choose another address"
         ) from error
-    listening.setblocking(False)
-    return listening
+
+
+def listen_tcp(host: str, port: int, *, reuse_port: bool = False, both_families: bool = True) -> socket.socket:
+    """Return a non-blocking socket that listens on *host*; for a name, on its IPv4 address if it has one.
+
+    Raises OSError.
+    """
+    is_dual = host in ALL_ADDRESSES and both_families and socket.has_dualstack_ipv6()
+    found = socket.getaddrinfo(
+        "::" if is_dual else host or None, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE
+    )
+    family, _, _, _, address = min(found, key=lambda each: each[0] != socket.AF_INET)
+    # asyncio disables Nagle's algorithm only on connections whose socket has an explicit protocol.  With that
+    # algorithm, a message that closely follows another one waits forty milliseconds for a delayed acknowledgement.
+    with ExitStack() as failed:
+        made = failed.enter_context(socket.socket(family, socket.SOCK_STREAM, socket.IPPROTO_TCP))
+        # Go sets it on all listeners, so etcd's setting has no effect on Linux, and neither has ours.
+        made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        if reuse_port:
+            made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
+        if is_dual:
+            made.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
+        made.bind(address)
+        made.listen(LISTEN_BACKLOG)
+        made.setblocking(False)
+        failed.pop_all()
+    return made
 
 
 def file_of(listening: socket.socket) -> str:
@@ -61,15 +85,14 @@ def remove_file(path: str) -> None:
             os.unlink(path)  # noqa: PTH108 - a name from the kernel
 
 
-def _tcp_socket(url: Url, reuse_port: bool) -> socket.socket:
-    family = socket.AF_INET6 if ":" in url.host else socket.AF_INET
-    # asyncio disables Nagle's algorithm only on connections whose socket has an explicit protocol.  With that
-    # algorithm, a message that closely follows another one waits forty milliseconds for a delayed acknowledgement.
-    made = socket.socket(family, socket.SOCK_STREAM, socket.IPPROTO_TCP)
-    # Go sets it on all listeners, so etcd's setting has no effect on Linux, and neither has ours.
-    made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    if reuse_port:
-        made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
+def _listen_unix(path: str) -> socket.socket:
+    _remove_stale(path)
+    with ExitStack() as failed:
+        made = failed.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_STREAM))
+        made.bind(path)
+        made.listen(LISTEN_BACKLOG)
+        made.setblocking(False)
+        failed.pop_all()
     return made
 
 

@@ -150,7 +150,8 @@ class ThreadActorSystem:
             self.retired = True
             self._logger.warning(
                 "this member was removed from the cluster and stops; to join again, remove its data directory and "
-                "add it as a new member"
+                "add it as a new member",
+                error="the member has been permanently removed from the cluster",  # start scripts wait for etcd's text
             )
             self.wake()
 

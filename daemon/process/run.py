@@ -95,10 +95,12 @@ class StopSignal:
             host.wake()
 
     def raise_again(self) -> None:
-        """End the process with the caught signal.  As process 1, which signals do not end, just return."""
-        if self.number is not None and os.getpid() != 1:
+        """End the process with the caught signal.  As process 1, which signals do not end, exit with 0 like etcd."""
+        if self.number is not None:
             signal.signal(self.number, signal.SIG_DFL)
             sys.stdout.flush()
+            if os.getpid() == 1:
+                os._exit(0)  # the interpreter would wait for the threads of a cancelled start
             os.kill(os.getpid(), self.number)
 
     def _catch(self, number: int, _frame: object) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -44,14 +45,31 @@ def load_member_tls(config: Config, logger: structlog.stdlib.BoundLogger) -> Mem
         client_files = _with_made(config, client_files, "client", client_urls, logger)
     if peers.self_signed:
         peer_files = _with_made(config, peer_files, "peer", member.listen_peer_urls, logger)
+    missing = unused_missing_files(config)
+    for side, path in missing.items():
+        logger.warning("a TLS file is missing, but no URL needs it", tls=side, path=str(path))
     client_log, peer_log = logger.bind(tls="client"), logger.bind(tls="peer")
     for_clients = any(url.secure for url in (*client_urls, *config.metrics.listen_metrics_urls))
     for_peers = any(url.secure for url in member.listen_peer_urls)
     return MemberTls(
         ServerTls(client_files, client_log) if for_clients else None,
         ServerTls(peer_files, peer_log) if for_peers else None,
-        ClientTls(peer_files._replace(server_name=_domain(config)), peer_log),
+        ClientTls(peer_files._replace(server_name=_domain(config)), peer_log, lazy="peer" in missing),
     )
+
+
+def unused_missing_files(config: Config) -> dict[str, Path]:
+    """Return the first missing file of each side, "client" and "peer", whose URLs are all without TLS."""
+    member, clustering = config.member, config.clustering
+    client_urls = (*member.listen_client_urls, *member.listen_client_http_urls, *config.metrics.listen_metrics_urls)
+    peer_urls = (*member.listen_peer_urls, *(url for each in clustering.initial_cluster for url in each.peer_urls))
+    missing: dict[str, Path] = {}
+    for name, side, urls in (("client", clients_side(config), client_urls), ("peer", peers_side(config), peer_urls)):
+        if not any(url.secure for url in urls):
+            for path in tls_files(config, side):
+                if isinstance(path, Path) and not os.path.exists(path):  # noqa: PTH110 - which raises no errors
+                    missing.setdefault(name, path)
+    return missing
 
 
 def _domain(config: Config) -> str:
@@ -65,8 +83,9 @@ def _domain(config: Config) -> str:
 
 def check_files(config: Config) -> None:
     """Raise TlsConfigurationError if the configured files are invalid.  Generates no certificates."""
-    for side in (clients_side(config), peers_side(config)):
-        if side.cert_file:
+    missing = unused_missing_files(config)
+    for name, side in (("client", clients_side(config)), ("peer", peers_side(config))):
+        if side.cert_file and name not in missing:
             files = tls_files(config, side)
             ServerTls(files, structlog.get_logger())
             ClientTls(files, structlog.get_logger())

@@ -147,7 +147,7 @@ def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
         known=booted.known,
         make_client=lambda: peer_client(config, env.listeners.peer_tls, env.log_of("peer")),
         make_engine=lambda http, take_over: make_peer_engine(
-            config, http, take_over, env.listeners.peers, env.host.crashed, env.log_of("peer")
+            http, take_over, env.listeners.peers, env.host.crashed, env.log_of("peer")
         ),
         apply=storage.apply,
         raft=raft,

@@ -7,9 +7,12 @@ from __future__ import annotations
 
 import asyncio
 import socket
+from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 from urllib.parse import urlsplit
 
+from actcd.net.dialing import connect_async
+from actcd.net.http_proxy import DIRECT, Proxies, connect_proxy, tunnel_async
 from actcd.net.keep_alive import keep_alive
 from actcd.net.rafthttp.body import LAST_CHUNK, BodyFault, chunk
 from actcd.net.rafthttp.response import ResponseReader
@@ -49,15 +52,27 @@ class PeerUnreachable(Exception):
     """The peer did not respond; the message says why."""
 
 
-async def dial(url: str, make: Callable[[], P], tls: ClientTls | None, timeout_s: float, local_address: str = "") -> P:
-    """Connect a new protocol to the peer at *url*.  Raises PeerUnreachable.
+async def dial(
+    url: str,
+    make: Callable[[], P],
+    tls: ClientTls | None,
+    timeout_s: float,
+    local_address: str = "",
+    proxies: Proxies = DIRECT,
+) -> P:
+    """Connect a new protocol to the peer at *url*, or to its proxy.  Raises PeerUnreachable.
 
     The connection starts from the IP *local_address*, if that is set.  With TLS, the peer has passed every check of
     *tls* before the protocol's connection_made is called.
     """
-    parts = urlsplit(url)
     loop = asyncio.get_running_loop()
+
+    def bind(outgoing: socket.socket) -> None:
+        if local_address:
+            outgoing.bind((local_address, 0))
+
     try:
+        parts = urlsplit(url)
         secure = name = None
         if parts.scheme in {"https", "unixs"}:
             if tls is None:
@@ -69,23 +84,31 @@ async def dial(url: str, make: Callable[[], P], tls: ClientTls | None, timeout_s
                     make, parts.netloc + parts.path, ssl=secure, server_hostname=name
                 )
                 return unix
-            _, connected = await loop.create_connection(
-                make,
-                parts.hostname or "",
-                parts.port or 0,
-                ssl=secure,
-                server_hostname=name,
-                local_addr=(local_address, 0) if local_address else None,
-            )
+            host, port = parts.hostname or "", parts.port or 0
+            proxy = proxies.for_host(host, port, secure=secure is not None)
+            if proxy is None:
+                outgoing = await connect_async(host, port, bind)
+            elif secure is None:
+                outgoing = await connect_proxy(proxy, bind)
+            else:
+                outgoing = await tunnel_async(proxy, host, port, bind)
+            _, connected = await loop.create_connection(make, sock=outgoing, ssl=secure, server_hostname=name)
             return connected
     except (OSError, ValueError, TimeoutError, TlsConfigurationError) as error:
         raise PeerUnreachable(f"{url}: {str(error) or type(error).__name__}") from error
 
 
-def request_head(method: str, path: str, url: str, headers: Sequence[tuple[str, str]]) -> bytes:
-    """Encode the head of a request to the peer at *url*."""
-    host = urlsplit(url).netloc
-    lines = [f"{method} {path} HTTP/1.1", f"Host: {host}", *(f"{name}: {value}" for name, value in headers), "", ""]
+def request_head(
+    method: str, path: str, url: str, headers: Sequence[tuple[str, str]], proxies: Proxies = DIRECT
+) -> bytes:
+    """Encode the head of a request to the peer at *url*.  Without TLS, a proxy gets the whole URL, as from etcd."""
+    parts = urlsplit(url)
+    if proxies.http is not None and parts.scheme == "http":
+        with suppress(ValueError):  # an invalid port, which dial reports
+            if proxies.for_host(parts.hostname or "", parts.port or 0, secure=False) is not None:
+                path, headers = f"http://{parts.netloc}{path}", (*headers, *proxies.http.headers)
+    fields = (f"{name}: {value}" for name, value in headers)
+    lines = [f"{method} {path} HTTP/1.1", f"Host: {parts.netloc}", *fields, "", ""]
     return "\r\n".join(lines).encode("utf-8", "surrogateescape")
 
 
@@ -201,14 +224,16 @@ class PeerClient:
         read_timeout_s: float = TIMEOUT_S_MIN,
         write_timeout_s: float = TIMEOUT_S_MIN,
         local_address: str = "",
+        proxies: Proxies = DIRECT,
     ) -> None:
-        """Configure timeouts and the source address.
+        """Configure timeouts, the source address and proxies.
 
         A connection counts as broken if nothing is received for *read_timeout_s*, or if the peer reads nothing for
         *write_timeout_s*.  *local_address* replaces the source address that the system would choose.
         """
         self.read_timeout_s = read_timeout_s
         self.write_timeout_s = write_timeout_s
+        self.proxies = proxies
         self._tls = tls
         self._dial_timeout_s = dial_timeout_s
         self._local_address = local_address
@@ -217,14 +242,14 @@ class PeerClient:
 
     async def dial(self, url: str, make: Callable[[], P]) -> P:
         """Connect a new protocol to the peer at *url*."""
-        return await dial(url, make, self._tls, self._dial_timeout_s, self._local_address)
+        return await dial(url, make, self._tls, self._dial_timeout_s, self._local_address, self.proxies)
 
     async def ask(
         self, url: str, method: str, path: str, headers: Sequence[tuple[str, str]], body: bytes, timeout_s: float
     ) -> Answer:
         """Send one request and return its response.  If a reused connection turns out dead, a new one is tried."""
         sized = [*headers, ("Content-Length", str(len(body)))] if body or method == "POST" else headers
-        question = request_head(method, path, url, sized) + body
+        question = request_head(method, path, url, sized, self.proxies) + body
         idle = self._idle.setdefault(url, [])
         while idle:
             exchange = idle.pop()
@@ -254,7 +279,7 @@ class PeerClient:
             exchange.keep_alive()
             answered = exchange.begin()
             chunked = [*headers, ("Transfer-Encoding", "chunked"), ("Connection", "close")]
-            exchange.write(request_head("POST", path, url, chunked))
+            exchange.write(request_head("POST", path, url, chunked, self.proxies))
             async for piece in pieces:
                 if answered.done() or not exchange.usable:
                     break  # rejected or disconnected

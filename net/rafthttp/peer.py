@@ -255,7 +255,7 @@ class Peer:
         links, url = self._links, self.url
         path = f"/raft/stream/{kind.value}/{links.identity.member_id:x}"
         headers = [*links.identity.request_headers(), ("X-Raft-To", f"{self.member:x}")]
-        request = request_head("GET", path, url, headers)
+        request = request_head("GET", path, url, headers, links.client.proxies)
         decoder: FrameDecoder = (
             MsgAppV2Decoder(links.local, self.member) if kind is StreamKind.APPENDS else MessageDecoder()
         )
@@ -382,6 +382,7 @@ class Peer:
                 url=self.url,
                 remote_cluster_id=headers.get("x-etcd-cluster-id", ""),
                 local_cluster_id=f"{self._links.identity.cluster_id:x}",
+                error=CLUSTER_ID_MISMATCH,  # start scripts look for this field
                 advice=MISMATCH_ADVICE,
             )
 

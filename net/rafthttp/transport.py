@@ -290,16 +290,28 @@ class RaftTransport:
         if peer is None:
             self._remember_sender(MemberId(sender), headers)
             return Refusal(HTTPStatus.NOT_FOUND, SENDER_NOT_FOUND)
-        if headers.get("x-raft-to") != f"{self.local:x}":
+        if (to := headers.get("x-raft-to", "")) != f"{self.local:x}":
+            if self._is_new_refusal(sender_text, TO_FIELD_MISMATCH):
+                self.log.warning(
+                    "ignored streaming request; ID mismatch",  # start scripts wait for etcd's text
+                    local_member_id=f"{self.local:x}",
+                    remote_peer_id_header=to,
+                    remote_peer_id_from=f"{sender:x}",
+                )
             return Refusal(HTTPStatus.PRECONDITION_FAILED, TO_FIELD_MISMATCH)
         return peer, kind
 
     def _log_refusal(self, headers: Mapping[str, str], reason: str) -> None:
-        # A rejected peer retries ten times a second, so each reason is logged once.
-        refused = (headers.get("x-server-from", ""), reason)
-        if refused not in self._refused and len(self._refused) < REFUSALS_LOGGED_MAX:
-            self._refused.add(refused)
-            self.log.warning("refused a request of a peer", peer_id=refused[0], reason=reason)
+        sender = headers.get("x-server-from", "")
+        if self._is_new_refusal(sender, reason):
+            self.log.warning("refused a request of a peer", peer_id=sender, reason=reason)
+
+    def _is_new_refusal(self, sender: str, reason: str) -> bool:
+        """Record a refusal.  A rejected peer retries ten times a second, so each reason is logged once."""
+        if (sender, reason) in self._refused or len(self._refused) >= REFUSALS_LOGGED_MAX:
+            return False
+        self._refused.add((sender, reason))
+        return True
 
     def _refuse(self, responder: HttpResponder, status: HTTPStatus, text: str) -> None:
         responder.reply(status, [*self.identity.answer_headers(), _PLAIN], text.encode() + b"\n")

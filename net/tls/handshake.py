@@ -15,8 +15,9 @@ from asyncio.sslproto import SSLProtocol
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.net.buffered_protocol import SharedBufferProtocol
-from actcd.net.lingering_close import lingering_close, peer_name
-from actcd.net.mux import MuxConnection
+from actcd.net.lingering_close import lingering_close, peer_name, unmapped
+from actcd.net.mux import MuxConnection, has_room
+from actcd.net.reverse_dns import names_of
 from actcd.net.tls.certificates import fits_address, fits_names
 
 if TYPE_CHECKING:
@@ -108,7 +109,7 @@ class HandshakeConnection(SharedBufferProtocol):
         assert isinstance(transport, asyncio.Transport), transport
         self._transport = transport
         server = self._server
-        if len(server.connections) >= server.limits.connections_max or server.draining:
+        if not has_room(server, transport):
             transport.abort()
             return
         server.register(self)
@@ -241,7 +242,7 @@ class AddressCheckProtocol(asyncio.Protocol):
             # Clients of a unix socket have no address.
             self._connection.hand_over(transport)
             return
-        host = str(name[0])
+        host = unmapped(name[0])
         fits = fits_address(certificate, host)
         if fits is None:
             transport.pause_reading()
@@ -271,15 +272,6 @@ class AddressCheckProtocol(asyncio.Protocol):
             self._connection.hand_over(transport)
         else:
             self._connection.reject(f"the certificate is not valid for the client's address {host}", transport)
-
-
-def names_of(host: str) -> list[str]:
-    """Return the names that DNS has for the address *host*."""
-    try:
-        name, aliases, _ = socket.gethostbyaddr(host)
-    except (OSError, UnicodeError):
-        return []
-    return [name, *aliases]
 
 
 def addresses_of(name: str) -> list[str]:

@@ -6,12 +6,13 @@ The paths and texts are those of etcd's proxy.
 from __future__ import annotations
 
 import sys
-import urllib.error
-import urllib.request
+from contextlib import closing, suppress
 from functools import partial
+from http.client import HTTPConnection, HTTPException
 from typing import TYPE_CHECKING, Final, Protocol
 
 from actcd.core.errors import PermissionDenied, UserEmpty
+from actcd.net.http_proxy import DIRECT, Proxies, connect_through
 from actcd.net.rpc import Status
 from actcd.proto.rpc_pb2 import RangeRequest, WatchCreateRequest, WatchRequest
 from actcd.services.http.debug import INDEX, PREFIX, seconds_in
@@ -155,18 +156,16 @@ class ProxyPages:
         return run
 
 
-def fetch_page(endpoints: Sequence[str], path: str, tls: ClientTls | None) -> bytes | None:
-    """Return *path* from the first of *endpoints* that serves it.  Blocks for seconds."""
-    scheme, context = ("http", None) if tls is None else ("https", tls.context())
+def fetch_page(endpoints: Sequence[str], path: str, tls: ClientTls | None, proxies: Proxies = DIRECT) -> bytes | None:
+    """Return *path* from the first of *endpoints* that serves it, on the same route as calls.  Blocks for seconds."""
     for endpoint in endpoints:
-        if endpoint.startswith("unix:"):
-            continue
-        try:
-            with urllib.request.urlopen(  # noqa: S310 - the scheme is ours
-                f"{scheme}://{endpoint}{path}", timeout=METRICS_TIMEOUT_S, context=context
-            ) as answer:
-                page: bytes = answer.read()
-                return page
-        except (OSError, ValueError, urllib.error.URLError):
-            continue
+        if not endpoint.startswith("unix:"):
+            with suppress(OSError, ValueError, HTTPException), closing(HTTPConnection(endpoint)) as connection:
+                connection.sock = connect_through(proxies, connection.host, connection.port, METRICS_TIMEOUT_S)
+                if tls is not None:
+                    connection.sock = tls.context().wrap_socket(connection.sock, server_hostname=connection.host)
+                connection.request("GET", path)
+                with connection.getresponse() as answer:
+                    if answer.status == 200:
+                        return answer.read()
     return None

@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
+from actcd.net.http_proxy import DIRECT, Proxies
+
 if TYPE_CHECKING:
     import ssl
     from collections.abc import Mapping
@@ -39,6 +41,7 @@ class Upstream:
     keepalive_when_idle: bool = False
     send_bytes_max: int = 1_572_864
     receive_bytes_max: int = INT32_MAX
+    proxies: Proxies = DIRECT
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,10 +6,10 @@ endpoints, which only connects, without a look at the certificate.
 
 from __future__ import annotations
 
-import socket
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
+from actcd.net.dialing import connect
 from actcd.net.tls.context import TlsConfigurationError, TlsFiles, client_context
 
 if TYPE_CHECKING:
@@ -54,7 +54,7 @@ def _fault(endpoint: Found, domain: str, context: ssl.SSLContext) -> str | None:
         return "is insecure"
     try:
         with (
-            socket.create_connection((endpoint.srv.target, endpoint.srv.port), CONNECT_TIMEOUT_S) as connection,
+            connect(endpoint.srv.target, endpoint.srv.port, CONNECT_TIMEOUT_S) as connection,
             context.wrap_socket(connection, server_hostname=domain),
         ):
             return None

@@ -14,7 +14,9 @@ from typing import TYPE_CHECKING
 
 from actcd.config.durations import format_duration
 from actcd.net.accepting import accept_connections, cancel_and_wait
+from actcd.net.dialing import connect_async
 from actcd.net.keep_alive import keep_alive
+from actcd.net.lingering_close import unmapped
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -54,14 +56,14 @@ class TcpProxy:
         self._logger.warning("cannot accept a connection; trying again", error=error.strerror)
 
     async def _serve(self, incoming: socket.socket, address: object) -> None:
-        own = self._own(address)
+        own = self._own(_end(address))
         if own is not None:
             self._deactivate(own, "it is this gateway itself")
             return
         outgoing = await self._dial_any()
         if outgoing is None:
             return
-        local = outgoing.getsockname()
+        local = _end(outgoing.getsockname())
         try:
             _keep_alive(incoming)
             await pass_on(incoming, outgoing)
@@ -73,7 +75,7 @@ class TcpProxy:
         """Return the remote of a connection from *address* if the gateway itself has dialled it."""
         for dialled, remote in self._dialling.items():
             with suppress(OSError):
-                if dialled.getsockname() == address:
+                if _end(dialled.getsockname()) == address:
                     return remote
         return self._outgoing.get(address)
 
@@ -84,35 +86,25 @@ class TcpProxy:
             except OSError as error:
                 self._deactivate(remote, error.strerror or str(error) or "no answer")
                 continue
-            self._outgoing[outgoing.getsockname()] = remote
+            self._outgoing[_end(outgoing.getsockname())] = remote
             return outgoing
         return None
 
     async def _dial(self, remote: Remote) -> socket.socket:
         """Return a connection.  Raises OSError."""
-        loop = asyncio.get_running_loop()
-        async with asyncio.timeout(DIAL_TIMEOUT_S):
-            failure = OSError("no address")
-            for family, kind, protocol, _, address in await loop.getaddrinfo(
-                remote.srv.target, remote.srv.port, type=socket.SOCK_STREAM
-            ):
-                outgoing = socket.socket(family, kind, protocol)
-                outgoing.setblocking(False)
-                _keep_alive(outgoing)
-                self._dialling[outgoing] = remote
-                try:
-                    await loop.sock_connect(outgoing, address)
-                except OSError as error:
-                    failure = error
-                    outgoing.close()
-                except BaseException:
-                    outgoing.close()
-                    raise
-                else:
-                    return outgoing
-                finally:
-                    del self._dialling[outgoing]
-            raise failure
+        attempts: list[socket.socket] = []
+
+        def prepare(outgoing: socket.socket) -> None:
+            _keep_alive(outgoing)
+            attempts.append(outgoing)
+            self._dialling[outgoing] = remote
+
+        try:
+            async with asyncio.timeout(DIAL_TIMEOUT_S):
+                return await connect_async(remote.srv.target, remote.srv.port, prepare)
+        finally:
+            for outgoing in attempts:
+                del self._dialling[outgoing]
 
     def _deactivate(self, remote: Remote, reason: str) -> None:
         if remote.is_active:
@@ -164,6 +156,11 @@ async def _pass_on(source: socket.socket, sink: socket.socket) -> bool:
     except OSError:
         return False
     return True
+
+
+def _end(address: object) -> object:
+    """Return a socket's *address* in the form that is the same at both ends of its connection."""
+    return (unmapped(address[0]), address[1]) if isinstance(address, tuple) else address
 
 
 def _keep_alive(connection: socket.socket) -> None:

@@ -256,6 +256,7 @@ def test_a_new_member_gets_a_snapshot_and_votes_after_its_promotion(tmp_path: Pa
         assert second.process is not None
         assert second.process.wait(10.0) == 0
         assert "was removed from the cluster and stops" in second.log_tail()
+        assert "the member has been permanently removed from the cluster" in second.log_tail()  # for start scripts
         second.launch()
         assert second.process.wait(20.0) == 0, "it stays out"
         put(third.endpoint, b"without it")

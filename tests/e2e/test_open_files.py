@@ -5,7 +5,8 @@ from __future__ import annotations
 import resource
 import socket
 import sys
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, closing, suppress
+from http.client import HTTPConnection
 from typing import TYPE_CHECKING
 
 import pytest
@@ -33,6 +34,10 @@ def test_a_member_survives_more_connections_than_files(tmp_path: Path) -> None:
     program = Program("actcd", (sys.executable, "-c", STARTER))
     with running(Server(program, tmp_path)) as server:
         with ExitStack() as stack:
+            served = next(count for count in range(2 * LIMIT) if not _is_served(stack, server.client_port))
+            assert served >= LIMIT // 3 + 20, "the listeners do not divide the descriptors among them"
+            assert _is_served(stack, server.peer_reservation.getsockname()[1]), "peers still connect"
+        with ExitStack() as stack:
             clients = [stack.enter_context(socket.create_connection(("127.0.0.1", server.client_port)))]
             for _ in range(2 * LIMIT):
                 with suppress(OSError):
@@ -50,6 +55,16 @@ def test_a_member_survives_more_connections_than_files(tmp_path: Path) -> None:
             # The member may accept this connection before it has read the end of the others, and then closes it.
             stubs.kv.Put(rpc_pb2.PutRequest(key=b"k", value=b"v"), timeout=CALL_TIMEOUT_S, wait_for_ready=True)
         assert "Too many open files" not in server.log_path.read_text()
+
+
+def _is_served(stack: ExitStack, port: int) -> bool:
+    """Whether a new connection, which *stack* keeps open, gets a response."""
+    connection = stack.enter_context(closing(HTTPConnection("127.0.0.1", port, timeout=CALL_TIMEOUT_S)))
+    try:
+        connection.request("GET", "/version")
+        return bool(connection.getresponse().read())
+    except ConnectionError:
+        return False
 
 
 def _is_over(client: socket.socket) -> bool:

@@ -77,6 +77,8 @@ def test_malformed_messages_are_rejected_and_logged(cluster: Cluster) -> None:
     assert ask(victim, "POST", "/raft", headers, b"\xff" * 1000)[0] == 400
     assert ask(victim, "POST", "/raft/snapshot", headers, b"\xff" * 1000)[0] == 400
     assert ask(victim, "GET", "/raft/stream/nonsense/1", headers)[0] == 404
+    for _ in range(2):
+        assert ask(victim, "GET", f"/raft/stream/message/{sender:x}", {**headers, "X-Raft-To": "1"})[0] == 412
     term = Term(before.raftTerm)
     to, of = MemberId(own), MemberId(sender)
     state = ConfState((to,), ())
@@ -100,6 +102,7 @@ def test_malformed_messages_are_rejected_and_logged(cluster: Cluster) -> None:
     log = victim.log_path.read_text(errors="replace")
     assert "refused a request of a peer" in log
     assert "refused a message" in log
+    assert log.count("ignored streaming request; ID mismatch") == 1  # for start scripts
     assert "a snapshot message without its file" in log
 
 

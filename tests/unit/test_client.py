@@ -197,7 +197,8 @@ def test_a_start_loads_only_the_client() -> None:
         *("yaml", "structlog", "plyvel", "cryptography", "pykka", "actcd.config.schema", "actcd.core", "actcd.net"),
         *("actcd.services", "actcd.cli.client.lease"),
     )
-    assert {name for name in loaded if name.startswith(heavy)} <= {"actcd.core", "actcd.core.printable"}
+    light = {"actcd.core", "actcd.core.printable", "actcd.net", "actcd.net.dialing", "actcd.net.http_proxy"}
+    assert not [name for name in loaded if name.startswith(heavy) and name not in light]
 
 
 def test_an_unknown_command_is_rejected() -> None:

@@ -6,7 +6,7 @@ import resource
 
 import pytest
 
-from actcd.daemon.process.rlimit import CONNECTIONS_MAX, connections_max
+from actcd.daemon.process.rlimit import CONNECTIONS_MAX, connections_max, descriptor_max
 
 
 @pytest.mark.parametrize(
@@ -21,6 +21,16 @@ from actcd.daemon.process.rlimit import CONNECTIONS_MAX, connections_max
     ],
 )
 def test_limit_of_connections(limit: int, listeners: int, expected: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    """All listeners together leave a quarter of the limit, and at least etcd's reserve."""
+    """The listeners of grpcio together leave a quarter of the limit, and at least etcd's reserve."""
     monkeypatch.setattr(resource, "getrlimit", lambda _: (limit, limit))
     assert connections_max(listeners) == expected
+
+
+@pytest.mark.parametrize(
+    ("limit", "share", "expected"),
+    [(1024, 1.0, 903), (1024, 0.5, 963), (100, 1.0, 49), (10_000, 1.0, 8999), (resource.RLIM_INFINITY, 1.0, 0)],
+)
+def test_highest_descriptor(limit, share, expected, monkeypatch) -> None:
+    """Clients leave a tenth of the descriptors, at least 120 and at most half."""
+    monkeypatch.setattr(resource, "getrlimit", lambda _: (limit, limit))
+    assert descriptor_max(share) == expected

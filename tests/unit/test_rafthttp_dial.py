@@ -142,6 +142,7 @@ def test_a_peer_of_another_cluster_is_logged_once_with_advice() -> None:
     (line,) = mismatched(log)
     assert (line["local_cluster_id"], line["remote_cluster_id"], line["peer_id"]) == ("c1", "c2", "2")
     assert "data directory" in line["advice"]
+    assert line["error"] == "cluster ID mismatch"  # for start scripts
     assert not [each for each in log if "mismatch" in str(each.get("reason", ""))]
 
 

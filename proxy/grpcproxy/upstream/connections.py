@@ -35,7 +35,7 @@ def connector(settings: Upstream) -> Connect:
     async def connect(endpoint: str) -> Channel:
         context = None if settings.tls is None else settings.tls.value().context
         address = endpoint_of(endpoint, tls=context is not None)
-        return await Channel.connect(address, context, limits, CONNECT_TIMEOUT_S)
+        return await Channel.connect(address, context, limits, CONNECT_TIMEOUT_S, settings.proxies)
 
     return connect
 

@@ -225,7 +225,7 @@ def test_the_console_reads_other_members_by_the_same_rules(secured, tmp_path, mo
     ours.pem.write_bytes(ours.pem.read_bytes().replace(b"\n", b"\n\n"))
     pair = (str(ours.pem), str(ours.key))
     assert b"etcdserver" in Fetcher(secured.endpoint, str(secured.authority.pem), *pair).read("/version")
-    with pytest.raises(OSError, match="certificate verify failed"):
+    with pytest.raises(OSError, match="certificate signed by unknown authority"):
         Fetcher(secured.endpoint, str(Authority(tmp_path).pem), *pair).read("/version")
 
 
@@ -326,7 +326,8 @@ import sys
 from actcd import Client
 
 loaded = {name for name in sys.modules if name.startswith("actcd.") and name.split(".")[1] not in {"client", "proto"}}
-assert loaded == {"actcd.core", "actcd.core.watch_position", "actcd.moved"}, loaded
+connecting = {"actcd.net", "actcd.net.dialing", "actcd.net.http_proxy"}
+assert loaded == {"actcd.core", "actcd.core.watch_position", "actcd.moved", *connecting}, loaded
 assert not {"asyncio", "grpc", "ssl", "pykka"} & sys.modules.keys()
 from actcd import AsyncClient
 assert "asyncio" in sys.modules and "grpc" not in sys.modules
