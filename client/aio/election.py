@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Self
 
 from actcd.client.aio.turn import AsyncTurn
 from actcd.client.cursor import Watched
+from actcd.client.drivers.aio import for_caller
 from actcd.client.errors import Compacted, LeaseLost
 from actcd.client.items import Item, encode, item_of, name_of, prefix_end
 from actcd.client.recipes import first_created, put_if_held
@@ -20,10 +21,12 @@ if TYPE_CHECKING:
 class AsyncElection(AsyncTurn):
     """An election that this client observes, or takes part in; the end of a ``with`` block resigns."""
 
+    @for_caller
     async def campaign(self, value: Value = b"", timeout: float | None = None) -> bool:
         """Stand for election with *value*, and wait to lead; return False if that was not within *timeout* seconds."""
         return await self._begin(value, timeout) is not None
 
+    @for_caller
     async def proclaim(self, value: Value) -> None:
         """Change the leader's value; raises NotHeld, and LeaseLost if the leadership is over."""
         place = self._held()
@@ -32,6 +35,7 @@ class AsyncElection(AsyncTurn):
         if not (await self._connections.txn(change, repeatable=False)).succeeded:
             raise LeaseLost(f"{name_of(key)} no longer leads")
 
+    @for_caller
     async def resign(self) -> None:
         """Give up the leadership.  Does nothing if this client is not a candidate."""
         await self._end(self._released())

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Self
 
 from actcd.client.aio.turn import AsyncTurn
-from actcd.client.drivers.aio import current
+from actcd.client.drivers.aio import current, for_caller
 from actcd.client.errors import NotHeld
 
 if TYPE_CHECKING:
@@ -17,12 +17,14 @@ if TYPE_CHECKING:
 class AsyncLock(AsyncTurn):
     """A lock that is held from acquire() to release(), or in a ``with`` block, as long as its lease lives."""
 
+    @for_caller
     async def acquire(self, timeout: float | None = None) -> bool:
         """Wait for the lock; return False if it was not free within *timeout* seconds."""
         if timeout is None and self._queue.is_exclusive and any(self._is_mine(place) for place in list(self._blocks)):
             raise RuntimeError(f"{self._name}: this object is in use by the same task, which would wait for itself")
         return await self._begin(b"", timeout) is not None
 
+    @for_caller
     async def release(self) -> None:
         """Release the lock.  Does nothing if it is not held, or if this task's acquire() has failed."""
         await self._end(self._released())

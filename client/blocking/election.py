@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Self
 
 from actcd.client.blocking.turn import Turn
 from actcd.client.cursor import Watched
+from actcd.client.drivers.blocking import for_caller
 from actcd.client.errors import Compacted, LeaseLost
 from actcd.client.items import Item, encode, item_of, name_of, prefix_end
 from actcd.client.recipes import first_created, put_if_held
@@ -21,10 +22,12 @@ if TYPE_CHECKING:
 class Election(Turn):
     """An election that this client observes, or takes part in; the end of a ``with`` block resigns."""
 
+    @for_caller
     def campaign(self, value: Value = b"", timeout: float | None = None) -> bool:
         """Stand for election with *value*, and wait to lead; return False if that was not within *timeout* seconds."""
         return self._begin(value, timeout) is not None
 
+    @for_caller
     def proclaim(self, value: Value) -> None:
         """Change the leader's value; raises NotHeld, and LeaseLost if the leadership is over."""
         place = self._held()
@@ -33,6 +36,7 @@ class Election(Turn):
         if not (self._connections.txn(change, repeatable=False)).succeeded:
             raise LeaseLost(f"{name_of(key)} no longer leads")
 
+    @for_caller
     def resign(self) -> None:
         """Give up the leadership.  Does nothing if this client is not a candidate."""
         self._end(self._released())

@@ -6,7 +6,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Self
 
 from actcd.client.blocking.turn import Turn
-from actcd.client.drivers.blocking import current
+from actcd.client.drivers.blocking import current, for_caller
 from actcd.client.errors import NotHeld
 
 if TYPE_CHECKING:
@@ -18,12 +18,14 @@ if TYPE_CHECKING:
 class Lock(Turn):
     """A lock that is held from acquire() to release(), or in a ``with`` block, as long as its lease lives."""
 
+    @for_caller
     def acquire(self, timeout: float | None = None) -> bool:
         """Wait for the lock; return False if it was not free within *timeout* seconds."""
         if timeout is None and self._queue.is_exclusive and any(self._is_mine(place) for place in list(self._blocks)):
             raise RuntimeError(f"{self._name}: this object is in use by the same thread, which would wait for itself")
         return self._begin(b"", timeout) is not None
 
+    @for_caller
     def release(self) -> None:
         """Release the lock.  Does nothing if it is not held, or if this thread's acquire() has failed."""
         self._end(self._released())

@@ -98,7 +98,7 @@ class Turn:
         thread, places = current(), list(self._places)
         own = [place for place in places if place.owner is thread]
         if own:
-            return own[-1]
+            return next((place for place in reversed(own) if place.revision), own[-1])
         if thread is not None and (rivals := self._failed.get(thread)):
             places = [place for place in places if place not in rivals]
         return next((place for place in places if place.revision), places[0] if places else None)

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
+import inspect
+import sys
+from functools import wraps
+from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, cast
 
 from actcd.client.drivers.aio_channel import Channel
 from actcd.client.drivers.system import now
@@ -21,6 +24,7 @@ __all__ = [
     "Startable",
     "complete",
     "current",
+    "for_caller",
     "interrupts_client",
     "now",
     "opened",
@@ -28,19 +32,49 @@ __all__ = [
 ]
 
 T = TypeVar("T")
+F = TypeVar("F", bound="Callable[..., Awaitable[object]]")
 
 Cancelled = asyncio.CancelledError
 
 _tasks: Final[set[asyncio.Task[None]]] = set()
 """Unfinished background tasks.  The loop has only weak references to them."""
+_callers: Final[dict[object, object]] = {}
+"""The tasks that run a method of for_caller(), and the tasks that called it."""
 
 
 def current() -> object:
     """Return the calling task; None outside of a loop."""
     try:
-        return asyncio.current_task()
+        task = asyncio.current_task()
     except RuntimeError:
         return None
+    return _callers.get(task, task)
+
+
+def for_caller(method: F) -> F:
+    """Make current() within *method* the task that calls it, even if wait_for() or shield() runs it in another."""
+
+    @wraps(method)
+    async def run(caller: object, /, *arguments: object, **options: object) -> object:
+        task = asyncio.current_task()
+        if caller is None or caller is current():
+            return await method(*arguments, **options)
+        _callers[task] = caller
+        try:
+            return await method(*arguments, **options)
+        finally:
+            _callers.pop(task, None)
+
+    @wraps(method)
+    def call(*arguments: object, **options: object) -> object:
+        return run(current(), *arguments, **options)
+
+    # Mocks and frameworks ask whether a function is a coroutine function.
+    if sys.version_info >= (3, 12):
+        inspect.markcoroutinefunction(call)
+    else:
+        vars(call)["_is_coroutine"] = vars(asyncio.coroutines)["_is_coroutine"]
+    return cast("F", call)
 
 
 def interrupts_client() -> bool:

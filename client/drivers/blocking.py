@@ -23,6 +23,7 @@ __all__ = [
     "Startable",
     "complete",
     "current",
+    "for_caller",
     "interrupts_client",
     "now",
     "opened",
@@ -40,6 +41,11 @@ Cancelled = BaseException
 def current() -> object:
     """Return the calling thread."""
     return threading.current_thread()
+
+
+def for_caller(method: T) -> T:
+    """Return *method*, which always runs on the thread that calls it."""
+    return method
 
 
 def interrupts_client() -> bool:

@@ -3,11 +3,12 @@
 import asyncio
 import subprocess
 import sys
+from unittest.mock import AsyncMock, create_autospec
 
 import anyio
 import pytest
 
-from actcd.client import AsyncClient, Closed
+from actcd.client import AsyncClient, AsyncLock, Closed
 
 pytestmark = pytest.mark.e2e
 
@@ -89,3 +90,33 @@ def test_a_forked_child_does_not_disturb_its_parent(member):
     command = [sys.executable, "-c", FORK, member.endpoint]
     done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
     assert (done.returncode, done.stderr) == (0, "")
+
+
+def test_a_turn_belongs_to_the_task_that_calls_acquire(member):
+    """shield(), and wait_for() before Python 3.12, run the call in a task of their own."""
+
+    async def main():
+        async with AsyncClient(member.endpoint) as client:
+            lock, readers = client.lock("wrapped"), client.read_lock("wrapped readers")
+
+            async def fail():
+                assert not await asyncio.shield(lock.acquire(timeout=0))
+                await asyncio.shield(lock.release())
+
+            async def read():
+                await asyncio.shield(readers.acquire())
+                await readers.release()
+
+            await asyncio.shield(lock.acquire())
+            await asyncio.create_task(fail())
+            assert await client.txn(when=[lock.held])
+            await asyncio.shield(readers.acquire())
+            held = readers.held
+            await asyncio.create_task(read())
+            assert await client.txn(when=[held])
+
+    asyncio.run(main())
+
+
+def test_mocks_of_a_lock_can_be_awaited():
+    assert isinstance(create_autospec(AsyncLock, instance=True).acquire, AsyncMock)
