@@ -11,7 +11,7 @@ from actcd.client.cursor import Watched
 from actcd.client.drivers.aio import current
 from actcd.client.errors import Closed, Compacted, LeaseLost, NotHeld, Unavailable
 from actcd.client.items import encode, name_of, prefix_end
-from actcd.client.log import report
+from actcd.client.log import logger
 from actcd.client.recipes import created_at, is_first, revision_of
 from actcd.proto import rpc_pb2 as rpc
 
@@ -38,8 +38,9 @@ class AsyncTurn:
     """Turns in a queue, each of which ends with its lease.
 
     Several tasks can share the object, and each has its own place in the queue.  A task without a place uses the
-    oldest one, so that a turn can be handed over.  But after its own attempt has failed, its next release does nothing,
-    unless it has used a later turn since then.
+    oldest one, so that a turn can be handed over.  But after its own attempt has failed, its next release may be the
+    cleanup of that attempt.  If tasks compete for the object, that release does nothing, unless the task has used a
+    later turn since then.
     """
 
     def __init__(
@@ -61,6 +62,8 @@ class AsyncTurn:
         """The places of the ``async with`` blocks that are running, even if they have been released."""
         self._failed: WeakKeyDictionary[Any, list[Place]] = WeakKeyDictionary()
         """The tasks whose last attempt has failed, and the places of the others at that time."""
+        self._is_shared = False
+        """Whether the attempts or turns of two tasks have ever overlapped.  Until then, all tasks act for one holder."""
 
     @property
     def key(self) -> str:
@@ -112,11 +115,23 @@ class AsyncTurn:
     def _released(self) -> Place | None:
         """Return the place that a release by the calling task ends."""
         place = self._place()
-        if not self._clear_failure():
+        if not self._clear_failure() or place is None:
             return place
-        if place is not None and place.revision:
-            report(f"{self._name} is not released: this task's own attempt to acquire it has failed", is_failure=True)
+        if place in self._blocks:  # the end of its block releases it
+            return None
+        if not self._is_shared:
+            return place
+        if place.revision:
+            logger().warning(
+                "%s is not released, because this task's own attempt to acquire it has failed; "
+                "a task that takes over another one's turn calls check() first",
+                self._name,
+            )
         return None
+
+    def _note_overlap(self, task: object) -> None:
+        if any(place.owner is not task for place in list(self._places)):
+            self._is_shared = True
 
     def _clear_failure(self) -> bool:
         """Return whether the last attempt of the calling task has failed, and forget it."""
@@ -137,6 +152,7 @@ class AsyncTurn:
         try:
             self._clear_failure()
             self._places.append(place)
+            self._note_overlap(task)
             await lease.start()
             answer = await connections.txn(self._queue.enqueue(lease.id, encode(value)), repeatable=True)
             revision = revision_of(answer)
@@ -151,7 +167,10 @@ class AsyncTurn:
                 self._forget(place)
                 if not any(other.owner is task for other in self._places):
                     self._failed[task] = list(self._places)
-                await lease.close()
+                try:
+                    await lease.close()
+                finally:
+                    self._note_overlap(task)
 
     async def _end(self, place: Place | None, *, may_raise: bool = True) -> None:
         """Remove *place* from the queue, unless that has happened.  Raises LeaseLost with the option raise_on_lost."""

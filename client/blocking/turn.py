@@ -12,7 +12,7 @@ from actcd.client.cursor import Watched
 from actcd.client.drivers.blocking import current
 from actcd.client.errors import Closed, Compacted, LeaseLost, NotHeld, Unavailable
 from actcd.client.items import encode, name_of, prefix_end
-from actcd.client.log import report
+from actcd.client.log import logger
 from actcd.client.recipes import created_at, is_first, revision_of
 from actcd.proto import rpc_pb2 as rpc
 
@@ -39,8 +39,9 @@ class Turn:
     """Turns in a queue, each of which ends with its lease.
 
     Several threads can share the object, and each has its own place in the queue.  A thread without a place uses the
-    oldest one, so that a turn can be handed over.  But after its own attempt has failed, its next release does nothing,
-    unless it has used a later turn since then.
+    oldest one, so that a turn can be handed over.  But after its own attempt has failed, its next release may be the
+    cleanup of that attempt.  If threads compete for the object, that release does nothing, unless the thread has used a
+    later turn since then.
     """
 
     def __init__(
@@ -62,6 +63,8 @@ class Turn:
         """The places of the ``with`` blocks that are running, even if they have been released."""
         self._failed: WeakKeyDictionary[Any, list[Place]] = WeakKeyDictionary()
         """The threads whose last attempt has failed, and the places of the others at that time."""
+        self._is_shared = False
+        """Whether the attempts or turns of two threads have ever overlapped.  Until then, all threads act for one holder."""
 
     @property
     def key(self) -> str:
@@ -113,11 +116,23 @@ class Turn:
     def _released(self) -> Place | None:
         """Return the place that a release by the calling thread ends."""
         place = self._place()
-        if not self._clear_failure():
+        if not self._clear_failure() or place is None:
             return place
-        if place is not None and place.revision:
-            report(f"{self._name} is not released: this thread's own attempt to acquire it has failed", is_failure=True)
+        if place in self._blocks:  # the end of its block releases it
+            return None
+        if not self._is_shared:
+            return place
+        if place.revision:
+            logger().warning(
+                "%s is not released, because this thread's own attempt to acquire it has failed; "
+                "a thread that takes over another one's turn calls check() first",
+                self._name,
+            )
         return None
+
+    def _note_overlap(self, thread: object) -> None:
+        if any(place.owner is not thread for place in list(self._places)):
+            self._is_shared = True
 
     def _clear_failure(self) -> bool:
         """Return whether the last attempt of the calling thread has failed, and forget it."""
@@ -138,6 +153,7 @@ class Turn:
         try:
             self._clear_failure()
             self._places.append(place)
+            self._note_overlap(thread)
             lease.start()
             answer = connections.txn(self._queue.enqueue(lease.id, encode(value)), repeatable=True)
             revision = revision_of(answer)
@@ -152,7 +168,10 @@ class Turn:
                 self._forget(place)
                 if not any(other.owner is thread for other in self._places):
                     self._failed[thread] = list(self._places)
-                lease.close()
+                try:
+                    lease.close()
+                finally:
+                    self._note_overlap(thread)
 
     def _end(self, place: Place | None, *, may_raise: bool = True) -> None:
         """Remove *place* from the queue, unless that has happened.  Raises LeaseLost with the option raise_on_lost."""

@@ -196,6 +196,34 @@ def test_threads_share_a_lock_object(member):
             second.submit(lock.check).result()
 
 
+def test_threads_that_use_a_lock_one_at_a_time_release_it_after_a_failure(member):
+    """A pool runs each call of one holder in any of its threads."""
+    with Client(member.endpoint) as client, ThreadPoolExecutor(1) as second:
+        lock = client.lock("pooled")
+        with client.lock("pooled"):
+            assert not lock.acquire(timeout=0)
+        assert second.submit(lock.acquire).result()
+        lock.release()
+        assert client.count(prefix="pooled/") == 0
+
+        with client.lock("pooled"):
+            assert not second.submit(lock.acquire, 0).result()
+        with lock:
+            second.submit(lock.release).result()
+            assert client.txn(when=[lock.held]), "the turn of a with block is not handed over"
+
+
+def test_a_failed_thread_does_not_release_a_later_turn_of_a_shared_lock(member, caplog):
+    with Client(member.endpoint) as client, ThreadPoolExecutor(1) as second:
+        lock = client.lock("later")
+        with lock:
+            assert not second.submit(lock.acquire, 0).result()
+        lock.acquire()
+        second.submit(lock.release).result()
+        assert client.txn(when=[lock.held])
+        assert "later is not released" in caplog.text
+
+
 def test_leaving_a_lost_lock_raises_if_asked(client):
     with client.lock("strict", raise_on_lost=True):
         pass
