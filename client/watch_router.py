@@ -49,6 +49,8 @@ class Watcher:
         self.fragments: list[bytes] | None = [] if request.create_request.fragment else None
         self.progress_revision_min = 0
         """Responses to progress requests with lower revisions are not passed on."""
+        self.early_answers_count = 0
+        """How many of the next responses to progress requests may predate the watcher."""
 
     def take(self) -> bytes | None:
         """Return the next response; None after the last one, when `outcome` is set, and while there is none yet."""
@@ -180,8 +182,8 @@ class WatchRouter:
             watcher.id = response.watch_id
             self._assigns_ids |= watcher.id != self._requests_count
             self._watchers[watcher.id] = watcher
-            # An answer to an earlier request says nothing about this watcher.  It cannot have a higher revision.
-            watcher.progress_revision_min = response.header.revision + (self._unanswered_progress_count > 0)
+            watcher.progress_revision_min = response.header.revision
+            watcher.early_answers_count = self._unanswered_progress_count
         self._deliver(watcher, message)
 
     def _take_progress(self, header: rpc.ResponseHeader) -> None:
@@ -191,7 +193,11 @@ class WatchRouter:
         if self.trusts_progress:
             notification = rpc.WatchResponse(header=header).SerializeToString()
             for watcher in list(self._watchers.values()):
-                if header.revision >= watcher.progress_revision_min and not watcher.fragments:
+                # An answer to an earlier request says nothing about this watcher.  It cannot have a higher revision.
+                revision_min = watcher.progress_revision_min + (watcher.early_answers_count > 0)
+                watcher.early_answers_count = max(watcher.early_answers_count - 1, 0)
+                if header.revision >= revision_min and not watcher.fragments:
+                    watcher.early_answers_count = 0
                     watcher.progress_revision_min = header.revision + 1
                     self._deliver(watcher, notification)
 

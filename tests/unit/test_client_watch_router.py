@@ -93,6 +93,18 @@ def test_progress_from_before_a_watcher_does_not_advance_it():
     assert revisions(old) == []
 
 
+def test_a_watcher_of_an_idle_store_advances_after_an_unanswered_progress_request():
+    """Servers drop progress requests while a watcher is behind."""
+    stream = Stream()
+    stream.created(1)
+    stream.router.request_progress()
+    new = stream.created(2, revision=9)
+    for expected in ([], [9], []):
+        stream.router.request_progress()
+        stream.receive(response(9, watch_id=-1))
+        assert revisions(new) == expected
+
+
 @pytest.mark.parametrize(("watch_id", "is_proxy"), [(0, True), (1, False)])
 def test_a_proxy_that_ignores_progress_requests_is_recognized(watch_id, is_proxy):
     stream = Stream()
