@@ -33,7 +33,7 @@ class Put(NamedTuple):
     """Put a value.  The result is None; with *previous*, the former Item if there was one."""
 
     key: Text
-    value: Value = b""
+    value: Value | None = None
     lease: SupportsIndex = 0
     previous: bool = False
     keep_lease: bool = False
@@ -45,10 +45,12 @@ class Put(NamedTuple):
 
 
 def put_request(
-    key: Text, value: Value, lease: SupportsIndex, previous: bool, keep_lease: bool, keep_value: bool
+    key: Text, value: Value | None, lease: SupportsIndex, previous: bool, keep_lease: bool, keep_value: bool
 ) -> rpc.PutRequest:
-    """Return the request of a put; raises ValueError."""
-    request = rpc.PutRequest(key=encode(key), value=encode(value), lease=index(lease))
+    """Return the request of a put; raises TypeError and ValueError."""
+    if value is None and not keep_value:
+        raise TypeError("a put needs a value, or keep_value=True")
+    request = rpc.PutRequest(key=encode(key), value=b"" if value is None else encode(value), lease=index(lease))
     if previous or keep_lease or keep_value:
         if (keep_lease and request.lease) or (keep_value and request.value):
             raise ValueError("a put with keep_lease has no lease or ttl, and one with keep_value has no value")

@@ -96,9 +96,7 @@ class Keys:
         The key is attached to *lease*, or expires after *ttl* seconds, even if the client ends before.  With
         *keep_lease* or *keep_value*, the key must exist.
         """
-        if value is None and not keep_value:
-            raise TypeError("put() needs a value, or keep_value=True")
-        request = put_request(key, b"" if value is None else value, lease, previous, keep_lease, keep_value)
+        request = put_request(key, value, lease, previous, keep_lease, keep_value)
         if ttl is not None:
             request.lease = self._expiring(ttl, timeout, has_lease=bool(request.lease) or keep_lease)
         answer = self._connections.call(PUT, request, request.key, b"", timeout)

@@ -173,6 +173,13 @@ def test_an_empty_range_cannot_be_watched(client):
         client.watch("b", end="a")
 
 
+def test_a_put_in_a_transaction_needs_a_value(client):
+    client.put("a", "kept")
+    with pytest.raises(TypeError, match="needs a value"):
+        client.txn(then=[Put("a", keep_lease=True)])
+    assert client.txn(then=[Put("a", keep_value=True), Get("a")]).item(1).text == "kept"
+
+
 def test_threads_share_a_lock_object(member):
     with Client(member.endpoint) as client, ThreadPoolExecutor(1) as second:
         lock = client.lock("shared")
