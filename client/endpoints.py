@@ -47,7 +47,10 @@ def read_endpoints(
     """
     if given is None:
         given = next((environment[name] for name in VARIABLES if environment.get(name, "").strip()), DEFAULT)
-    texts = given.split(",") if isinstance(given, str) else [text for each in given for text in str(each).split(",")]
+    entries: list[object] = [given] if isinstance(given, str) else list(given)
+    if any(isinstance(each, list | tuple) and not isinstance(each, Endpoint) for each in entries):
+        raise ValueError(f"each endpoint is a text such as HOST:PORT, not a list or a tuple: {entries!r}")
+    texts = [text for each in entries for text in str(each).split(",")]
     found = [read_endpoint(text.strip(), tls=tls, server_name=server_name) for text in texts if text.strip()]
     if not found:
         raise ValueError("there is no endpoint to connect to")

@@ -56,6 +56,8 @@ def test_endpoints_come_from_the_program_or_from_its_environment() -> None:
     assert list(map(str, read_endpoints(None, {}, tls=True))) == ["https://127.0.0.1:2379"]
     with pytest.raises(ValueError, match="no endpoint"):
         read_endpoints([], {})
+    with pytest.raises(ValueError, match="not a list or a tuple"):
+        read_endpoints([("a", 2379)], {})
 
 
 def test_the_endpoint_that_serves_is_asked_first() -> None:
