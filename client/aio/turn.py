@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
@@ -30,6 +31,7 @@ class Place:
     def __init__(self, lease: AsyncLease) -> None:
         self.lease = lease
         self.owner: Any = current()
+        self.process_id = os.getpid()
         self.revision = 0
         """The key's create revision; 0 while it waits."""
 
@@ -147,7 +149,7 @@ class AsyncTurn:
         place = Place(connections.lease(self._ttl, self._on_lost))
         lease, task = place.lease, place.owner
         for old in list(self._places):
-            if old.owner is task and old.revision and old.lease.lost:
+            if old.process_id != place.process_id or (old.owner is task and old.revision and old.lease.lost):
                 self._forget(old)
         try:
             self._clear_failure()

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import os
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
@@ -31,6 +32,7 @@ class Place:
     def __init__(self, lease: Lease) -> None:
         self.lease = lease
         self.owner: Any = current()
+        self.process_id = os.getpid()
         self.revision = 0
         """The key's create revision; 0 while it waits."""
 
@@ -148,7 +150,7 @@ class Turn:
         place = Place(connections.lease(self._ttl, self._on_lost))
         lease, thread = place.lease, place.owner
         for old in list(self._places):
-            if old.owner is thread and old.revision and old.lease.lost:
+            if old.process_id != place.process_id or (old.owner is thread and old.revision and old.lease.lost):
                 self._forget(old)
         try:
             self._clear_failure()

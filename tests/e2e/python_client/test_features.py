@@ -2,6 +2,8 @@
 
 import gc
 import logging
+import subprocess
+import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
@@ -229,6 +231,32 @@ def test_a_failed_thread_does_not_release_a_later_turn_of_a_shared_lock(member, 
         second.submit(lock.release).result()
         assert client.txn(when=[lock.held])
         assert "later is not released" in caplog.text
+
+
+FORK = """
+import os, sys, threading
+from actcd import Client
+
+def acquire_in_a_thread():
+    thread = threading.Thread(target=readers.acquire)
+    thread.start()
+    thread.join()
+
+with Client(sys.argv[1]) as client:
+    readers = client.read_lock("forked")
+    acquire_in_a_thread()
+    if not os.fork():
+        acquire_in_a_thread()
+        print(readers.lost, flush=True)
+        readers.release()
+        os._exit(0)
+    os.wait()
+    print(client.count(prefix="forked/"), bool(client.txn(when=[readers.held])))
+"""
+
+
+def test_a_forked_child_releases_its_own_turn_and_not_the_inherited_one(member):
+    assert subprocess.check_output([sys.executable, "-c", FORK, member.endpoint], text=True) == "False\n1 True\n"
 
 
 def test_leaving_a_lost_lock_raises_if_asked(client):
