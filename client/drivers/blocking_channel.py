@@ -17,6 +17,7 @@ import select
 import socket
 import threading
 from contextlib import suppress
+from types import BuiltinFunctionType
 from typing import TYPE_CHECKING, Final
 
 from actcd.client.drivers.system import READ_BYTES, READS_MAX, now, unix_family
@@ -254,7 +255,7 @@ class Channel:
         """Process all input that has arrived while no thread was reading."""
         if self._reader is None:
             for _ in range(READS_MAX):
-                if self.http2.closed or not self._read():
+                if self.http2.closed or (not self._unsent and self._input.is_silent()) or not self._read():
                     break
 
     def _keep_alive(self) -> None:
@@ -380,6 +381,14 @@ class _Poller:
         if self._poll is not None:
             self._poll.register(self._number, select.POLLIN)
             self._poll.register(self._waker_number, select.POLLIN)
+        self._glance = None
+        if isinstance(getattr(select, "poll", None), BuiltinFunctionType):  # gevent's would switch to another thread
+            self._glance = select.poll()
+            self._glance.register(self._number, select.POLLIN)
+
+    def is_silent(self) -> bool:
+        """Whether the socket certainly has no input.  Costs less than a read that fails."""
+        return self._glance is not None and not self._glance.poll(0)
 
     def wait(self, timeout_s: float, *, writes: bool) -> tuple[bool, bool]:
         """Return whether the socket is ready, and whether the waker is.  *writes*: room for output counts, too."""
