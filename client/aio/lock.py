@@ -26,7 +26,7 @@ class AsyncLock(AsyncTurn):
 
     @for_caller
     async def release(self) -> None:
-        """Release the lock.  Does nothing if it is not held, or if tasks share it and this one's acquire() has failed."""
+        """Release the lock.  Does nothing if it is not held, or after a failed acquire() of a shared object."""
         await self._end(self._released())
 
     async def __aenter__(self) -> Self:

@@ -65,7 +65,7 @@ class AsyncTurn:
         self._failed: WeakKeyDictionary[Any, list[Place]] = WeakKeyDictionary()
         """The tasks whose last attempt has failed, and the places of the others at that time."""
         self._is_shared = False
-        """Whether the attempts or turns of two tasks have ever overlapped.  Until then, all tasks act for one holder."""
+        """Whether attempts or turns of two tasks have ever overlapped.  Until then, all act for one holder."""
 
     @property
     def key(self) -> str:

@@ -27,7 +27,7 @@ class Lock(Turn):
 
     @for_caller
     def release(self) -> None:
-        """Release the lock.  Does nothing if it is not held, or if threads share it and this one's acquire() has failed."""
+        """Release the lock.  Does nothing if it is not held, or after a failed acquire() of a shared object."""
         self._end(self._released())
 
     def __enter__(self) -> Self:

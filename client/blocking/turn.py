@@ -66,7 +66,7 @@ class Turn:
         self._failed: WeakKeyDictionary[Any, list[Place]] = WeakKeyDictionary()
         """The threads whose last attempt has failed, and the places of the others at that time."""
         self._is_shared = False
-        """Whether the attempts or turns of two threads have ever overlapped.  Until then, all threads act for one holder."""
+        """Whether attempts or turns of two threads have ever overlapped.  Until then, all act for one holder."""
 
     @property
     def key(self) -> str:
