@@ -58,6 +58,7 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         bounds: DiskSpaceMonitor,
         reserve: BallastFile,
         log_free_bytes: Callable[[], int],
+        is_published: Callable[[], bool],
         wal: Address[ObserveDiskFull],
         apply: Address[LocalQuery],
         raft: Address[QueryRaft | LogSpaceUpdate],
@@ -69,6 +70,7 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         self._bounds = bounds
         self._reserve = reserve
         self._log_free_bytes = log_free_bytes
+        self._is_published = is_published
         self._wal = wal
         self._apply = apply
         self._raft = raft
@@ -132,7 +134,9 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         )
         self._resize_reserve(held_bytes, space.reserve_bytes)
         self._measured_after_failure = self._log_failed
-        entries_bytes = 0 if self._log_is_full or self._store.lacks_space else space.entries_bytes
+        # A member serves reads only after its own entry, which must therefore reach the log even if the store waits.
+        is_blocked = self._log_is_full or (self._store.lacks_space and self._is_published())
+        entries_bytes = 0 if is_blocked else space.entries_bytes
         # otherwise the core has subtracted entries from the limit since then
         if entries_bytes != self._log_space_reported or 0 < entries_bytes < BOUNDLESS_BYTES:
             self._log_space_reported = entries_bytes

@@ -230,6 +230,7 @@ def spawn_maintenance(
         bounds=booted.space_guard,
         reserve=booted.reserve,
         log_free_bytes=booted.log_free_bytes,
+        is_published=published.done,
         wal=storage.wal,
         apply=storage.apply,
         raft=cluster.raft,

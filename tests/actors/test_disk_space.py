@@ -53,6 +53,7 @@ class Disk:
         self.measured_bytes = self.store_bytes = 10 * RESERVE_BYTES
         self.unapplied_bytes = 0
         self.lacks_space = False
+        self.is_published = True
         self.reserve = BallastFile(FOLDER / "reserve", self.fs)
         self.fs.capacity_bytes = 1 << 40
         if free_bytes is not None:
@@ -62,6 +63,7 @@ class Disk:
             bounds=DiskSpaceMonitor(100, RESERVE_BYTES),
             reserve=self.reserve,
             log_free_bytes=lambda: self.fs.free_bytes(FOLDER),
+            is_published=lambda: self.is_published,
             wal=self.wal,
             apply=self.apply,
             raft=self.raft,
@@ -120,6 +122,16 @@ def test_a_store_that_waits_for_space_stops_all_writes(disk):
     disk.lacks_space = False
     disk.tick()
     assert disk.listener.take() == [PLENTY]
+
+
+def test_a_store_that_waits_for_space_lets_its_member_start(disk):
+    """The member serves reads only after the entry that publishes it."""
+    disk.lacks_space, disk.is_published = True, False
+    disk.tick()
+    assert not disk.listener.take()
+    disk.is_published = True
+    disk.tick()
+    assert disk.listener.take() == [DiskSpaceUpdate(0, entries_bytes=0)]
 
 
 def test_the_first_listener_is_notified_of_a_full_disk_before_it_serves() -> None:
