@@ -3,18 +3,23 @@
 Committed entries arrive in batches. Their effects are readable immediately, so responses, events and lease changes are
 sent to the waiting actors before anything is written to disk. Parts of this actor (actors/applying) write the store and
 do its other background work.
+
+Applying is a job of the scheduler. It may pause between two entries, and within a large one. Views ignore an unfinished
+transaction, so reads and queries continue.
 """
 
 from __future__ import annotations
 
+import errno
+import os
+from collections import deque
 from functools import partial
 from typing import TYPE_CHECKING, Protocol, final
 
 from actcd.actors.applying.background_compaction import BackgroundCompaction, CompactionRate
-from actcd.actors.applying.backlog import SLICE_READ_BYTES, Backlog
 from actcd.actors.applying.snapshot_trigger import SnapshotPolicy, SnapshotTrigger
 from actcd.actors.applying.store_maintenance import StoreMaintenance
-from actcd.actors.applying.store_writer import StoreWriter
+from actcd.actors.applying.store_writer import RETRY_S, StoreWriter
 from actcd.actors.applying.subscribers import Subscribers
 from actcd.actors.messages.apply import (
     ApplyEntries,
@@ -30,8 +35,8 @@ from actcd.actors.messages.serve import Reply, TokensUsed
 from actcd.actors.pending_replies import PendingReplies
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
+from actcd.actors.runtime.scheduler import APPLYING
 from actcd.core.alarms.alarm_store import ALARM_NAMES
-from actcd.core.apply.applier import ApplyLimits
 from actcd.core.apply.metrics import ApplyMetrics
 from actcd.core.auth.tokens import TokensDropped
 from actcd.core.metrics import Sample
@@ -39,6 +44,7 @@ from actcd.core.tuples import make_tuple
 from actcd.core.types import Index, RequestId
 from actcd.override import override
 from actcd.services.interceptors.request_stringer import entry_to_string
+from actcd.wal.errors import finds_space
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -50,10 +56,8 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.apply.applier import Applier
     from actcd.core.clock import Clock
-    from actcd.core.raft.messages import Snapshot
-
-DELETIONS_MAX = 1000
-"""Number of keys that ranges and leases may delete on the loop at a time, in 20 ms. More are deleted on a worker."""
+    from actcd.core.raft.messages import Entry, Snapshot
+    from actcd.core.steps import Steps
 
 
 class CallLater(Protocol):
@@ -71,11 +75,7 @@ class _WriteDue:
     """Sent to the actor itself: write the accumulated changes."""
 
 
-class _NextSlice:
-    """Sent to the actor itself: continue to apply entries."""
-
-
-_Message = ApplyMessage | _Step | _WriteDue | _NextSlice
+_Message = ApplyMessage | _Step | _WriteDue
 
 
 @final
@@ -93,7 +93,6 @@ class ApplyActor(NodeActor[_Message]):
         applier: Applier,
         wal: Address[WalMessage],
         worker: Address[Work],
-        checker: Address[Work],
         defragmenter: Address[Work],
         janitor: Address[Work],
         writer: Address[Work],
@@ -109,23 +108,29 @@ class ApplyActor(NodeActor[_Message]):
         """*replace_store* replaces the store by a received snapshot. It runs on the worker's thread.
 
         *discard_received* runs there, too, and deletes received snapshots up to an index that the store has durably
-        reached without them. *checker* computes hashes, and *defragmenter* frees disk space; both may take long.
+        reached without them. *defragmenter* frees disk space, which may take long.
         *janitor* maintains the store's files. *writer* only writes batches of changes.
         """
         super().__init__(dispatcher)
         self._applier = applier
         self._worker = worker
         self._clock = clock
+        self._later = later
         self._replace_store = replace_store
         self._slow_s = slow_apply_s
         self._logger = logger
         self._installing = False
         """Whether the store is being replaced by a snapshot. Incoming messages are queued until then."""
-        self._lent_token = 0
-        """Token of the reply that ends the work on a large deletion. Other messages are queued until then."""
-        self._unannounced: tuple[ApplyEntries, float] | None = None
-        """A large deletion that the worker has applied but that is not published yet, and its start time."""
-        self._backlog = Backlog()
+        self._entries: deque[Entry] = deque()
+        """Committed entries that are not applied yet."""
+        self._latest: ApplyEntries
+        """The message that has brought the last of them."""
+        self._is_applying = False
+        self._unannounced: list[Entry] = []
+        """Applied entries whose effects are not sent yet."""
+        self._began_s = 0.0
+        """When the first of them began."""
+        self._next_install: InstallSnapshot | None = None
         self._held: list[_Message] = []
         self._numbers = ApplyMetrics()
         self._replies = PendingReplies(self.actor_ref, self.actor_ref)
@@ -136,6 +141,7 @@ class ApplyActor(NodeActor[_Message]):
             self._replies,
             self._numbers,
             lambda pause_s: later(pause_s, Delivery(self.actor_ref, _WriteDue())),
+            dispatcher.scheduler,
             self._resume,
             clock,
             logger,
@@ -149,10 +155,10 @@ class ApplyActor(NodeActor[_Message]):
         self._compaction = BackgroundCompaction(
             applier,
             compaction,
-            checker,
-            self._replies,
+            dispatcher.scheduler,
             self._subscribers,
             self._numbers,
+            self._writer.applied,
             lambda pause_s: later(pause_s, Delivery(self.actor_ref, _Step())),
             clock,
             logger,
@@ -168,19 +174,16 @@ class ApplyActor(NodeActor[_Message]):
 
     @override
     def handle(self, message: _Message) -> None:
-        if (self._installing or self._applier.is_lent) and self._must_wait(message):
+        if self._installing and not isinstance(message, (Reply, Tick, _WriteDue)):
             self._held.append(message)
             return
         match message:
             case ApplyEntries():
-                self._backlog.add(message)
-                self._apply_backlog()
-            case _NextSlice():
-                self._backlog.begin_slice()
-                self._apply_backlog()
+                self._entries += message.entries
+                self._latest = message
+                self._resume()
             case _Step():
                 self._compaction.step()
-                self._writer.applied()
             case _WriteDue():
                 self._writer.due()
             case LocalQuery():
@@ -193,7 +196,9 @@ class ApplyActor(NodeActor[_Message]):
                 # Removals free space only once they are written.
                 self._writer.when_written(partial(self._maintenance.defragment, message))
             case InstallSnapshot():
-                self._begin_install(message)
+                self._entries.clear()  # the snapshot includes them
+                self._next_install = message
+                self._resume()
             case Tick():
                 self._maintenance.tick(message.now_s)
             case Collect():
@@ -201,68 +206,70 @@ class ApplyActor(NodeActor[_Message]):
             case _:
                 self._subscribers.add(message)
 
-    def _must_wait(self, message: _Message) -> bool:
-        """Return whether *message* needs the state, which another thread is changing."""
-        if isinstance(message, Reply):
-            awaited = self._lent_token if self._unannounced is None else self._writer.token
-            return self._applier.is_lent and message.token != awaited
-        return not isinstance(message, Tick)
-
-    def _apply(self, message: ApplyEntries) -> None:
-        started_s, entries = self._clock.monotonic_s(), message.entries
-        store = self._applier.store
-        began_bytes = store.read_bytes
-        limits = make_tuple(ApplyLimits, (DELETIONS_MAX, SLICE_READ_BYTES))
-        is_next_large = self._applier.apply(entries, message.term, limits)
-        self._backlog.count_read(store.read_bytes - began_bytes)
-        left_count = entries[-1].index - store.applied_index
-        if left_count <= 0:
-            self._announce(message, started_s)
+    def _resume(self, *, at_once: bool = True) -> None:
+        """Continue with whatever has waited for the end of a job, or of a write."""
+        applier, store = self._applier, self._applier.store
+        if self._installing:
+            self._expect_writable()
+        if self._is_applying or self._installing:
             return
-        at = len(entries) - left_count
-        self._backlog.put_back(message._replace(entries=entries[at + 1 if is_next_large else at :]))
-        if at:
-            self._announce(message._replace(entries=entries[:at]), started_s)
-        if is_next_large:
-            self._apply_in_worker(message._replace(entries=entries[at : at + 1]))
-
-    def _apply_in_worker(self, message: ApplyEntries) -> None:
-        """Lend the state to the worker for a large deletion. Reads, leases and heartbeats continue during it."""
-        applier = self._applier
-        self._subscribers.defer(applier.stopped_before)  # it is committed, so it must not time out
-        self._subscribers.freeze()
-        applier.is_lent = True
-        job = partial(applier.apply, message.entries, message.term)
-        then = partial(self._end_in_worker, message, self._clock.monotonic_s())
-        self._replies.run_in_worker(self._worker, job, then)
-        self._lent_token = self._replies.last_token
-
-    def _end_in_worker(self, message: ApplyEntries, started_s: float, _: bool) -> None:
-        self._unannounced = message, started_s
-        self._resume()
-        self._handle_held()  # a divided deletion may wait for an earlier write, whose reply is among them
-
-    def _resume(self) -> None:
-        """Continue after a write or a large deletion. A divided one is written first: reading its rows takes long."""
-        if self._unannounced is not None:
-            if self._applier.store.staging.is_divided:
+        if store.frozen is not None:
+            # A very large deletion is written before it is published, because scans take long in its staged rows.
+            if store.staging.is_divided and not applier.lacks_space:
                 self._writer.write()
                 return
-            unannounced, self._unannounced = self._unannounced, None
-            self._applier.is_lent = False
-            self._subscribers.thaw()
-            self._announce(*unannounced)
-            self._handle_held()
-        self._apply_backlog()
+            store.frozen = None
+        self._announce()
+        install, self._next_install = self._next_install, None
+        if install is not None:
+            self._begin_install(install)
+        elif self._entries and not self._writer.full:
+            self._is_applying = True
+            self._dispatcher.scheduler.run(
+                self._apply(), self._end_job, APPLYING, None, self._announce, at_once=at_once
+            )
 
-    def _handle_held(self) -> None:
-        held, self._held = self._held, []
-        for each in held:
-            self.handle(each)
+    def _apply(self) -> Steps[None]:
+        """Apply the waiting entries. The job ends with an entry that takes several steps, so that it can be written."""
+        entries = self._entries
+        while entries and self._next_install is None and not self._writer.full:
+            entry = entries.popleft()
+            if not self._unannounced:
+                self._began_s = self._clock.monotonic_s()
+            steps = self._applier.begin(entry, self._latest.term)
+            is_large = False
+            if steps is not None:
+                for _ in steps:
+                    self._pause_within_entry(is_first=not is_large)
+                    is_large = True
+                    yield
+            self._unannounced.append(entry)
+            if is_large:
+                return
+            if entries:
+                yield
 
-    def _announce(self, message: ApplyEntries, started_s: float) -> None:
-        """Send the effects of the entries, which have just been applied."""
-        now = self._clock.monotonic_s
+    def _pause_within_entry(self, *, is_first: bool) -> None:
+        request_id = self._applier.unfinished
+        if is_first and request_id is not None:
+            self._announce()
+            self._began_s = self._clock.monotonic_s()
+            self._subscribers.defer(request_id)  # it is committed, so it must not time out
+        store = self._applier.store
+        if store.frozen is None and store.staging.is_divided:
+            self._subscribers.freeze()
+
+    def _end_job(self, _: None) -> None:
+        self._is_applying = False
+        self._resume(at_once=False)
+
+    def _announce(self) -> None:
+        """Send the effects of the entries that were applied since the last call."""
+        entries = self._unannounced
+        if not entries:
+            return
+        self._unannounced = []
+        message, now, started_s = self._latest, self._clock.monotonic_s, self._began_s
         applier, store, subscribers, raft = self._applier, self._applier.store, self._subscribers, message.raft
         subscribers.term, subscribers.commit = message.term, message.commit
         applied_s = now()
@@ -273,14 +280,12 @@ class ApplyActor(NodeActor[_Message]):
         early, late = subscribers.sort_outcomes(effects.outcomes, early=not effects.cluster_changed)
         for waiter, completed in early:
             waiter.tell(completed)
-        self._numbers.applied(message.entries, effects.outcomes, applied_s - started_s)
+        self._numbers.applied(entries, effects.outcomes, applied_s - started_s)
         changes = applier.take_changes()
         # The view is published before the other results, so that a client can read its own change on any listener.
         view = subscribers.publish()
         for waiter, completed in late:
             waiter.tell(completed)
-        if changes:
-            self._numbers.count(changes)
         subscribers.tell_changes(changes, view)
         subscribers.tell_leases(effects.leases)
         if effects.cluster_changed:
@@ -292,40 +297,46 @@ class ApplyActor(NodeActor[_Message]):
         if effects.over_quota:
             raft.tell(Propose([(RequestId(0), applier.nospace_alarm())], IgnoreRef()))
         # After a snapshot, the store may be ahead of the entries that raft has handed out.
-        raft.tell(make_tuple(Applied, (message.entries[-1].index,)))
+        raft.tell(make_tuple(Applied, (entries[-1].index,)))
         took_s = now() - started_s
         if took_s > self._slow_s:
             self._numbers.slow_count += 1
             self._logger.warning(
                 "apply request took too long",
                 took_s=round(took_s, 3),
-                count=len(message.entries),
+                count=len(entries),
                 index=store.applied_index,
-                largest_request=entry_to_string(max([entry.data for entry in message.entries], key=len)),
+                largest_request=entry_to_string(max([entry.data for entry in entries], key=len)),
             )
-        self._snapshots.applied(message.entries, forced=effects.version_fell)
+        self._snapshots.applied(entries, forced=effects.version_fell)
         self._writer.applied()
-
-    def _apply_backlog(self) -> None:
-        backlog = self._backlog
-        while backlog.is_due and not self._applier.is_lent and not self._writer.full:
-            self._apply(backlog.take())
-            if backlog.is_spent:
-                self.actor_ref.tell(_NextSlice())
 
     def _begin_install(self, message: InstallSnapshot) -> None:
         metadata = message.snapshot.metadata
         self._logger.info("applying a snapshot from the leader", index=metadata.index, term=metadata.term)
         self._installing = True
-        self._backlog.clear()  # the snapshot includes these entries
         self._subscribers.freeze()
-        job = partial(self._replace_store, message.snapshot)
-        # A batch that is being written has to finish first.
-        self._writer.sync(lambda: self._replies.run_in_worker(self._worker, job, lambda _: self._end_install(message)))
+        self._writer.sync(partial(self._install, message))  # a batch that is being written has to finish first
 
-    def _end_install(self, message: InstallSnapshot) -> None:
+    def _install(self, message: InstallSnapshot) -> None:
+        job = partial(finds_space, partial(self._replace_store, message.snapshot))
+        self._replies.run_in_worker(self._worker, job, partial(self._end_install, message))
+
+    def _expect_writable(self) -> None:
+        """Fail if the backend has to be opened again, which is impossible under the frozen view of an installation."""
+        if self._applier.store.backend.has_failed:
+            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+
+    def _end_install(self, message: InstallSnapshot, has_found_space: bool) -> None:
+        self._writer.report_space(lacks=not has_found_space)
+        if not has_found_space:
+            self._expect_writable()
+            token = self._replies.expect(lambda _: self._install(message))
+            self._later(RETRY_S, Delivery(self.actor_ref, Reply(token, None)))
+            return
         applier, subscribers, index = self._applier, self._subscribers, message.snapshot.metadata.index
         leases_before = set(applier.leases.ids)
+        applier.store.frozen = None
         applier.restart()
         store = applier.store
         assert store.applied_index >= index, (store.applied_index, index)
@@ -338,14 +349,17 @@ class ApplyActor(NodeActor[_Message]):
         subscribers.tell_restored(leases_before)
         message.raft.tell(SnapshotInstalled(index))
         self._compaction.resume()
-        self._handle_held()
+        held, self._held = self._held, []
+        for each in held:
+            self.handle(each)
+        self._resume()
 
     def _samples(self) -> list[Sample]:
         applier, store = self._applier, self._applier.store
         allocated, in_use = applier.sizes()
         views = store.backend.open_snapshots
-        key_index = store.complete_key_index
-        keys = [] if key_index is None else [Sample("etcd_debugging_mvcc_keys_total", len(key_index))]
+        live_keys = store.key_index.live_keys
+        keys = [] if live_keys is None else [Sample("etcd_debugging_mvcc_keys_total", len(live_keys))]
         return [
             *self._numbers.samples(applier.operation_counts),
             *keys,

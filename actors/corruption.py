@@ -19,7 +19,7 @@ from actcd.actors.checking.findings import Findings
 from actcd.actors.checking.hashes import MemberHashes
 from actcd.actors.checking.initial import CorruptionError, InitialCheck
 from actcd.actors.checking.leader import CompactionCheck, PeriodicCheck
-from actcd.actors.checking.own_store import OWN, OWN_S, OWN_STEP_S, OwnStoreCheck, run_time_slice
+from actcd.actors.checking.own_store import OWN, OWN_S, OwnStoreCheck
 from actcd.actors.checking.removed_alarms import RemovedAlarms
 from actcd.actors.messages.apply import ObserveCluster
 from actcd.actors.messages.common import MembershipUpdate, Tick
@@ -42,12 +42,11 @@ if TYPE_CHECKING:
     from actcd.actors.messages.apply import ApplyMessage
     from actcd.actors.messages.peer_transport import PeerTransportMessage
     from actcd.actors.messages.raft import RaftMessage
-    from actcd.actors.messages.worker import Work
     from actcd.actors.runtime.address import Address
     from actcd.core.clock import Clock
     from actcd.core.types import MemberId
 
-__all__ = ["OWN", "OWN_S", "OWN_STEP_S", "CheckSchedule", "CorruptionActor", "CorruptionError", "run_time_slice"]
+__all__ = ["OWN", "OWN_S", "CheckSchedule", "CorruptionActor", "CorruptionError"]
 
 
 class CheckSchedule(NamedTuple):
@@ -71,7 +70,7 @@ class CheckSchedule(NamedTuple):
 class CorruptionActor(NodeActor[CorruptionMessage]):
     """Compares the members' hashes.
 
-    Owns: running checks. Tells: ApplyActor (queries), WorkerActor (hashes), PeerTransportActor (requests to other
+    Owns: running checks. Tells: ApplyActor (queries), PeerTransportActor (requests to other
     members), RaftActor (reads, alarms). Resolves *may_serve* once. Fails when: never by itself.
     """
 
@@ -87,7 +86,6 @@ class CorruptionActor(NodeActor[CorruptionMessage]):
         apply: Address[ApplyMessage],
         raft: Address[RaftMessage],
         peers: Address[PeerTransportMessage],
-        checker: Address[Work],
         logger: structlog.stdlib.BoundLogger,
     ) -> None:
         """*first_timeout_s* limits how long clients have to wait if a member does not answer the first request."""
@@ -99,11 +97,11 @@ class CorruptionActor(NodeActor[CorruptionMessage]):
         self._raft = raft
         self._reads: ReadIndexQueue[Callable[[], None]] = ReadIndexQueue(raft, self.actor_ref, apply)
         self._replies = replies = PendingReplies(self.actor_ref, apply)
-        self._hashes = hashes = MemberHashes(local, replies, peers, checker, self.actor_ref)
+        self._hashes = hashes = MemberHashes(local, replies, peers, dispatcher.scheduler, self.actor_ref)
         self._findings = findings = Findings(replies, raft, self.actor_ref, clock, logger)
         self._initial = InitialCheck(local, first_timeout_s, may_serve, replies, hashes, findings, clock, logger)
         own_first_s = clock.monotonic_s() + (0.0 if checks.initial else checks.own_s)
-        self._own = OwnStoreCheck(local, checks.own_s, own_first_s, replies, checker, findings, clock)
+        self._own = OwnStoreCheck(local, checks.own_s, own_first_s, replies, dispatcher.scheduler, findings, clock)
         self._removed_alarms = RemovedAlarms(replies, raft, self.actor_ref, logger)
         self._has_leader = False
         self._leader_checks = (

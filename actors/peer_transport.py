@@ -35,11 +35,12 @@ from actcd.actors.pending_replies import PendingReplies
 from actcd.actors.read_index import ReadIndexQueue
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
+from actcd.actors.runtime.scheduler import READING, UPKEEP
 from actcd.actors.runtime.tasks import Tasks
 from actcd.core.errors import EtcdError, NotLeader
 from actcd.core.membership.force_new_cluster import is_removal_credible
 from actcd.core.metrics import SYNC_BOUNDS_S, TRANSFER_BOUNDS_S, Histogram, Sample, exponential
-from actcd.core.mvcc.hashing import hash_at_zero, hash_kv
+from actcd.core.mvcc.hashing import hash_at_zero, hash_kv_steps
 from actcd.core.raft.messages import MessageType
 from actcd.core.snapshot_metrics import SnapshotMetrics
 from actcd.net.rafthttp.client import PeerUnreachable
@@ -63,6 +64,7 @@ if TYPE_CHECKING:
     from actcd.core.mvcc.sorted_keys import SortedKeys
     from actcd.core.mvcc.view import View
     from actcd.core.raft.messages import Message
+    from actcd.core.steps import Steps
     from actcd.core.types import LeaseId, MemberId
     from actcd.net.rafthttp.client import PeerClient
     from actcd.net.rafthttp.headers import Identity
@@ -101,7 +103,6 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
         raft: Address[RaftMessage],
         lease: Address[LeaseMessage],
         worker: Address[Work],
-        checker: Address[Work],
         make_export: Callable[[View], Export],
         fs: FileSystem,
         snap_folder: Path,
@@ -114,7 +115,7 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
 
         *removed* is called if enough peers report that this one was removed.
 
-        *worker* creates snapshots, *checker* computes hashes for other members.
+        *worker* creates snapshots.
         """
         super().__init__(dispatcher)
         self._identity = identity
@@ -125,7 +126,6 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
         self._raft = raft
         self._lease = lease
         self._worker = worker
-        self._checker = checker
         self._make_export = make_export
         self._timeout_s = timeout_s
         self._clock = clock
@@ -357,8 +357,8 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
         self._replies.query(lambda applier: applier.leases.copy_keys(lease), then)
 
     @override
-    def run_in_worker(self, job: Callable[[], bytes], then: Callable[[bytes], None]) -> None:
-        self._replies.run_in_worker(self._checker, job, then)
+    def run(self, steps: Steps[bytes], then: Callable[[bytes], None]) -> None:
+        self._dispatcher.scheduler.run(steps, then, READING)
 
     @override
     def hash_kv(self, revision: int, then: Callable[[tuple[HashKv, int] | EtcdError], None]) -> None:
@@ -368,7 +368,7 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
             if made is not None:
                 then((made, view.revision))
             else:
-                self._replies.run_in_worker(self._checker, partial(hash_at_revision, view, revision), then)
+                self._dispatcher.scheduler.run(hash_at_revision(view, revision), then, UPKEEP)
 
         self._replies.query(lambda applier: applier.hash_question(revision), with_view)
 
@@ -431,12 +431,13 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
         message.after.send()
 
 
-def hash_at_revision(view: View, revision: int) -> tuple[HashKv, int]:
+def hash_at_revision(view: View, revision: int) -> Steps[tuple[HashKv, int]]:
     """Return the hash of *view* at *revision* for another member, and the view's revision.
 
     Members request the latest hash by its revision number. A request for 0 comes from a leader running etcd that still
     has the hash of a compaction at revision 0. It compares that hash with the response, and would mistake the latest
     hash for corruption.
     """
-    made = hash_kv(view, revision, google_crc32c.extend) if revision else hash_at_zero(google_crc32c.extend)
+    crc32c = google_crc32c.extend
+    made = (yield from hash_kv_steps(view, revision, crc32c)) if revision else hash_at_zero(crc32c)
     return made, view.revision

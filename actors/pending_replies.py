@@ -35,11 +35,6 @@ class PendingReplies:
         self._waiting[self._last_token] = then
         return self._last_token
 
-    @property
-    def last_token(self) -> int:
-        """The token of the latest request."""
-        return self._last_token
-
     def take(self, token: int, outcome: object) -> None:
         """Call the function that waits for *token*."""
         self._waiting.pop(token)(outcome)

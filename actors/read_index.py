@@ -126,6 +126,6 @@ class ReadIndexQueue(Generic[R]):
         reader = self._reader
 
         def answer(applier: Applier) -> None:
-            reader.tell(AppliedIndex(Index(applier.store.applied_index)))
+            reader.tell(AppliedIndex(Index(applier.store.view().applied_index)))
 
         self._apply.tell(LocalQuery(answer))

@@ -35,6 +35,7 @@ from actcd.actors.messages.serve import (
 )
 from actcd.actors.pending_replies import PendingReplies
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
+from actcd.actors.runtime.scheduler import READING
 from actcd.actors.runtime.tasks import Tasks
 from actcd.actors.serving.authenticator import Authenticator
 from actcd.actors.serving.proposal_queue import ProposalQueue
@@ -81,7 +82,6 @@ if TYPE_CHECKING:
     from actcd.core.apply.header import ResponseHeaders
     from actcd.core.auth.rules import AuthInfo, AuthRules
     from actcd.core.clock import Clock
-    from actcd.core.mvcc.key_index import KeyIndex
     from actcd.core.mvcc.view import View
     from actcd.core.request_id import RequestIds
     from actcd.net.rpc import Call, Context, Engine, HttpHandler
@@ -118,7 +118,6 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         options: ServerOptions,
         passwords: Passwords,
         tokens: TokenProvider,
-        key_index_for: Callable[[View], KeyIndex | None],
         make_engine: Callable[[Routes, HttpHandler, Callable[[], None]], Engine],
         make_export: Callable[[View], Export],
         clock: Clock,
@@ -126,7 +125,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         additions: ExtensionRoutes = NO_ADDITIONS,
         trace: StartSpan | None = None,
     ) -> None:
-        """*key_index_for* is a method of Store, *additions* are routes of extensions, *trace* starts spans."""
+        """*additions* are routes of extensions, *trace* starts spans."""
         super().__init__(dispatcher)
         me, self._now_s = self.actor_ref, clock.monotonic_s
         self._refs = refs
@@ -161,7 +160,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
             tokens, refs.apply, self._now_s, options.request_timeout_s, client_cert_auth=options.client_cert_auth
         )
         self.reads = ServerReads(
-            refs.raft, me, key_index_for, workers, self._replies, self._slow, self._now_s, self._schedule_flush
+            refs.raft, me, dispatcher.scheduler, workers, self._replies, self._slow, self._now_s, self._schedule_flush
         )
         self._proposals = ProposalQueue(refs.raft, me, self._leadership, self.reads.times, self._slow, self.call_later)
         self.writes = ServerWrites(
@@ -377,7 +376,9 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
             *self.reads.samples(),
             *self.exports.samples(),
             *self._proposals.samples(),
-            Sample("etcd_mvcc_db_open_read_transactions", len(self.exports) + self.reads.jobs_waiting),
+            Sample(
+                "etcd_mvcc_db_open_read_transactions", len(self.exports) + self._dispatcher.scheduler.counts[READING]
+            ),
         ]
 
     # -- time and shutdown --------------------------------------------------------------------------------------------

@@ -1,8 +1,8 @@
 """WatchActor: sends events to watchers.
 
 The hub (core/mvcc/watch_hub.py) decides which watcher receives which events. This actor passes the changes to it, and
-sends the resulting frames, one message per listener. Watchers that are behind catch up in rounds between other
-messages, so that they do not delay the others.
+sends the resulting frames, one message per listener. Watchers that are behind catch up in rounds, which are the
+steps of a job, so that they do not delay the others.
 
 Batched streams, such as that of the archive, receive their frames at most once in BATCH_S, joined where possible. A
 write then costs them no message, and wakes none of their threads. The events are encoded immediately all the same:
@@ -29,10 +29,12 @@ from actcd.actors.messages.watch import (
 )
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
+from actcd.actors.runtime.scheduler import READING
 from actcd.core.auth.permissions import READ
 from actcd.core.auth.rules import NO_RULES, AuthInfo, AuthRules
 from actcd.core.errors import EtcdError
 from actcd.core.metrics import SYNC_BOUNDS_S, Histogram, Sample
+from actcd.core.mvcc.history import History
 from actcd.core.mvcc.watch_hub import WatchHub
 from actcd.core.mvcc.watch_messages import join_events
 from actcd.core.mvcc.watch_replay import MESSAGE_BYTES_MAX
@@ -50,16 +52,13 @@ if TYPE_CHECKING:
     from actcd.core.apply.header import ResponseHeaders
     from actcd.core.clock import Clock
     from actcd.core.mvcc.event import RevisionEvents
-    from actcd.core.mvcc.view import View
     from actcd.core.mvcc.watch_hub import Frame
     from actcd.core.mvcc.watch_streams import Watcher
+    from actcd.core.steps import Steps
     from actcd.proto.rpc_pb2 import WatchCreateRequest
 
 WATCHERS_PER_ROUND_MAX = 512
 """Maximum number of watchers in one catch-up round (etcd's limit)."""
-
-HISTORY_BYTES_MAX = 4 << 20
-"""Maximum size of the history that is read for one round, which limits memory use with large values."""
 
 BATCH_S: Final = 0.05
 """Longest delay of the frames of a batched stream."""
@@ -69,12 +68,8 @@ class _BatchDue:
     """Sent to the actor itself, BATCH_S after a batch."""
 
 
-class _CatchUp:
-    """Sent to the actor itself: run one catch-up round."""
-
-
 @final
-class WatchActor(NodeActor[WatchMessage | _CatchUp | _BatchDue]):
+class WatchActor(NodeActor[WatchMessage | _BatchDue]):
     """Manages all watchers of this member.
 
     Owns: the hub. Tells: ServeActors (frames). Fails when: there is a gap between events.
@@ -121,7 +116,7 @@ class WatchActor(NodeActor[WatchMessage | _CatchUp | _BatchDue]):
         self._apply.tell(ObserveAuth(self.actor_ref))
 
     @override
-    def handle(self, message: WatchMessage | _CatchUp | _BatchDue) -> None:
+    def handle(self, message: WatchMessage | _BatchDue) -> None:
         if self._changed is None:
             if isinstance(message, RevisionsApplied):
                 self._begin(message)
@@ -144,10 +139,6 @@ class WatchActor(NodeActor[WatchMessage | _CatchUp | _BatchDue]):
                 started_s = self._clock.monotonic_s()
                 self._request(message)
                 self._control_times.observe(self._clock.monotonic_s() - started_s)
-            case _CatchUp():
-                self._catching_up = False
-                self._send(hub.catch_up(ViewHistory(self._changed.view), watchers_max=WATCHERS_PER_ROUND_MAX))
-                self._send_batches()  # only sent frames can block a stream, which limits their memory
             case AuthUpdate():
                 self._rules = message.rules
                 self._send(hub.cancel_where(self._why_not))
@@ -169,7 +160,18 @@ class WatchActor(NodeActor[WatchMessage | _CatchUp | _BatchDue]):
                 message.reply_to.tell(Collected(message.round, self._samples()))
         if hub.unsynced_count and not self._catching_up:
             self._catching_up = True
-            self.actor_ref.tell(_CatchUp())
+            self._dispatcher.scheduler.run(self._catch_up(), lambda _: None, READING, at_once=False)
+
+    def _catch_up(self) -> Steps[None]:
+        while self._hub.unsynced_count:
+            self._send(self._hub.catch_up(self._history(), watchers_max=WATCHERS_PER_ROUND_MAX))
+            self._send_batches()  # only sent frames can block a stream, which limits their memory
+            yield
+        self._catching_up = False
+
+    def _history(self) -> History:
+        assert self._changed is not None
+        return History(self._changed.view)
 
     def _send_events(self, revisions: Sequence[RevisionEvents]) -> None:
         before, started_s = self._hub.event_count, self._clock.monotonic_s()
@@ -226,8 +228,7 @@ class WatchActor(NodeActor[WatchMessage | _CatchUp | _BatchDue]):
                 stream, now_s=self._clock.monotonic_s(), progress_interval_s=self._progress_interval_s * jitter
             )
         request = WatchRequest.FromString(asked.request)
-        assert self._changed is not None
-        history = ViewHistory(self._changed.view)
+        history = self._history()
         match request.WhichOneof("request_union"):
             case "create_request":
                 create = watch_create(request.create_request, asked.user)
@@ -277,19 +278,6 @@ class WatchActor(NodeActor[WatchMessage | _CatchUp | _BatchDue]):
                     WatchFrames([(stream, each) for each in join_events(batch, size_bytes_max)])
                 )
                 batch.clear()
-
-
-class ViewHistory:
-    """Access to the history in a view of the store, as the hub needs it."""
-
-    def __init__(self, view: View) -> None:
-        self._view = view
-        self.revision = view.revision
-        self.compact_revision = view.compact_revision
-
-    def revised(self, start_revision: int, revisions_max: int, want_prev: bool) -> list[RevisionEvents]:
-        """Return the events of at most *revisions_max* revisions, and of about HISTORY_BYTES_MAX bytes."""
-        return self._view.history(start_revision, revisions_max, prev_kv=want_prev, size_bytes_max=HISTORY_BYTES_MAX)
 
 
 def why_not(rules: AuthRules, user: str | None, key: bytes, range_end: bytes) -> str:

@@ -17,11 +17,11 @@ if TYPE_CHECKING:
     from actcd.core.membership.downgrade import Downgrade
     from actcd.core.metrics import Sample
     from actcd.core.mvcc.hashing import HashKv
-    from actcd.core.mvcc.key_index import KeyIndex
     from actcd.core.mvcc.sorted_keys import SortedKeys
     from actcd.core.mvcc.view import View
     from actcd.core.mvcc.watch_streams import StreamId
     from actcd.core.raft.messages import ConfChange
+    from actcd.core.steps import Steps
     from actcd.core.types import LeaseId, MemberId, Term
     from actcd.net.rpc import Call, Context, Status, Stream
     from actcd.proto.rpc_pb2 import DeleteRangeRequest, TxnRequest
@@ -102,6 +102,14 @@ class ReplyTarget(Protocol):
         """Handle the failure of the job."""
 
 
+class LongCall(ReplyTarget, Protocol):
+    """Receives the result of a job of the scheduler."""
+
+    @property
+    def peer(self) -> str:
+        """The client's address."""
+
+
 class ReadWaiter(Protocol):
     """Waits for a read: a call or an HTTP page."""
 
@@ -156,14 +164,17 @@ class Reads(Protocol):
     def read(self, asker: ReadWaiter, then: Callable[[View], None]) -> None:
         """Call *then* with a view that contains every write acknowledged before now (a linearizable read)."""
 
-    def key_index_for(self, view: View) -> KeyIndex | None:
-        """Return the index of the live keys in *view*, if it exists.  Use it immediately: later writes change it."""
+    def run(self, call: LongCall, read: Callable[[View], Steps[bytes]], *, at_once: bool = True) -> None:
+        """Run the steps that *read* returns for the latest view, and reply to *call* with their result or EtcdError.
 
-    def run_in_worker(self, call: ReplyTarget, job: Callable[[], bytes], *, slow: bool = False) -> None:
+        The view is pinned if they have to pause.  They are cancelled if the call ends.  A read that follows another one
+        of the same call must not start *at_once*.
+        """
+
+    def run_in_worker(self, call: ReplyTarget, job: Callable[[], bytes]) -> None:
         """Run *job* on another thread, and reply to *call* with its result.  It may raise an EtcdError.
 
-        Set *slow* for jobs that take seconds or more: they run where shorter ones do not wait for them.  If the call
-        ends before the job begins, the job is skipped.
+        For libraries that cannot work in steps.  If the call ends before the job begins, the job is skipped.
         """
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -16,6 +17,7 @@ from actcd.core.membership.downgrade import Downgrade
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.watch_streams import StreamId
+from actcd.core.steps import finish
 from actcd.core.types import LeaseId, MemberId, Term
 from actcd.core.version import SERVER_VERSION
 from actcd.services.errors import status_of
@@ -29,7 +31,6 @@ from actcd.services.tokens.provider import SimpleTokenProvider, TokenProvider
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
-    from actcd.core.mvcc.key_index import KeyIndex
     from actcd.core.mvcc.view import View
     from actcd.core.raft.messages import ConfChange
     from actcd.net.rpc import Call, Context, Stream
@@ -98,7 +99,6 @@ class FakeNode(EtcdServer, Writes, Reads, Queries):
         self.cluster_version = "3.6.0"
         self.storage_version = "3.6.0"
         self.is_roomy = True
-        self.counts = True
         self.costs: list[int] = []
         self.proposed: list[Proposed] = []
         self.waiting_reads: list[tuple[ReadWaiter, Callable[[View], None]]] = []
@@ -139,7 +139,7 @@ class FakeNode(EtcdServer, Writes, Reads, Queries):
                 then(self.view)
 
     def run_jobs(self) -> None:
-        """Run the workers' jobs."""
+        """Run the jobs of the workers, and the paused ones of the scheduler, to their end."""
         jobs, self.jobs = self.jobs, []
         for call, job in jobs:
             if call.done:
@@ -192,17 +192,28 @@ class FakeNode(EtcdServer, Writes, Reads, Queries):
     def read(self, asker: ReadWaiter, then: Callable[[View], None]) -> None:
         self.waiting_reads.append((asker, then))
 
-    def run_in_worker(self, call: Any, job: Callable[[], bytes], *, slow: bool = False) -> None:
-        del slow
+    def run(self, call, read, *, at_once=True) -> None:
+        """Run the first step, and leave the others to run_jobs."""
+        view = self.view.copy()
+        steps = read(view)
+        try:
+            if at_once:
+                next(steps)
+        except StopIteration as stop:
+            call.reply(stop.value)
+        except EtcdError as error:
+            call.fail(status_of(error))
+        else:
+            view.hold()
+            self.jobs.append((call, partial(finish, steps)))
+
+    def run_in_worker(self, call: Any, job: Callable[[], bytes]) -> None:
         self.jobs.append((call, job))
 
     def hash_question(self, revision: int, then: Callable[..., None]) -> None:
         """Return the view: no compaction has left a hash."""
         del revision
         then((self.view, None))
-
-    def key_index_for(self, view: View) -> KeyIndex | None:
-        return self.store.key_index_for(view) if self.counts else None
 
     @property
     def fits_bytes(self) -> int:

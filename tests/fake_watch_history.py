@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from itertools import takewhile
 
-from actcd.core.mvcc.event import Event, EventType, RevisionEvents
-from actcd.core.mvcc.packed_events import PackedEvents
+from actcd.core.mvcc.event import Event, EventType, ManyEvents, RevisionEvents
+from actcd.core.mvcc.view import covers
 from actcd.proto import kv_pb2
 
 
@@ -15,12 +15,20 @@ def put_kv(key: bytes, value: bytes, *, create: int, mod: int, version: int) -> 
     return bytes(kv.SerializeToString())
 
 
+class SinglePieces(ManyEvents):
+    def __init__(self, events):
+        self._events = events
+
+    def pieces(self, watchers=None):
+        return ([event] for event in self._events)
+
+    def may_concern(self, key, range_end):
+        return any(covers(key, range_end, event.key) for event in self._events)
+
+
 def packed(revised: RevisionEvents) -> RevisionEvents:
     """Return a revision in the form of a large one, with one event in each piece."""
-    events = PackedEvents()
-    for event in revised.events:
-        events.add([event])
-    return revised._replace(events=events)
+    return revised._replace(events=SinglePieces(revised.events))
 
 
 @dataclass(frozen=True)
@@ -34,7 +42,7 @@ class FakeHistory:
     reads: list[tuple[int, int, bool]] = field(default_factory=list)
     large: frozenset[int] = frozenset()
 
-    def revised(self, start_revision: int, revisions_max: int, want_prev: bool) -> list[RevisionEvents]:
+    def revised(self, start_revision: int, revisions_max: int, want_prev: bool, watchers=None) -> list[RevisionEvents]:
         assert start_revision >= self.compact_revision
         self.reads.append((start_revision, revisions_max, want_prev))
         first = max(start_revision, 2)

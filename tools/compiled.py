@@ -32,23 +32,25 @@ if TYPE_CHECKING:
 
 MODULES: Final = {
     "actors": "apply pending_replies raft read_index serve wal watch",
-    "actors/applying": "background_compaction backlog snapshot_trigger store_writer subscribers",
-    "actors/runtime": "actor_stats loop_dispatcher",
+    "actors/applying": "background_compaction snapshot_trigger store_writer subscribers",
+    "actors/runtime": "actor_stats loop_dispatcher scheduler",
     "actors/serving": "authenticator proposal_queue queries reads watch_streams writes",
-    "core": "metrics request_id tuples types",
+    "core": "metrics request_id steps tuples types",
     "core/alarms": "alarm_store quota",
-    "core/apply": "applier cost deletions effects fast_path header kv metrics range txn validation",
+    "core/apply": "applier cost effects fast_path header kv metrics range txn validation",
     "core/lease": "lease_store",
-    "core/mvcc": "compaction event hashing kept_revisions key_block key_encoding key_index key_shelf large_delivery"
-    " packed_events predecessors read_limit record record_parts revision_set sorted_keys staged_rows store varint view"
-    " watch_hub watch_messages watch_replay watch_streams watcher_group write_buffer write_txn",
+    "core/mvcc": "churn compaction event hashing history kept_revisions key_block key_encoding key_index key_shelf"
+    " large_delivery past_keys predecessors range_reader record record_parts revision_set sorted_keys staged_rows"
+    " store varint view watch_hub watch_messages watch_replay watch_streams watcher_group write_buffer write_txn",
     "core/raft": "candidate election follower leader log messages node quorum read_index ready replication role"
     " tracker",
     "net": "fair_queue rpc_counters server_state timer_wheel",
+    "net/http1": "parser response",
     "net/http2": "connection flood_protection frame_handler frames grpc_framing grpc_stream grpc_unary headers"
     " http_exchange huffman lifecycle open_stream request stream writer",
     "net/rafthttp": "body messages response stream_codec",
     "services": "decode",
+    "services/gateway": "json_codec",
     "services/interceptors": "availability request_duration",
     "services/rpc": "kv watch",
     "storage": "gate leveldb leveldb_reader leveldb_writer",

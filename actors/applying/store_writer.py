@@ -13,7 +13,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from actcd.storage.pace import Pace
+from actcd.actors.runtime.scheduler import UPKEEP
 from actcd.wal.errors import finds_space
 
 if TYPE_CHECKING:
@@ -24,11 +24,13 @@ if TYPE_CHECKING:
     from actcd.actors.messages.worker import Work
     from actcd.actors.pending_replies import PendingReplies
     from actcd.actors.runtime.address import Address
+    from actcd.actors.runtime.scheduler import Scheduler
     from actcd.core.apply.applier import Applier
     from actcd.core.apply.metrics import ApplyMetrics
     from actcd.core.clock import Clock
     from actcd.core.mvcc.backend import Backend, Batch
     from actcd.core.mvcc.staged_rows import Generation
+    from actcd.core.steps import Steps
 
 GATHER_S: Final = 0.1
 """Maximum time between a change and its write."""
@@ -53,24 +55,26 @@ class StoreWriter:
         replies: PendingReplies,
         numbers: ApplyMetrics,
         write_after: Callable[[float], None],
+        scheduler: Scheduler,
         written: Callable[[], None],
         clock: Clock,
         logger: structlog.stdlib.BoundLogger,
     ) -> None:
-        """*write_after* schedules a call of due() after a delay in seconds. *written* is called after each batch."""
+        """*write_after* schedules a call of due() after a delay in seconds. *written* is called after each write."""
         self._applier = applier
         self._worker = worker
         self._replies = replies
         self._numbers = numbers
         self._write_after = write_after
+        self._scheduler = scheduler
         self._written = written
         self._clock = clock
         self._logger = logger
         self._scheduled = False
         self._postponed: Callable[[], None] | None = None
         """The write that is tried again next."""
-        self.token = 0
-        """Token of the reply that ends the latest write."""
+        self._is_overdue = False
+        """Whether a write waits for the end of an entry."""
         self._syncs: list[Callable[[], None]] = []
         """Called when everything applied so far is durable."""
         self._syncing: list[Callable[[], None]] = []
@@ -84,7 +88,9 @@ class StoreWriter:
         """Schedule a write of the latest changes."""
         store = self._applier.store
         staging = store.staging
-        if store.unsealed and not staging.writing:
+        if self._is_overdue:
+            self.write()
+        elif store.unsealed and not staging.writing:
             if staging.staged_bytes >= BATCH_BYTES:
                 self.write()
             elif not self._scheduled:
@@ -98,7 +104,8 @@ class StoreWriter:
         if postponed is None:
             self.write()
         else:
-            self._applier.store.backend.reopen()
+            if self._applier.unfinished is None:  # otherwise it may be in the middle of a scan
+                self._applier.store.backend.reopen()
             self._start(postponed)
 
     def sync(self, then: Callable[[], None]) -> None:
@@ -115,9 +122,10 @@ class StoreWriter:
             then()
 
     def write(self) -> None:
-        """Write all unwritten changes, unless a batch is in progress, whose end schedules the next one."""
+        """Write all unwritten changes, unless a batch or an entry is in progress, whose end does it."""
         store = self._applier.store
-        if (store.unsealed or self._syncs) and not store.staging.writing:
+        self._is_overdue = self._applier.unfinished is not None
+        if (store.unsealed or self._syncs) and not store.staging.writing and not self._is_overdue:
             self._syncing, self._syncs = self._syncs, []
             emptied, store.emptied = store.emptied, []
             self._start(partial(_write, store.seal(), store.backend, emptied, sync=bool(self._syncing)))
@@ -125,18 +133,18 @@ class StoreWriter:
     def _start(self, write: Callable[[], None]) -> None:
         job = partial(_timed, write, self._clock.monotonic_s)
         self._replies.run_in_worker(self._worker, job, partial(self._end, write))
-        self.token = self._replies.last_token
 
     def _end(self, write: Callable[[], None], took_s: float | None) -> None:
-        self._report_space(lacks=took_s is None)
+        self.report_space(lacks=took_s is None)
         if took_s is None:
             self._postponed = write
             self._write_after(RETRY_S)
+            self._written()
             return
         self._numbers.commit_times.observe(took_s)
         generations = self._applier.store.settle()
         if len(generations) > 1:
-            self._replies.run_in_worker(self._worker, partial(_free, generations), lambda _: None)
+            self._scheduler.run(_free(generations), lambda _: None, UPKEEP, at_once=False)
         synced, self._syncing = self._syncing, []
         for then in synced:
             then()
@@ -144,9 +152,10 @@ class StoreWriter:
             self.write()
         elif self._applier.store.unsealed:
             self.applied()
-        self._written()  # last, because it may lend the store to another thread
+        self._written()
 
-    def _report_space(self, *, lacks: bool) -> None:
+    def report_space(self, *, lacks: bool) -> None:
+        """Record whether the store waits for space on the disk."""
         applier = self._applier
         if lacks and not applier.lacks_space:
             self._logger.error(
@@ -165,15 +174,11 @@ def _write(batch: Batch, backend: Backend, emptied: list[tuple[bytes, bytes]], *
         finds_space(partial(backend.compact, start, stop))
 
 
-def _free(generations: list[Generation]) -> None:
-    """Free the rows of a large deletion, with pauses for the loop."""
-    pace = Pace()
-    for rows in [space.rows for each in generations for space in each.spaces]:
-        while rows:
-            rows.popitem()
-            if len(rows) % 1024 == 0:
-                pace.rest()
-        rows.clear()
+def _free(generations: list[Generation]) -> Steps[None]:
+    """Free the rows of a large deletion. Each generation takes about 10 ms."""
+    while generations:
+        generations.pop()
+        yield
 
 
 def _timed(write: Callable[[], None], now_s: Callable[[], float]) -> float | None:

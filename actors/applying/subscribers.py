@@ -63,8 +63,6 @@ class Subscribers:
         self._leases: list[Address[LeaseEvent]] = []
         self._auth: list[Address[AuthEvent]] = []
         self._cluster: list[Address[MembershipUpdate]] = []
-        self._frozen: View | None = None
-        """The last view of a store that another thread is changing."""
 
     def add(self, subscription: Subscription) -> None:
         """Register an observer, and send it the current state."""
@@ -92,7 +90,7 @@ class Subscribers:
 
     def publish(self) -> View:
         """Send the current view to all observers, and return it."""
-        view = self._frozen or self._applier.store.view()
+        view = self._applier.store.view()
         published = self._published(view)
         for observer in self._views:
             observer.tell(published)
@@ -173,22 +171,15 @@ class Subscribers:
             observer.tell(now)
 
     def freeze(self) -> None:
-        """Give all observers a view that stays readable while another thread changes the store.
-
-        It lasts until thaw() or tell_restored().
-        """
-        self._frozen = self._applier.store.view().pin()
+        """Give all observers a pinned view, and keep it as the store's own until that is reset or replaced."""
+        store = self._applier.store
+        store.frozen = store.view().pin()
         frozen = RevisionsApplied((), self.publish(), self.term)
         for observer in self._changes:  # immediately, because earlier messages contain views of the store itself
             (self._dispatcher.inline_ref(observer) or observer).tell(frozen)
 
-    def thaw(self) -> None:
-        """Publish views of the store itself from now on."""
-        self._frozen = None
-
     def tell_restored(self, leases_before: set[LeaseId]) -> None:
         """Notify all observers that the store was replaced, including its leases."""
-        self.thaw()
         view = self.publish()
         for watcher in self._changes:
             watcher.tell(Restored(view, self.term))

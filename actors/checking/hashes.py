@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING, Final
 import google_crc32c
 
 from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse
+from actcd.actors.runtime.scheduler import UPKEEP
 from actcd.core.alarms.corruption import PeerHashError
-from actcd.core.mvcc.hashing import HashKv, hash_kv
+from actcd.core.mvcc.hashing import HashKv, hash_kv_steps
 from actcd.services.http.peer_requests import HASH_PATH, decode_hash_response, encode_hash_request
 
 if TYPE_CHECKING:
@@ -18,9 +19,9 @@ if TYPE_CHECKING:
     from actcd.actors.messages.common import MembershipUpdate
     from actcd.actors.messages.peer_transport import PeerTransportMessage
     from actcd.actors.messages.serve import Reply
-    from actcd.actors.messages.worker import Work
     from actcd.actors.pending_replies import PendingReplies
     from actcd.actors.runtime.address import Address
+    from actcd.actors.runtime.scheduler import Scheduler
     from actcd.core.alarms.corruption import Answer
     from actcd.core.mvcc.view import View
     from actcd.core.types import MemberId
@@ -37,7 +38,7 @@ class MemberHashes:
         local: MemberId,
         replies: PendingReplies,
         peers: Address[PeerTransportMessage],
-        checker: Address[Work],
+        scheduler: Scheduler,
         requester: Address[Reply],
     ) -> None:
         self.cluster: MembershipUpdate | None = None
@@ -45,7 +46,7 @@ class MemberHashes:
         self._local = local
         self._replies = replies
         self._peers = peers
-        self._checker = checker
+        self._scheduler = scheduler
         self._requester = requester
 
     def others(self) -> list[MemberId]:
@@ -57,7 +58,7 @@ class MemberHashes:
         """Hash this member's current keys."""
 
         def with_view(view: View) -> None:
-            self._replies.run_in_worker(self._checker, partial(hash_kv, view, 0, google_crc32c.extend), then)
+            self._scheduler.run(hash_kv_steps(view, 0, google_crc32c.extend), then, UPKEEP)
 
         self._replies.query(lambda applier: applier.store.view().pin(), with_view)
 

@@ -88,7 +88,7 @@ class InitialCheck:
         self._under_way = True
         self._rounds += 1
         if self._own is None:
-            self._replies.query(lambda applier: applier.store.revision, self._hash_own)
+            self._replies.query(lambda applier: applier.store.view().revision, self._hash_own)
         else:
             self._compare(self._own)
 

@@ -9,18 +9,16 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from actcd.actors.runtime.scheduler import UPKEEP
 from actcd.core.alarms.corruption import Verdict
 from actcd.core.mvcc.hashing import HashKv
-from actcd.core.mvcc.integrity_check import iter_integrity_check
+from actcd.core.mvcc.integrity_check import check_integrity_steps
 from actcd.core.mvcc.rebuild import mark_for_rebuild
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
     from actcd.actors.checking.findings import Findings
-    from actcd.actors.messages.worker import Work
     from actcd.actors.pending_replies import PendingReplies
-    from actcd.actors.runtime.address import Address
+    from actcd.actors.runtime.scheduler import Scheduler
     from actcd.core.clock import Clock
     from actcd.core.mvcc.view import View
     from actcd.core.types import MemberId
@@ -29,9 +27,6 @@ OWN: Final = "own"
 
 OWN_S: Final = 3600.0
 """Interval of this check, unless the periodic check is more frequent. It reads the whole store."""
-
-OWN_STEP_S: Final = 0.03
-"""Time per tick for this check. It takes many seconds for a large store, and requests need the interpreter, too."""
 
 
 class OwnStoreCheck:
@@ -43,7 +38,7 @@ class OwnStoreCheck:
         every_s: float,
         first_s: float,
         replies: PendingReplies,
-        checker: Address[Work],
+        scheduler: Scheduler,
         findings: Findings,
         clock: Clock,
     ) -> None:
@@ -52,33 +47,22 @@ class OwnStoreCheck:
         self._every_s = every_s
         self._due_s = first_s
         self._replies = replies
-        self._checker = checker
+        self._scheduler = scheduler
         self._findings = findings
         self._clock = clock
         self._busy = False
-        self._next: Callable[[], None] | None = None
-        """The next step, for the next tick."""
 
     def tick(self, now_s: float) -> None:
-        """Start the check if it is due, or continue it."""
+        """Start the check if it is due."""
         if self._every_s and now_s >= self._due_s and not self._busy:
             self._busy = True
             self._replies.query(lambda applier: applier.store.view().pin(), self._begin)
-        step, self._next = self._next, None
-        if step is not None:
-            step()
 
     def _begin(self, view: View) -> None:
         at = HashKv(0, view.revision, view.compact_revision)
-        self._continue(at, partial(run_time_slice, iter_integrity_check(view), self._clock))
+        self._scheduler.run(check_integrity_steps(view), partial(self._end, at), UPKEEP)
 
-    def _continue(self, at: HashKv, step: Callable[[], str | None]) -> None:
-        self._replies.run_in_worker(self._checker, step, partial(self._end_step, at, step))
-
-    def _end_step(self, at: HashKv, step: Callable[[], str | None], fault: str | None) -> None:
-        if fault is None:
-            self._next = partial(self._continue, at, step)
-            return
+    def _end(self, at: HashKv, fault: str) -> None:
         self._busy = False
         self._due_s = self._clock.monotonic_s() + self._every_s
         if not fault:
@@ -90,15 +74,3 @@ class OwnStoreCheck:
         self._replies.query(
             lambda applier: mark_for_rebuild(applier.store.backend), lambda _: self._findings.raise_alarm(self._local)
         )
-
-
-def run_time_slice(look: Iterator[str], clock: Clock) -> str | None:
-    """Run the check for OWN_STEP_S.
-
-    Return the inconsistency that it found, "" at its end, or None if it has to continue.
-    """
-    until_s = clock.monotonic_s() + OWN_STEP_S
-    for fault in look:
-        if fault or clock.monotonic_s() >= until_s:
-            return fault or None
-    return ""

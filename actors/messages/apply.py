@@ -80,7 +80,8 @@ class ObserveCluster(NamedTuple):
 class LocalQuery(NamedTuple):
     """Run *question* on the state machine, on this actor's thread. It sends the response by itself.
 
-    For rare queries that a view cannot answer (keys of a lease, members). It must not change anything.
+    For rare queries that a view cannot answer (keys of a lease, members). It must not change anything. It may run
+    between the steps of an entry, which only the store's view and its revision hide.
     """
 
     question: Callable[[Applier], None]

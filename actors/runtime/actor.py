@@ -19,6 +19,7 @@ from pykka._envelope import Envelope  # Pykka does not export this class
 from pykka.messages import _ActorStop
 
 from actcd.actors.messages.common import Tick
+from actcd.actors.runtime.scheduler import Scheduler, unsliced
 
 if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address
@@ -53,6 +54,11 @@ class Dispatcher(Protocol):
     @property
     def fatal(self) -> FatalHook:
         """The function to call when an actor crashes."""
+
+    @property
+    def scheduler(self) -> Scheduler:
+        """Runs the long work of its actors on their thread. By default, a job blocks that thread until it ends."""
+        return unsliced()
 
     def make_mailbox(self, actor: NodeActor[Any]) -> Mailbox:
         """Return the mailbox of *actor*, whose constructor is still running."""

@@ -20,6 +20,7 @@ from actcd.actors.messages.common import Tick
 from actcd.actors.runtime.actor import StartupProbe, deliver, fail
 from actcd.actors.runtime.actor_stats import ActorStats
 from actcd.actors.runtime.message_trace import MessageTrace, TracedMailbox
+from actcd.actors.runtime.scheduler import Scheduler
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -160,6 +161,7 @@ class LoopDispatcher:
         if now_s is not None:
             self.loop.time = now_s  # type: ignore[method-assign]
         self._processor_s: Callable[[], float] = processor_s or self.loop.time
+        self.scheduler = Scheduler(self.loop.time, self._wake_scheduler)
         self._ready: deque[LoopMailbox] = deque()
         self._inboxes: list[LoopMailbox] = []
         self._scheduled = False
@@ -272,6 +274,7 @@ class LoopDispatcher:
         except BaseException as error:  # noqa: BLE001 - without its loop, the process would live on and never respond
             self.fatal(self._runner.name, error)
         finally:
+            self.scheduler.cancel_all()
             self._cancel_tasks()
             self.loop.run_until_complete(self.loop.shutdown_asyncgens())
             self.loop.close()
@@ -283,6 +286,17 @@ class LoopDispatcher:
             task.cancel()
         if tasks:
             self.loop.run_until_complete(asyncio.wait(tasks, timeout=CANCEL_TIMEOUT_S))
+
+    def _wake_scheduler(self) -> None:
+        self.loop.call_soon(self.run_and_drain, self._run_jobs)
+
+    def _run_jobs(self) -> None:
+        try:
+            self.scheduler.turn()
+        except Exception as error:  # noqa: BLE001 - the process is ending
+            self.scheduler.cancel_all()
+            self.fatal(type(self.scheduler).__name__, error)
+        self._handed_over_s = 0.0
 
     def _resume(self, turns_count: int, latest_s: float) -> None:
         if turns_count and self._processor_s() < latest_s:

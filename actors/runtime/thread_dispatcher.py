@@ -1,4 +1,4 @@
-"""The dispatcher of actors with a thread each, for work that blocks outside the GIL (fsync, large reads, hashing)."""
+"""The dispatcher of actors with a thread each, for work that blocks outside the GIL (syncs, files, passwords)."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from actcd.actors.runtime.actor import Mailbox, deliver
 from actcd.actors.runtime.actor_stats import ActorStats
+from actcd.actors.runtime.scheduler import Scheduler, unsliced
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -39,6 +40,10 @@ class ThreadDispatcher:
     def __init__(self, fatal: FatalHook) -> None:
         self.fatal = fatal
         self._inboxes: list[ThreadMailbox] = []
+
+    @property
+    def scheduler(self) -> Scheduler:
+        return unsliced()
 
     def make_mailbox(self, actor: NodeActor[Any]) -> Mailbox:
         """Return an unbounded queue."""

@@ -13,7 +13,7 @@ from actcd.core.mvcc.backend import JobCancelled
 
 @final
 class WorkerActor(NodeActor[Work]):
-    """Runs long jobs on its own thread, such as large range reads and hashes of the store.
+    """Runs long jobs on its own thread, those that block, such as writes of the store and password hashes.
 
     Owns: nothing. Tells: the senders of jobs. Fails when: a job raises anything but an EtcdError or
     JobCancelled.

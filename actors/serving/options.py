@@ -39,10 +39,8 @@ class ActorRefs(NamedTuple):
 class Workers(NamedTuple):
     """Threads for jobs that would block the listener's thread."""
 
-    reader: Address[Work]
-    """For large ranges, which take milliseconds."""
-    checker: Address[Work]
-    """For hashes of all keys, which take seconds."""
+    formatter: Address[Work]
+    """For libraries that cannot work in steps: large JSON, and the page of metrics."""
     exporter: Address[Work]
     profiler: Address[Work]
     hashers: Sequence[Address[Work]]

@@ -1,10 +1,12 @@
-"""The reads of one listener's clients. Other threads answer those that take long."""
+"""The reads of one listener's clients. Those that take long are jobs of the scheduler."""
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from actcd.actors.read_index import ReadIndexQueue
+from actcd.actors.runtime.scheduler import READING
 from actcd.core.errors import EtcdError, RequestTimeout, TooManyRequests
 from actcd.core.metrics import Sample
 from actcd.services.errors import status_of
@@ -20,12 +22,13 @@ if TYPE_CHECKING:
     from actcd.actors.messages.serve import ReadIndexResult
     from actcd.actors.pending_replies import PendingReplies
     from actcd.actors.runtime.address import Address
+    from actcd.actors.runtime.scheduler import Scheduler
     from actcd.actors.serving.options import Workers
-    from actcd.core.mvcc.key_index import KeyIndex
     from actcd.core.mvcc.view import View
+    from actcd.core.steps import Steps
     from actcd.net.rpc import Call, Status
     from actcd.services.interceptors.slow_requests import SlowRequests
-    from actcd.services.server import ReadWaiter, ReplyTarget
+    from actcd.services.server import LongCall, ReadWaiter, ReplyTarget
 
     Read = tuple[ReadWaiter, Callable[[View], None], float]
     """A pending read: its client, the function that answers it, and the time at which it started."""
@@ -34,7 +37,7 @@ WAITING_READS_MAX: Final = 50_000
 """Maximum number of this listener's reads that wait for a ReadIndex round."""
 
 JOBS_WAITING_MAX: Final = 1000
-"""Maximum number of jobs of this listener's clients that wait for another thread."""
+"""Maximum number of jobs that wait for the scheduler, and of this listener's that wait for another thread."""
 
 
 class ServerReads:
@@ -44,7 +47,7 @@ class ServerReads:
         self,
         raft: Address[RaftMessage],
         listener: Address[ReadIndexResult | AppliedIndex],
-        key_index_for: Callable[[View], KeyIndex | None],
+        scheduler: Scheduler,
         workers: Workers,
         replies: PendingReplies,
         slow: SlowRequests,
@@ -56,7 +59,7 @@ class ServerReads:
         """Set before the first client connects."""
         self.times = RequestDurations(now_s, self._note_read)
         self._queue: ReadIndexQueue[Read] = ReadIndexQueue(raft, listener)
-        self._key_index_for = key_index_for
+        self._scheduler = scheduler
         self._workers = workers
         self._replies = replies
         self._slow = slow
@@ -73,10 +76,19 @@ class ServerReads:
         since_s = self._schedule_flush()
         self._queue.next.append((asker, then, since_s))
 
-    def key_index_for(self, view: View) -> KeyIndex | None:
-        return self._key_index_for(view)
+    def run(self, call: LongCall, read: Callable[[View], Steps[bytes]], *, at_once: bool = True) -> None:
+        view = self.view.copy()
+        paused = partial(self._pause, call, view)
+        if not at_once:
+            paused()
+        self._scheduler.run(read(view), partial(_answer, call), READING, call, paused, at_once=at_once)
 
-    def run_in_worker(self, call: ReplyTarget, job: Callable[[], bytes], *, slow: bool = False) -> None:
+    def _pause(self, call: LongCall, view: View) -> None:
+        if not view.reader.is_pinned and self._scheduler.counts[READING] >= JOBS_WAITING_MAX:
+            call.fail(status_of(TooManyRequests()))
+        view.hold()
+
+    def run_in_worker(self, call: ReplyTarget, job: Callable[[], bytes]) -> None:
         if self.jobs_waiting >= JOBS_WAITING_MAX:
             call.fail(status_of(TooManyRequests()))
             return
@@ -84,13 +96,10 @@ class ServerReads:
 
         def answer(outcome: bytes | EtcdError | None) -> None:
             self.jobs_waiting -= 1
-            if isinstance(outcome, EtcdError):
-                call.fail(status_of(outcome))
-            elif outcome is not None and not call.done:
-                call.reply(outcome)
+            if outcome is not None:
+                _answer(call, outcome)
 
-        worker = self._workers.checker if slow else self._workers.reader
-        self._replies.run_in_worker(worker, lambda: None if call.done else job(), answer)
+        self._replies.run_in_worker(self._workers.formatter, lambda: None if call.done else job(), answer)
 
     # -- for the listener --------------------------------------------------------------------------------------------
 
@@ -156,6 +165,13 @@ class ServerReads:
     def _note_read(self, call: Call, took_s: float, now_s: float, request: Message, answer_bytes: int) -> None:
         if took_s > self._slow.threshold_s:
             self._slow.note(call, took_s, now_s, request, answer_bytes)
+
+
+def _answer(call: ReplyTarget, outcome: bytes | EtcdError) -> None:
+    if isinstance(outcome, EtcdError):
+        call.fail(status_of(outcome))
+    elif not call.done:
+        call.reply(outcome)
 
 
 def _is_waited_for(read: Read) -> bool:

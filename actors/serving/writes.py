@@ -99,8 +99,8 @@ class ServerWrites:
 
     def check_deletions(self, call: Call, request: DeleteRangeRequest | TxnRequest) -> bool:
         space_bytes = self._disk.entries_bytes
-        key_index = self._reads.key_index_for(self._reads.view)
-        if key_index is None or deletion_cost(request, key_index) <= max(space_bytes, ACCEPTED_DELETION_BYTES):
+        keys = self._reads.view.reader.live_keys
+        if keys is None or deletion_cost(request, keys) <= max(space_bytes, ACCEPTED_DELETION_BYTES):
             return True
         self._refuse_growth(call, raise_alarm=False)
         return False

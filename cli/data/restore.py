@@ -192,7 +192,7 @@ def _restore(options: RestoreOptions, fs: FileSystem, progress: Callable[[str, i
             metadata.cluster_id,
             snapshot_revision,
             applier.store.revision,
-            applier.store.count(b"\x00", b"\x00"),
+            sum(1 for _ in applier.store.staging.scan_keys(CURRENT, after(CURRENT))),
             len(applier.leases),
             tuple(_notes(options, applier, imported.unknown_buckets, newer_version, kept_version)),
         )

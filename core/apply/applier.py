@@ -10,14 +10,13 @@ raft_internal.proto; buckets as in etcd.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final
 
 from google.protobuf.message import DecodeError
 
 from actcd.core.alarms.alarm_store import Alarm, AlarmStore
 from actcd.core.apply.auth import AuthApplier
 from actcd.core.apply.cost import put_cost, surely_fits_bytes, txn_cost
-from actcd.core.apply.deletions import deletions_count, fast_txn_deletions_count
 from actcd.core.apply.effects import Effects, ScheduledCompaction
 from actcd.core.apply.fast_path import FastPathGrant, FastPathTxn, parse_entry
 from actcd.core.apply.foreign_entry import decode_like_go, flatten
@@ -35,6 +34,7 @@ from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.varint import field as encode_field
 from actcd.core.mvcc.varint import number_field
 from actcd.core.raft.messages import ConfChange, ConfChangeV2, EntryType, Snapshot, SnapshotMetadata
+from actcd.core.steps import finish
 from actcd.core.types import Index, LeaseId, MemberId, RequestId, Revision, Term
 from actcd.core.version import STORAGE_VERSION, UNNOTED_STORAGE_VERSION, keeps_checkpoints
 from actcd.proto.lease_pb2 import Lease
@@ -57,11 +57,12 @@ if TYPE_CHECKING:
     from actcd.core.membership.member import Member
     from actcd.core.mvcc.event import RevisionEvents
     from actcd.core.mvcc.hashing import HashKv
-    from actcd.core.mvcc.key_index import KeyIndex
     from actcd.core.mvcc.view import View
     from actcd.core.raft.messages import ConfState, Entry
+    from actcd.core.steps import Steps
 
     Handler = Callable[["InternalRaftRequest"], bytes]
+    LongHandler = Callable[["InternalRaftRequest"], Steps[bytes]]
 
 _MEMBERS_TAG: Final = b"\x12"
 """Tag of the field `members` in MemberListResponse."""
@@ -80,15 +81,6 @@ _KIND_BY_FIRST_BYTE: Final = {
 the field is searched."""
 
 
-class ApplyLimits(NamedTuple):
-    """How much work one call of Applier.apply() may do."""
-
-    deletions_max: int
-    """As counted by core/apply/deletions.py."""
-    read_bytes_max: int
-    """Size of the versions that are replaced or read, after which no further entry is applied."""
-
-
 class UnknownEntry(Exception):
     """A committed entry contains a request that this version does not support.
 
@@ -97,7 +89,7 @@ class UnknownEntry(Exception):
 
 
 class Applier:
-    """The state that entries change: store, leases, members, alarms. Belongs to ApplyActor, which may lend it."""
+    """The state that entries change: store, leases, members, alarms. Belongs to ApplyActor."""
 
     def __init__(
         self,
@@ -127,11 +119,8 @@ class Applier:
         self._learners_max = learners_max
         self.lacks_space = False
         """Set by the owner while the disk has no space for the store's changes."""
-        self.is_lent = False
-        """Set by the owner while another thread applies an entry. The state is incomplete during this time."""
-        self.stopped_before = RequestId(0)
-        """The request before which apply() has last stopped."""
-        self._deletions_left: int | None = None
+        self.unfinished: RequestId | None = None
+        """The request whose steps are running. The store must not be sealed until they end."""
         self._load(store)
 
     def restart(self) -> None:
@@ -142,7 +131,7 @@ class Applier:
 
     def close(self) -> None:
         """Write the remaining changes, and close the store's backend."""
-        if self.is_lent:  # the next start applies them again
+        if self.unfinished is not None:  # the next start applies them again
             self.store.backend.close()
         else:
             self.store.close()
@@ -167,46 +156,47 @@ class Applier:
         self._auth_book = self.auth.book
         self.compaction_hashes = CompactionHashes()
         self._effects = Effects()
-        self._handlers: dict[str, Handler] = {
-            "put": self._put,
+        self._long_handlers: dict[str, LongHandler] = {
             "delete_range": self._delete_range,
             "txn": self._txn,
             "range": lambda request: self._kv.range(request.range),
+            "lease_revoke": self._revoke,
+        }
+        self._handlers: dict[str, Handler] = {
+            "put": self._put,
             "compaction": self._compact,
             "lease_grant": lambda request: self._grant(LeaseId(request.lease_grant.ID), request.lease_grant.TTL),
-            "lease_revoke": self._revoke,
             "lease_checkpoint": self._checkpoint,
             "alarm": self._alarm,
             **self._membership.handlers,
             **self.auth.handlers,
         }
 
-    def apply(self, entries: Sequence[Entry], term: Term, limits: ApplyLimits | None = None) -> bool:
-        """Apply committed *entries* in order, except those that are already applied.
-
-        It stops at the *limits*, and returns True if the next entry may exceed them.
+    def begin(self, entry: Entry, term: Term) -> Steps[None] | None:
+        """Apply the next committed *entry*, unless it is applied already. If it may take long, return its steps.
 
         Responses contain *term*. Effects accumulate until take_effects. Nothing is written to disk before store.flush.
         """
         store = self.store
+        if entry.index <= store.applied_index:
+            return None
+        assert entry.index == store.applied_index + 1, (entry.index, store.applied_index)
         self._kv.term = term
-        self._deletions_left = None if limits is None else limits.deletions_max
-        began_bytes = store.read_bytes
+        if entry.type != EntryType.NORMAL:
+            self._membership.apply_conf_change(self._decode_change(entry))
+        elif not entry.data:
+            self._effects.leases.append(Promote(entry.term))
+        elif (steps := self._apply_request(entry)) is not None:
+            return steps
+        store.advance(entry.index, entry.term)
+        return None
+
+    def apply(self, entries: Sequence[Entry], term: Term) -> None:
+        """Apply *entries* without a pause."""
         for entry in entries:
-            if entry.index <= store.applied_index:
-                continue
-            assert entry.index == store.applied_index + 1, (entry.index, store.applied_index)
-            if entry.type != EntryType.NORMAL:
-                self._membership.apply_conf_change(self._decode_change(entry))
-            elif entry.data:
-                if not self._apply_request(entry.data):
-                    return True
-            else:
-                self._effects.leases.append(Promote(entry.term))
-            store.advance(entry.index, entry.term)
-            if limits is not None and store.read_bytes - began_bytes >= limits.read_bytes_max:
-                break
-        return False
+            steps = self.begin(entry, term)
+            if steps is not None:
+                finish(steps)
 
     @property
     def allocated_bytes(self) -> int:
@@ -248,10 +238,6 @@ class Applier:
         """Return each member as an encoded field of MemberListResponse, in ascending order of ids."""
         return [encode_field(_MEMBERS_TAG, encode_member(member)) for member in self.cluster.members]
 
-    def key_index_for(self, view: View) -> KeyIndex | None:
-        """Return the index of the live keys in *view*, if it is available."""
-        return None if self.is_lent else self.store.key_index_for(view)
-
     @property
     def storage_version(self) -> str:
         """The layout version of the store. Older layouts do not contain one."""
@@ -265,10 +251,10 @@ class Applier:
 
     def raft_snapshot(self) -> Snapshot:
         """Return the raft snapshot of the applied state."""
-        store = self.store
-        metadata = SnapshotMetadata(self.conf_state, Index(store.applied_index), Term(store.applied_term))
+        view = self.store.view()
+        metadata = SnapshotMetadata(self.conf_state, Index(view.applied_index), Term(view.applied_term))
         cluster = self.cluster
-        data = v2store.dump(cluster.members, cluster.removed, cluster.version, store.applied_index)
+        data = v2store.dump(cluster.members, cluster.removed, cluster.version, view.applied_index)
         return Snapshot(metadata, data)
 
     def nospace_alarm(self) -> bytes:
@@ -286,51 +272,42 @@ class Applier:
 
     # -- requests ----------------------------------------------------------------------------------------------------
 
-    def _apply_request(self, data: bytes) -> bool:
-        """Return False, and change nothing, if the request may take too long."""
+    def _apply_request(self, entry: Entry) -> Steps[None] | None:
+        data = entry.data
         self._size_bytes = len(data)
         if len(data) <= self._fits_bytes and not self.alarms.any and not self._auth_book.enabled:
             plain = parse_entry(data)
             if plain is not None:
-                return self._apply_plain(*plain)
+                return self._apply_plain(entry, *plain)
         kind = _KIND_BY_FIRST_BYTE.get(data[0], "")
         if not kind and (old := v2_request(data)) is not None:
             self._membership.apply_v2(old)
-            return True
+            return None
         try:
             request = InternalRaftRequest.FromString(data)
         except DecodeError:
             request = decode_like_go(InternalRaftRequest, data)
             flatten(request, self._kv.compares_hold)
         kind, request_id = kind or self._kind(request), RequestId(request.header.ID or request.ID)
-        left = self._deletions_left
-        if left is not None:
-            count = deletions_count(kind, request, len(data), self.store, self.leases, left + 1)
-            if not self._spend(count):
-                self.stopped_before = request_id
-                return False
         outcome: bytes | EtcdError
         try:
             if self._auth_book.enabled:
                 self.auth.check(kind, request)
+            if kind in self._long_handlers:
+                return self._run(entry, request_id, self._long_handlers[kind](request))
             outcome = self._handlers[kind](request)
         except EtcdError as error:
             outcome = without_traceback(error)
         if outcome:
             self._effects.outcomes.append((request_id, outcome))
-        return True
+        return None
 
-    def _apply_plain(self, request: PlainRequest, request_id: RequestId) -> bool:
+    def _apply_plain(self, entry: Entry, request: PlainRequest, request_id: RequestId) -> Steps[None] | None:
         if isinstance(request, FastPathTxn):
-            count = fast_txn_deletions_count(request, self._size_bytes, self.store)
-            if not self._spend(count):
-                self.stopped_before = request_id
-                return False
+            return self._run(entry, request_id, self._kv.txn(request))
         outcome: bytes | EtcdError
         try:
-            if isinstance(request, FastPathTxn):
-                outcome = self._kv.txn_plain(request)
-            elif isinstance(request, FastPathGrant):
+            if isinstance(request, FastPathGrant):
                 outcome = self._grant(LeaseId(request.lease), request.ttl_s)
             else:
                 key, value, lease = request
@@ -338,18 +315,22 @@ class Applier:
         except EtcdError as error:
             outcome = without_traceback(error)
         self._effects.outcomes.append((request_id, outcome))
-        return True
+        return None
 
-    def _spend(self, count: int) -> bool:
-        """Return whether the limits allow the work of *count* deletions."""
-        if self._deletions_left is None:
-            return True
-        self._deletions_left -= count
-        return self._deletions_left >= 0
+    def _run(self, entry: Entry, request_id: RequestId, steps: Steps[bytes]) -> Steps[None]:
+        self.unfinished = request_id
+        outcome: bytes | EtcdError
+        try:
+            outcome = yield from steps
+        except EtcdError as error:
+            outcome = without_traceback(error)
+        self._effects.outcomes.append((request_id, outcome))
+        self.store.advance(entry.index, entry.term)
+        self.unfinished = None
 
     def _kind(self, request: InternalRaftRequest) -> str:
         for descriptor, _ in request.ListFields():
-            if descriptor.name in self._handlers:
+            if descriptor.name in self._handlers or descriptor.name in self._long_handlers:
                 return descriptor.name
         raise UnknownEntry([descriptor.name for descriptor, _ in request.ListFields()])
 
@@ -361,20 +342,20 @@ class Applier:
         answer = self._kv.put(put.key, put.value, put.lease, put.prev_kv, put.ignore_value, put.ignore_lease)
         return self._within_quota(answer, put_cost(put))
 
-    def _delete_range(self, request: InternalRaftRequest) -> bytes:
+    def _delete_range(self, request: InternalRaftRequest) -> Steps[bytes]:
         self.alarms.check_write()
         delete = request.delete_range
         return self._kv.delete_range(delete.key, delete.range_end, delete.prev_kv)
 
-    def _txn(self, request: InternalRaftRequest) -> bytes:
+    def _txn(self, request: InternalRaftRequest) -> Steps[bytes]:
         if self._size_bytes <= self._fits_bytes and not self.alarms.any:
-            return self._kv.txn(request.txn)
+            return (yield from self._kv.txn(request.txn))
         cost = txn_cost(request.txn)
         if cost:
             self.alarms.check_growth()
         else:
             self.alarms.check_write()
-        answer = self._kv.txn(request.txn)
+        answer = yield from self._kv.txn(request.txn)
         return self._within_quota(answer, cost) if cost else answer
 
     def _has_room(self, cost: int) -> bool:
@@ -410,10 +391,10 @@ class Applier:
         self._effects.leases.append(Granted([(lease, ttl_s)]))
         return self._header() + number_field(b"\x10", lease) + number_field(b"\x18", ttl_s)
 
-    def _revoke(self, request: InternalRaftRequest) -> bytes:
+    def _revoke(self, request: InternalRaftRequest) -> Steps[bytes]:
         self.alarms.check_write()
         lease = LeaseId(request.lease_revoke.ID)
-        self._kv.delete_keys(self.leases.revoke(lease))
+        yield from self._kv.delete_keys(self.leases.revoke(lease))
         self.store.bucket_delete(Bucket.LEASE, lease.to_bytes(8, signed=True))
         self._effects.leases.append(Revoked([lease]))
         return self._header()

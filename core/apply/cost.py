@@ -12,7 +12,7 @@ from actcd.proto.rpc_pb2 import DeleteRangeRequest
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from actcd.core.mvcc.key_index import KeyIndex
+    from actcd.core.mvcc.sorted_keys import SortedKeys
     from actcd.proto.rpc_pb2 import PutRequest, RequestOp, TxnRequest
 
 PUT_OVERHEAD_BYTES: Final = 256
@@ -47,24 +47,24 @@ def txn_cost(request: TxnRequest) -> int:
     return max(_branch_cost(request.success), _branch_cost(request.failure))
 
 
-def deletion_cost(request: DeleteRangeRequest | TxnRequest, key_index: KeyIndex) -> int:
+def deletion_cost(request: DeleteRangeRequest | TxnRequest, keys: SortedKeys) -> int:
     """Return what the deletions of *request* add to the disk until a compaction. The quota does not count it."""
     if isinstance(request, DeleteRangeRequest):
-        count = key_index.count(request.key, request.range_end) if request.range_end else 0  # one key always fits
+        count = keys.count_range(request.key, request.range_end) if request.range_end else 0  # one key always fits
         if not count:
             return 0
-        [first] = key_index.first(request.key, 1)
+        [first] = keys.first(request.key, 1)
         return count * (COPIES_OF_A_DELETED_KEY * len(first) + DELETION_OVERHEAD_BYTES)
-    return max(_branch_deletion_cost(request.success, key_index), _branch_deletion_cost(request.failure, key_index))
+    return max(_branch_deletion_cost(request.success, keys), _branch_deletion_cost(request.failure, keys))
 
 
-def _branch_deletion_cost(ops: Iterable[RequestOp], key_index: KeyIndex) -> int:
+def _branch_deletion_cost(ops: Iterable[RequestOp], keys: SortedKeys) -> int:
     cost = 0
     for op in ops:
         if op.HasField("request_delete_range"):
-            cost += deletion_cost(op.request_delete_range, key_index)
+            cost += deletion_cost(op.request_delete_range, keys)
         elif op.HasField("request_txn"):
-            cost += deletion_cost(op.request_txn, key_index)
+            cost += deletion_cost(op.request_txn, keys)
     return cost
 
 

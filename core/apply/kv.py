@@ -1,30 +1,31 @@
 """Apply key-value requests: put, delete, transaction, compaction. Requests in, encoded responses out.
 
 Each method applies one entry to the store. An EtcdError that it raises is the entry's result, equal on all members, and
-the store is unchanged. Belongs to the store's thread.
+the store is unchanged. Those that run in steps change the revision only in their last one.
+Belongs to the store's thread.
 """
 
 from __future__ import annotations
 
-from io import BytesIO
 from typing import TYPE_CHECKING, Final, Protocol
 
+from actcd.core.apply.fast_path import FastPathTxn
 from actcd.core.apply.header import ResponseHeaders, operation_header
 from actcd.core.apply.metrics import OperationCounts
-from actcd.core.apply.range import range_response
-from actcd.core.apply.txn import plan_fast_txn, plan_txn, txn_response
+from actcd.core.apply.range import range_pieces, range_response
+from actcd.core.apply.txn import plan_fast_txn, plan_txn
 from actcd.core.errors import KeyNotFound, LeaseNotFound
 from actcd.core.mvcc.record import decode_kv, tagged
 from actcd.core.mvcc.varint import field, varint
+from actcd.core.mvcc.write_txn import LargeDeletion
+from actcd.core.steps import finish, joined
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from actcd.core.apply.fast_path import FastPathTxn
-    from actcd.core.apply.txn import Plan
     from actcd.core.mvcc.event import RevisionEvents
+    from actcd.core.mvcc.sorted_keys import SortedKeys
     from actcd.core.mvcc.store import Store
     from actcd.core.mvcc.write_txn import WriteTxn
+    from actcd.core.steps import Steps
     from actcd.proto.rpc_pb2 import DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest
 
 
@@ -60,6 +61,10 @@ class KvExecutor:
     def take_changes(self) -> list[RevisionEvents]:
         """Return the changes since the last call for watchers, oldest first."""
         changes, self._changes = self._changes, []
+        for at in range(len(changes)):
+            events = changes[at].events
+            if isinstance(events, LargeDeletion):
+                changes[at] = changes[at]._replace(events=events.events(self._store.view()))
         return changes
 
     def put(
@@ -80,67 +85,76 @@ class KvExecutor:
         if prev_kv or ignore_value or ignore_lease:
             self.counts.add(ranges=1, puts=1)
         before = transaction.put(key, value, lease)
-        header = self._end(transaction)
+        self._end(transaction)
+        header = self._header(transaction)
         return header + field(b"\x12", before) if prev_kv and before is not None else header
 
-    def delete_range(self, key: bytes, range_end: bytes = b"", prev_kv: bool = False) -> bytes:
+    def delete_range(self, key: bytes, range_end: bytes = b"", prev_kv: bool = False) -> Steps[bytes]:
         """Apply a deletion and return its response."""
         self.counts.add(ranges=int(prev_kv), deletes=1)
         transaction = self._store.transaction(self._leases)
-        fields = _deletion_fields(transaction, key, range_end, prev_kv)
-        return b"".join((self._end(transaction), fields))  # a join of large strings releases the GIL
+        fields = yield from _deletion_fields(transaction, key, range_end, prev_kv)
+        return (yield from self._respond(transaction, fields))
 
-    def delete_keys(self, keys: Sequence[bytes]) -> None:
-        """Delete the *keys* of a lease in this order, at one revision."""
+    def delete_keys(self, keys: SortedKeys) -> Steps[None]:
+        """Delete the *keys* of a lease in order, at one revision."""
         self.counts.add(deletes=len(keys))
         transaction = self._store.transaction(self._leases)
-        for key in keys:
-            transaction.delete_range(key, b"")
+        for some in keys.parts():
+            for key in some:
+                transaction.delete(key)
+                if transaction.meter.ends_step():
+                    yield
         self._end(transaction)
 
-    def txn(self, request: TxnRequest) -> bytes:
+    def txn(self, request: TxnRequest | FastPathTxn) -> Steps[bytes]:
         """Apply a transaction and return its response.
 
         Raises the error of an invalid operation; then nothing has changed.
         """
         transaction = self._store.transaction(self._leases)
-        return self._run(transaction, plan_txn(transaction, request))
-
-    def txn_plain(self, request: FastPathTxn) -> bytes:
-        """Like txn, for a transaction that was decoded without protobuf."""
-        transaction = self._store.transaction(self._leases)
-        return self._run(transaction, plan_fast_txn(transaction, request))
-
-    def compares_hold(self, request: TxnRequest) -> bool:
-        """Return whether a transaction would take its success branch now."""
-        return plan_txn(self._store.transaction(self._leases), request).succeeded
-
-    def _run(self, transaction: WriteTxn, plan: Plan) -> bytes:
+        if isinstance(request, FastPathTxn):
+            plan = yield from plan_fast_txn(transaction, request)
+        else:
+            plan = yield from plan_txn(transaction, request)
         plan.check(transaction, self._leases.exists)
         executor = _TransactionExecutor(transaction)
-        fields = plan.run(executor)
+        fields = yield from plan.run(executor, transaction.meter)
         # As in etcd, the reads before the first write count as a transaction of their own.
         self.counts.add(ranges=plan.compares_count + executor.previous)
         self.counts.add(ranges=executor.ranges + executor.previous, puts=executor.puts, deletes=executor.deletes)
-        return txn_response(self._end(transaction), fields)
+        return (yield from self._respond(transaction, fields))
 
-    def range(self, request: RangeRequest) -> bytes:
+    def compares_hold(self, request: TxnRequest) -> bool:
+        """Return whether a transaction would take its success branch now."""
+        return finish(plan_txn(self._store.transaction(self._leases), request)).succeeded
+
+    def range(self, request: RangeRequest) -> Steps[bytes]:
         """Return the response of a range that is in an entry. Raises FutureRevision or Compacted."""
         self.counts.add(ranges=1)
         store = self._store
-        header = self._headers.encode(store.revision, self.term)
-        return range_response(store.view(), request, header, store.complete_key_index)
+        return range_response(store.view(), request, self._headers.encode(store.revision, self.term))
 
     def compact(self, revision: int) -> bytes:
         """Apply a compaction and return its response. Raises Compacted or FutureRevision."""
         self._store.begin_compaction(revision)
         return self._headers.encode(self._store.revision, self.term)
 
-    def _end(self, transaction: WriteTxn) -> bytes:
+    def _respond(self, transaction: WriteTxn, fields: list[bytes]) -> Steps[bytes]:
+        fields.insert(0, self._header(transaction))
+        response = yield from joined(fields)
+        self._end(transaction)
+        return response
+
+    def _header(self, transaction: WriteTxn) -> bytes:
+        return self._headers.encode(transaction.revision, self.term)
+
+    def _end(self, transaction: WriteTxn) -> None:
+        self.counts.puts += transaction.put_count
+        self.counts.put_bytes += transaction.put_bytes
         revised = transaction.end()
         if revised is not None:
             self._changes.append(revised)
-        return self._headers.encode(self._store.revision, self.term)
 
 
 class _TransactionExecutor:
@@ -154,10 +168,10 @@ class _TransactionExecutor:
         self.previous = 0
         """Number of puts that need the previous value."""
 
-    def range(self, request: RangeRequest, /) -> bytes:
+    def range(self, request: RangeRequest, /) -> Steps[list[bytes]]:
         self.ranges += 1
         transaction = self._transaction
-        return range_response(transaction.view(), request, self._operation_header(), transaction.key_index)
+        return range_pieces(transaction.view(), request, self._operation_header(), transaction.meter)
 
     def get_plain(self, key: bytes, /) -> bytes:
         self.ranges += 1
@@ -182,12 +196,12 @@ class _TransactionExecutor:
         self._transaction.put(key, value, lease)
         return self._operation_header()
 
-    def delete_range(self, request: DeleteRangeRequest, /) -> bytes:
+    def delete_range(self, request: DeleteRangeRequest, /) -> Steps[list[bytes]]:
         self.deletes += 1
         if request.prev_kv:
             self.ranges += 1
-        fields = _deletion_fields(self._transaction, request.key, request.range_end, request.prev_kv)
-        return b"".join((self._operation_header(), fields))
+        fields = yield from _deletion_fields(self._transaction, request.key, request.range_end, request.prev_kv)
+        return [self._operation_header(), *fields]
 
     def _operation_header(self) -> bytes:
         revision = self._transaction.revision
@@ -207,9 +221,14 @@ def _kept_fields(
     return kept.value if ignore_value else value, kept.lease if ignore_lease else lease
 
 
-def _deletion_fields(transaction: WriteTxn, key: bytes, range_end: bytes, prev_kv: bool) -> bytes:
-    """Delete a range, and return the fields of the response after its header."""
-    previous = BytesIO()
-    deleted = (lambda before: previous.write(field(b"\x1a", before))) if prev_kv else None
-    count = transaction.delete_range(key, range_end, deleted)
-    return b"".join((b"\x10" + varint(count), previous.getvalue())) if count else b""
+def _deletion_fields(transaction: WriteTxn, key: bytes, range_end: bytes, prev_kv: bool) -> Steps[list[bytes]]:
+    """Delete a range, and return the fields of the response after its header, in pieces."""
+    pieces: list[bytes] = []
+    count = 0
+    for deleted in transaction.delete_in_steps(key, range_end):
+        count += len(deleted)
+        if prev_kv:
+            pieces.append(b"".join([field(b"\x1a", before) for before in deleted]))
+        if transaction.meter.ends_step():
+            yield
+    return [b"\x10" + varint(count), *pieces] if count else []

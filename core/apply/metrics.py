@@ -6,15 +6,12 @@ from collections import Counter
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.metrics import APPLY_BOUNDS_S, COMPACTION_BOUNDS_MS, PAUSE_BOUNDS_MS, SYNC_BOUNDS_S, Histogram, Sample
-from actcd.core.mvcc.event import EventType
-from actcd.core.mvcc.packed_events import PackedEvents
 from actcd.core.mvcc.varint import read_varint
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Sequence
 
     from actcd.core.errors import EtcdError
-    from actcd.core.mvcc.event import RevisionEvents
     from actcd.core.raft.messages import Entry
     from actcd.core.types import RequestId
 
@@ -85,10 +82,12 @@ def operation(data: bytes) -> str:
 class OperationCounts:
     """Operations on the store, counted as in etcd: one each, however many keys it finds or deletes."""
 
-    __slots__ = ("deletes", "ranges", "txns")
+    __slots__ = ("deletes", "put_bytes", "puts", "ranges", "txns")
 
     def __init__(self) -> None:
         self.ranges = self.deletes = self.txns = 0
+        self.puts = self.put_bytes = 0
+        """The keys that were put, and the size of their KeyValues."""
 
     def add(self, *, ranges: int = 0, puts: int = 0, deletes: int = 0) -> None:
         """Count operations that ran together. More than one is a transaction, whatever the request was."""
@@ -106,24 +105,10 @@ class ApplyMetrics:
         """Number of batches that exceeded the threshold for slow ones."""
         self.commit_times = Histogram(SYNC_BOUNDS_S)
         self.compaction_began_s: float | None = None
-        self._put_count = 0
-        self._put_bytes = 0
         self._compaction_last_s = 0
         self._pauses = Histogram(PAUSE_BOUNDS_MS)
         self._compaction_times = Histogram(COMPACTION_BOUNDS_MS)
         self._apply_times: dict[tuple[str, str, str], Histogram] = {}
-
-    def count(self, changes: Iterable[RevisionEvents]) -> None:
-        """Count the puts of a batch."""
-        puts = size_bytes = 0
-        put = EventType.PUT
-        for _, events in changes:
-            for event in events.puts if isinstance(events, PackedEvents) else events:
-                if event.type is put:
-                    puts += 1
-                    size_bytes += len(event.kv)
-        self._put_count += puts
-        self._put_bytes += size_bytes
 
     def applied(
         self, entries: Sequence[Entry], outcomes: Sequence[tuple[RequestId, bytes | EtcdError]], took_s: float
@@ -169,12 +154,12 @@ class ApplyMetrics:
     def samples(self, operations: OperationCounts) -> list[Sample]:
         """Return the samples for /metrics. *operations* are the store's counts."""
         return [
-            Sample("etcd_mvcc_put_total", self._put_count),
+            Sample("etcd_mvcc_put_total", operations.puts),
             Sample("etcd_mvcc_delete_total", operations.deletes),
             Sample("etcd_mvcc_txn_total", operations.txns),
             Sample("etcd_mvcc_range_total", operations.ranges),
             Sample("etcd_debugging_mvcc_range_total", operations.ranges),
-            Sample("etcd_debugging_mvcc_total_put_size_in_bytes", self._put_bytes),
+            Sample("etcd_debugging_mvcc_total_put_size_in_bytes", operations.put_bytes),
             Sample("etcd_server_slow_apply_total", self.slow_count),
             Sample("etcd_disk_backend_commit_duration_seconds", self.commit_times.distribution()),
             Sample("etcd_debugging_disk_backend_commit_write_duration_seconds", self.commit_times.distribution()),

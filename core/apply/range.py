@@ -8,31 +8,30 @@ count behave as in etcd, including its peculiarities (its API guide describes Ra
 from __future__ import annotations
 
 import sys
-from itertools import islice
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from actcd.core import steps
 from actcd.core.mvcc.key_index import KEY_RECORDS_MAX
+from actcd.core.mvcc.range_reader import read_range
 from actcd.core.mvcc.record import key_of, tagged, untagged
-from actcd.core.mvcc.undo_view import undo_view
 from actcd.core.mvcc.varint import varint
-from actcd.core.pieces import in_pieces, in_small_pieces, sorted_positions
+from actcd.core.steps import Meter, joined, next_rows, size_of, sorted_positions
 from actcd.proto.keys_pb2 import Keys
 from actcd.proto.rpc_pb2 import RangeRequest, RangeResponse
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from actcd.core.mvcc.key_index import KeyIndex
+    from actcd.core.mvcc.range_reader import RangeReader
     from actcd.core.mvcc.view import View
+    from actcd.core.steps import Steps
 
 
 # Module constants, because the enum searches its descriptor on each access.
 _UNSORTED: Final = RangeRequest.NONE
-_ASCEND: Final = RangeRequest.ASCEND
 _DESCEND: Final = RangeRequest.DESCEND
 _BY_KEY: Final = RangeRequest.KEY
-_BY_VALUE: Final = RangeRequest.VALUE
 _SORT_FIELDS: Final = {
     RangeRequest.VERSION: attrgetter("version"),
     RangeRequest.CREATE: attrgetter("create_revision"),
@@ -42,60 +41,51 @@ _SORT_FIELDS: Final = {
 _REVISIONS: Final = attrgetter("mod_revision", "create_revision")
 
 _COUNT_OF_ONE: Final = b"\x20\x01"
+_MORE: Final = b"\x18\x01"
 
-KEYS_PER_READ: Final = 8
-"""Reading a single key takes about as long as scanning this many."""
-
-KEYS_PER_ROW: Final = 4
-"""Listing this many keys from the index takes about as long as reading a row."""
-
-RECORDS_AT_A_TIME: Final = 256
-"""Number of records that protobuf decodes at a time. With more, it spends its time on memory allocation."""
+_CACHED_PER_ROW: Final = 4
+"""Listing this many cached keys takes about as long as reading a row."""
 
 
-def records_max(request: RangeRequest) -> int:
-    """Return the maximum number of records to read for *request*; 0 for all in the range."""
-    if not 0 < request.limit < sys.maxsize or _filters(request):
-        return 0
-    order = request.sort_order
-    # As in etcd, the limit is applied before sorting if a request has a sort target but no order.
-    first_are_enough = order == _UNSORTED or (order == _ASCEND and request.sort_target == _BY_KEY)
-    return request.limit + 1 if first_are_enough else 0
-
-
-def range_response(view: View, request: RangeRequest, header: bytes, key_index: KeyIndex | None = None) -> bytes:
+def range_response(view: View, request: RangeRequest, header: bytes) -> Steps[bytes]:
     """Return the encoded RangeResponse, which starts with *header* (the encoded field 1).
 
-    *key_index* is the index of the live keys in *view*, if available (Store.key_index_for()). check_range() must have
-    accepted the request. Raises FutureRevision or Compacted.
+    check_range() must have accepted the request. Raises FutureRevision or Compacted.
     """
-    if not (request.range_end or request.count_only or request.keys_only or _filters(request)):
-        return get_response(view, request.key, request.revision, header)  # limit and order have no effect
-    if request.count_only:
-        return header + _count_field(_count(view, request, key_index))
-    limit = request.limit
-    take = records_max(request)
-    indexed = None if key_index is None else _read_index(view, request, take, key_index)
-    records, total = indexed or _read(view, request, take, key_index)
-    if _filters(request):
-        records = _filtered(records, request)
-    records = _sorted(records, request)
-    more = 0 < limit < len(records)
-    if more:
-        del records[limit:]
-    if request.keys_only and indexed is None:
-        records = encode_keys_only(records)
-    records.insert(0, header)
-    if more:
-        records.append(b"\x18\x01")
-    records.append(_count_field(total))
-    return b"".join(records)
+    pieces = yield from range_pieces(view, request, header, Meter())
+    return (yield from joined(pieces))
+
+
+def range_pieces(view: View, request: RangeRequest, header: bytes, meter: Meter) -> Steps[list[bytes]]:
+    """Like range_response(), but return the response in pieces."""
+    has_filters = _filters(request)
+    if not (request.range_end or request.count_only or request.keys_only or has_filters):
+        return [get_response(view, request.key, request.revision, header)]  # limit and order have no effect
+    found = yield from read_range(view, request.key, request.range_end, request.revision, meter)
+    pieces = [header]
+    if not request.count_only:
+        limit = max(request.limit, 0)
+        more = 0 < limit < found.count
+        if has_filters or (found.count > 1 and (request.sort_target != _BY_KEY or request.sort_order == _DESCEND)):
+            records = yield from _select(found, request, meter)
+            more = 0 < limit < len(records)
+            contents = _in_pieces(records[:limit] if more else records, request.keys_only, meter)
+        else:
+            contents = _keys_only(found, limit, meter) if request.keys_only else _joined(found.records(limit))
+        for piece in contents:
+            pieces.append(piece)
+            if meter.ends_step():
+                yield
+        if more:
+            pieces.append(_MORE)
+    pieces.append(count_field(found.count))
+    return pieces
 
 
 def get_response(view: View, key: bytes, revision: int, header: bytes) -> bytes:
-    """Like range_response(), for a single key with its value."""
-    found = view.range(key, b"", revision)
-    return b"".join((header, found[0], _COUNT_OF_ONE)) if found else header
+    """Return the response for a single key with its value. Raises FutureRevision or Compacted."""
+    row = view.row(key, view.checked(revision))
+    return header if row is None else b"".join((header, view.reader.resolve([row])[0], _COUNT_OF_ONE))
 
 
 class Chunk(NamedTuple):
@@ -107,96 +97,120 @@ class Chunk(NamedTuple):
     """Number of keys in *pieces*."""
     next_key: bytes
     """The first key of the next chunk; empty if this is the last one."""
+    left_count: int
+    """Number of keys after this chunk."""
 
 
 def range_chunk(
     view: View, request: RangeRequest, key: bytes, revision: int, count_max: int, size_bytes_max: int
-) -> Chunk:
+) -> Steps[Chunk]:
     """Return the part of the range of *request* that starts at *key*, at *revision*, in key order.
 
     It ends with the record that reaches *size_bytes_max*, or after *count_max* records unless that is 0. Raises
     FutureRevision or Compacted.
     """
-    records: list[bytes] = []
-    size_bytes = 0
-    next_key = b""
-    for record in view.walk(key, request.range_end, revision):
-        if size_bytes >= size_bytes_max or (count_max and len(records) == count_max):
-            next_key = key_of(untagged(records[-1])) + b"\0"
+    meter = Meter()
+    found = yield from read_range(view, key, request.range_end, revision, meter)
+    pieces: list[bytes] = []
+    last = b""
+    count = size_bytes = 0
+    for some in found.records(count_max):
+        taken: list[bytes] = []
+        for record in some:
+            if size_bytes < size_bytes_max:
+                taken.append(last := record)
+                size_bytes += len(record)
+        pieces.append(_piece(taken, request.keys_only))
+        count += len(taken)
+        if size_bytes >= size_bytes_max:
             break
-        records.append(record)
-        size_bytes += len(record)
-    return Chunk(encode_keys_only(records) if request.keys_only else records, len(records), next_key)
+        if meter.ends_step():
+            yield
+    left_count = found.count - count if count else 0
+    return Chunk(pieces, count, key_of(untagged(last)) + b"\0" if left_count else b"", left_count)
 
 
-def _read_index(view: View, request: RangeRequest, take: int, key_index: KeyIndex) -> tuple[list[bytes], int] | None:
-    """Like _read(), but with cached records without values.
-
-    Return None if values are needed or the index does not apply.
-    """
-    if not request.keys_only or not request.range_end or request.sort_target == _BY_VALUE:
-        return None
-    if not view.is_current(request.revision):
-        return None
-    live_count = key_index.count(request.key, request.range_end)
-    found_count = min(take, live_count) if take else live_count
-    if found_count > KEY_RECORDS_MAX:
-        return None
-    view.spend(found_count // KEYS_PER_ROW, 0)
-    keys, records = key_index.first(request.key, found_count), key_index.records
-    unread_count = len([key for key in keys if key not in records])
-    if unread_count:
-        if len(records) + unread_count > KEY_RECORDS_MAX:
-            records.clear()
-        for some in in_pieces(keys, RECORDS_AT_A_TIME):  # if the view's limit ends the read, the next one continues
-            _cache_records(view, some, records)
-    return [records[key] for key in keys], live_count
-
-
-def _cache_records(view: View, keys: list[bytes], records: dict[bytes, bytes]) -> None:
-    """Add the missing records without values of neighbouring live *keys* to *records*."""
-    unread = [key for key in keys if key not in records]
-    if len(unread) * KEYS_PER_READ > len(keys):
-        unread, read = keys, view.range(keys[0], keys[-1] + b"\0", limit=len(keys))
-    else:
-        read = [record for key in unread for record in view.range(key, b"")]
-    kvs = [tagged(kv.SerializeToString()) for some in _keys_of(read) for kv in some.kvs]
-    records.update(zip(unread, kvs, strict=True))
-
-
-def _read(view: View, request: RangeRequest, take: int, key_index: KeyIndex | None) -> tuple[list[bytes], int]:
-    """Return the first *take* records (0: all), and the number of keys in the whole range."""
-    key, range_end, revision = request.key, request.range_end, request.revision
-    if range_end and key_index is not None:
-        live_count = key_index.count(key, range_end)
-        if view.is_current(revision):
-            # With a larger limit, the scan would continue through deleted keys after the last live one.
-            if not live_count:
-                return [], 0
-            return view.range(key, range_end, revision, min(take, live_count) if take else live_count), live_count
-        past = undo_view(view, key, range_end, revision, live_count)
-        if past is not None:
-            return past.range(take), past.count(live_count)
-    records = view.range(key, range_end, revision, take)
-    if not take or len(records) < take:
-        return records, len(records)
-    return records, view.count(key, range_end, revision)
-
-
-def _count(view: View, request: RangeRequest, key_index: KeyIndex | None) -> int:
-    key, range_end, revision = request.key, request.range_end, request.revision
-    if key_index is not None:
-        live_count = key_index.count(key, range_end)
-        if view.is_current(revision):
-            return live_count
-        past = undo_view(view, key, range_end, revision, live_count) if range_end else None
-        if past is not None:
-            return past.count(live_count)
-    return view.count(key, range_end, revision)
-
-
-def _count_field(count: int) -> bytes:
+def count_field(count: int) -> bytes:
     return b"\x20" + varint(count) if count else b""
+
+
+def _keys_only(found: RangeReader, limit: int, meter: Meter) -> Iterator[bytes]:
+    """Yield the records without values, in pieces. Those of live keys are cached until the key changes."""
+    if min(limit or found.count, found.count) > KEY_RECORDS_MAX:
+        for records in found.records(limit):
+            yield _piece(records, keys_only=True)
+        return
+    for names in found.names(limit):
+        cache = found.view.reader.key_records(found.revision) or {}
+        cached = [cache.get(name, b"") for name in names]
+        meter.spend(len(names) // _CACHED_PER_ROW)
+        unread = [names[at] for at in range(len(names)) if not cached[at]]
+        if unread:
+            fresh: dict[bytes, bytes] = {}
+            for records in found.records_of(unread):
+                fresh.update(_cache_keys(found, records))
+                yield b""
+            cached = [cached[at] or fresh.get(names[at], b"") for at in range(len(names))]
+        yield b"".join(cached)
+
+
+def _cache_keys(found: RangeReader, records: list[bytes]) -> dict[bytes, bytes]:
+    """Return *records* without values by their keys, and cache them if they are still the live ones."""
+    fresh = {key_of(kv): tagged(kv) for kv in [each.SerializeToString() for each in _keys_of(records).kvs]}
+    cache = found.view.reader.key_records(found.revision)
+    if cache is not None:
+        if len(cache) >= KEY_RECORDS_MAX:
+            cache.clear()
+        cache.update(fresh)
+    return fresh
+
+
+def _select(found: RangeReader, request: RangeRequest, meter: Meter) -> Steps[list[bytes]]:
+    """Filter and sort the records. Those beyond the first one after the limit are left out as soon as possible.
+
+    A target without an order is sorted in ascending order. As in etcd, the limit is then applied before sorting.
+    """
+    has_filters, descending = _filters(request), request.sort_order == _DESCEND
+    kept_count = request.limit + 1 if 0 < request.limit < sys.maxsize else 0
+    field = _SORT_FIELDS.get(request.sort_target)
+    records: list[bytes] = []
+    values: list[Any] = []
+    for read in found.records(kept_count if request.sort_order == _UNSORTED and not has_filters else 0):
+        some = _filtered(read, request) if has_filters else read
+        records += some
+        if field is not None:
+            values += _decode_fields(some, field)
+        if kept_count and len(records) > 2 * kept_count:
+            if field is not None:
+                positions = yield from sorted_positions(values, reverse=descending, count_max=kept_count)
+                records, values = [records[at] for at in positions], [values[at] for at in positions]
+            elif descending:
+                del records[:-kept_count]
+            else:
+                break
+        if meter.ends_step():
+            yield
+    if field is None:
+        return records[::-1] if descending else records
+    positions = yield from sorted_positions(values, reverse=descending, count_max=kept_count)
+    return [records[at] for at in positions]
+
+
+def _in_pieces(records: list[bytes], keys_only: bool, meter: Meter) -> Iterator[bytes]:
+    remaining = iter(records)
+    while some := next_rows(remaining):
+        for part in [some] if size_of(some) <= steps.BYTES_PER_STEP else [[record] for record in some]:
+            meter.spend(len(part), size_of(part))
+            yield _piece(part, keys_only)
+
+
+def _joined(lists: Iterator[list[bytes]]) -> Iterator[bytes]:
+    for records in lists:
+        yield b"".join(records)
+
+
+def _piece(records: list[bytes], keys_only: bool) -> bytes:
+    return _keys_of(records).SerializeToString() if keys_only else b"".join(records)
 
 
 def _filters(request: RangeRequest) -> bool:
@@ -214,42 +228,17 @@ def _filtered(records: list[bytes], request: RangeRequest) -> list[bytes]:
     create_min, create_max = request.min_create_revision, request.max_create_revision or sys.maxsize
     return [
         record
-        for some in in_small_pieces(records, RECORDS_AT_A_TIME)
-        for record, (mod, create) in zip(some, _decode_fields(some, _REVISIONS), strict=True)
+        for record, (mod, create) in zip(records, _decode_fields(records, _REVISIONS), strict=True)
         if mod_min <= mod <= mod_max and create_min <= create <= create_max
     ]
 
 
-def _sorted(records: list[bytes], request: RangeRequest) -> list[bytes]:
-    """Sort *records*, which are in key order, as requested. A target without an order is sorted in ascending order.
-
-    Records beyond the first one after the limit may be left out.
-    """
-    descending = request.sort_order == _DESCEND
-    if request.sort_target == _BY_KEY:
-        return records[::-1] if descending else records
-    found = _decode_fields(records, _SORT_FIELDS[request.sort_target])
-    count = request.limit + 1 if 0 < request.limit < len(records) else len(records)
-    return [records[at] for at in islice(sorted_positions(found, reverse=descending), count)]
-
-
 def _decode_fields(records: list[bytes], fields: Callable[[Any], Any]) -> list[Any]:
     """Apply *fields* to the KeyValue of each record, and return the results."""
-    return [fields(kv) for some in _joined(records) for kv in RangeResponse.FromString(some).kvs]
+    return [fields(kv) for kv in RangeResponse.FromString(b"".join(records)).kvs]
 
 
-def encode_keys_only(records: list[bytes]) -> list[bytes]:
-    """Return *records* as in keys_only responses. Each returned item contains many of them."""
-    return [keys.SerializeToString() for keys in _keys_of(records)]
-
-
-def _keys_of(records: list[bytes]) -> Iterator[Keys]:
-    for some in _joined(records):
-        keys = Keys.FromString(some)
-        keys.DiscardUnknownFields()  # values and leases
-        yield keys
-
-
-def _joined(records: list[bytes]) -> Iterator[bytes]:
-    for some in in_small_pieces(records, RECORDS_AT_A_TIME):
-        yield b"".join(some)
+def _keys_of(records: list[bytes]) -> Keys:
+    keys = Keys.FromString(b"".join(records))
+    keys.DiscardUnknownFields()  # values and leases
+    return keys

@@ -2,6 +2,7 @@
 
 All compares are evaluated first, on the state before the transaction. Then the chosen operations are checked, and only
 then executed, so that a rejected transaction changes nothing. Read-only transactions are evaluated on a view.
+Both parts run in steps, because a few operations can read or delete any number of keys.
 """
 
 from __future__ import annotations
@@ -10,19 +11,21 @@ import operator
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from actcd.core.apply.header import operation_header
-from actcd.core.apply.range import range_response
+from actcd.core.apply.range import range_pieces
 from actcd.core.errors import Compacted, FutureRevision, KeyNotFound, LeaseNotFound
+from actcd.core.mvcc.range_reader import read_range
 from actcd.core.mvcc.record import number_of, untagged, value_of
-from actcd.core.mvcc.varint import field
+from actcd.core.mvcc.varint import field, varint
 from actcd.core.mvcc.view import covers
+from actcd.core.steps import Meter, joined, size_of
 from actcd.proto.rpc_pb2 import Compare
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable
 
     from actcd.core.apply.fast_path import FastPathTxn
-    from actcd.core.mvcc.key_index import KeyIndex
     from actcd.core.mvcc.view import View
+    from actcd.core.steps import Steps
     from actcd.proto.rpc_pb2 import DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest
 
     Step = tuple[bytes, Any]
@@ -54,11 +57,15 @@ PLAIN_PUT: Final = b"plain"
 PLAIN_GET: Final = b"get"
 """A get of a single key, decoded as that key."""
 
+_RESPONSE: Final = b"\x1a"
+"""Tag of TxnResponse.responses."""
+_EMPTY_HEADER: Final = b"\x0a\x00"
+
 
 class Executor(Protocol):
     """Executes single operations. Each method returns the encoded response without the tag of ResponseOp."""
 
-    def range(self, request: RangeRequest, /) -> bytes:
+    def range(self, request: RangeRequest, /) -> Steps[list[bytes]]:
         """Read, including the changes of earlier operations."""
 
     def get_plain(self, key: bytes, /) -> bytes:
@@ -70,12 +77,16 @@ class Executor(Protocol):
     def put_plain(self, key: bytes, value: bytes, lease: int, /) -> bytes:
         """Put one key without options."""
 
-    def delete_range(self, request: DeleteRangeRequest, /) -> bytes:
+    def delete_range(self, request: DeleteRangeRequest, /) -> Steps[list[bytes]]:
         """Delete a key or a range."""
 
 
 class State(Protocol):
     """The state on which a transaction is evaluated: a view, or a write transaction without changes."""
+
+    @property
+    def meter(self) -> Meter:
+        """Counts the work of the whole transaction."""
 
     @property
     def revision(self) -> int:
@@ -88,21 +99,31 @@ class State(Protocol):
     def get(self, key: bytes, /) -> bytes | None:
         """Return the live KeyValue of *key* in encoded form, or None."""
 
-    def range(self, key: bytes, range_end: bytes, /) -> list[bytes]:
-        """Return the live records of [key, range_end)."""
+    def view(self) -> View:
+        """Return the state as a view."""
 
 
-class ReadOnlyExecutor:
-    """Executes the ranges of a read-only transaction on a view."""
+class ReadOnlyTxn:
+    """The State and the Executor of a transaction that only reads a view."""
 
-    def __init__(self, view: View, key_index: KeyIndex | None = None) -> None:
+    def __init__(self, view: View) -> None:
         self._view = view
-        self._key_index = key_index
         self._header = operation_header(view.revision)
+        self.meter = Meter()
+        self.revision = view.revision
+        self.compact_revision = view.compact_revision
 
-    def range(self, request: RangeRequest, /) -> bytes:
+    def get(self, key: bytes, /) -> bytes | None:
+        kv = self._view.get(key)
+        self.meter.spend(0, len(kv or b""))
+        return kv
+
+    def view(self) -> View:
+        return self._view
+
+    def range(self, request: RangeRequest, /) -> Steps[list[bytes]]:
         """Return the encoded RangeResponse."""
-        return range_response(self._view, request, self._header, self._key_index)
+        return range_pieces(self._view, request, self._header, self.meter)
 
     def get_plain(self, key: bytes, /) -> bytes:
         """Not called: only transactions that write are decoded without protobuf."""
@@ -116,7 +137,7 @@ class ReadOnlyExecutor:
         """Not called."""
         raise AssertionError((key, value, lease))
 
-    def delete_range(self, request: DeleteRangeRequest, /) -> bytes:
+    def delete_range(self, request: DeleteRangeRequest, /) -> Steps[list[bytes]]:
         """Not called."""
         raise AssertionError(request)
 
@@ -154,61 +175,79 @@ class Plan:
             elif kind is TXN:
                 step._check(state, lease_exists, deletes)  # noqa: SLF001 (same class)
 
-    def run(self, executor: Executor) -> list[bytes]:
-        """Execute the chosen operations in order, and return the fields of TxnResponse after the header."""
+    def run(self, executor: Executor, meter: Meter) -> Steps[list[bytes]]:
+        """Execute the chosen operations in order, and return the fields of TxnResponse after the header, in pieces."""
         answer = [b"\x10\x01"] if self.succeeded else []
         for kind, step in self.steps:
             if kind is PUT:
-                response = field(PUT, executor.put(step))
+                pieces = [field(_RESPONSE, field(PUT, executor.put(step)))]
             elif kind is PLAIN_PUT:
-                response = field(PUT, executor.put_plain(*step))
+                pieces = [field(_RESPONSE, field(PUT, executor.put_plain(*step)))]
             elif kind is PLAIN_GET:
-                response = field(RANGE, executor.get_plain(step))
-            elif kind is RANGE:
-                response = field(RANGE, executor.range(step))
-            elif kind is DELETE_RANGE:
-                response = field(DELETE_RANGE, executor.delete_range(step))
+                pieces = [field(_RESPONSE, field(RANGE, executor.get_plain(step)))]
             else:
-                response = field(TXN, txn_response(b"\x0a\x00", step.run(executor)))
-            answer.append(field(b"\x1a", response))
+                if kind is RANGE:
+                    pieces = yield from executor.range(step)
+                elif kind is DELETE_RANGE:
+                    pieces = yield from executor.delete_range(step)
+                else:
+                    nested: Plan = step
+                    pieces = yield from nested.run(executor, meter)
+                    pieces.insert(0, _EMPTY_HEADER)
+                size_bytes = size_of(pieces)
+                start = kind + varint(size_bytes)
+                pieces.insert(0, _RESPONSE + varint(len(start) + size_bytes) + start)
+            answer += pieces
+            meter.spend(1, len(pieces[-1]))
+            if meter.ends_step():
+                yield
         return answer
 
 
-def txn_response(header: bytes, fields: list[bytes]) -> bytes:
-    """Return the TxnResponse with the *fields* from Plan.run()."""
-    fields.insert(0, header)
-    return b"".join(fields)  # a join of large strings releases the GIL
-
-
-def plan_txn(state: State, request: TxnRequest) -> Plan:
+def plan_txn(state: State, request: TxnRequest) -> Steps[Plan]:
     """Evaluate the compares of *request* in *state*, and return the chosen operations."""
-    compares_count, succeeded = _evaluate(state, request.compare)
+    compares_count, succeeded, meter = 0, True, state.meter
+    for compare in request.compare[:]:  # slices: see validation.py
+        compares_count += 1
+        if compare.range_end:
+            succeeded = yield from _holds_in_range(state, compare)
+        else:
+            succeeded = _holds_for(state.get(compare.key), compare)
+        if not succeeded:
+            break
+        meter.spend(1)
+        if meter.ends_step():
+            yield
     steps: list[Step] = []
-    for op in (request.success if succeeded else request.failure)[:]:  # slices: see validation.py
-        match op.WhichOneof("request"):
-            case "request_put":
-                steps.append((PUT, op.request_put))
-            case "request_range":
-                steps.append((RANGE, op.request_range))
-            case "request_delete_range":
-                steps.append((DELETE_RANGE, op.request_delete_range))
-            case _:
-                nested = plan_txn(state, op.request_txn)
-                compares_count += nested.compares_count
-                steps.append((TXN, nested))
+    for op in (request.success if succeeded else request.failure)[:]:
+        kind = op.WhichOneof("request")
+        if kind == "request_put":
+            steps.append((PUT, op.request_put))
+        elif kind == "request_range":
+            steps.append((RANGE, op.request_range))
+        elif kind == "request_delete_range":
+            steps.append((DELETE_RANGE, op.request_delete_range))
+        else:
+            nested = yield from plan_txn(state, op.request_txn)
+            compares_count += nested.compares_count
+            steps.append((TXN, nested))
+            meter.spend(1)
+            if meter.ends_step():
+                yield
     return Plan(steps, succeeded=succeeded, compares_count=compares_count)
 
 
-def plan_fast_txn(state: State, request: FastPathTxn) -> Plan:
+def plan_fast_txn(state: State, request: FastPathTxn) -> Steps[Plan]:
     """Like plan_txn, for a transaction that was decoded without protobuf."""
     succeeded = True
     compares_count = 0
     for result, target, key, operand in request.compares:
         compares_count += 1
-        kv = state.get(key)
-        if (kv is None and target == _VALUE) or not _satisfies(kv or b"", result, target, operand):
+        if not _satisfies(state.get(key), result, target, operand):
             succeeded = False
             break
+        if state.meter.ends_step():
+            yield
     steps: list[Step] = []
     for op in request.success if succeeded else request.failure:
         if isinstance(op, tuple):
@@ -218,11 +257,13 @@ def plan_fast_txn(state: State, request: FastPathTxn) -> Plan:
     return Plan(steps, succeeded=succeeded, compares_count=compares_count)
 
 
-def read_only_txn_response(view: View, request: TxnRequest, header: bytes, key_index: KeyIndex | None = None) -> bytes:
+def read_only_txn_response(view: View, request: TxnRequest, header: bytes) -> Steps[bytes]:
     """Return the TxnResponse of a read-only transaction. Raises FutureRevision or Compacted."""
-    plan = plan_txn(view, request)
-    plan.check(view, _no_lease)
-    return txn_response(header, plan.run(ReadOnlyExecutor(view, key_index)))
+    transaction = ReadOnlyTxn(view)
+    plan = yield from plan_txn(transaction, request)
+    plan.check(transaction, _no_lease)
+    pieces = yield from plan.run(transaction, transaction.meter)
+    return (yield from joined([header, *pieces]))
 
 
 def _no_lease(_lease: int) -> bool:
@@ -252,32 +293,20 @@ def _check_put(
             raise KeyNotFound
 
 
-def _evaluate(state: State, compares: Sequence[Compare]) -> tuple[int, bool]:
-    """Return the number of compares evaluated up to the first that fails, and whether all hold."""
-    count = 0
-    for compare in compares[:]:
-        count += 1
-        if not _holds(state, compare):
-            return count, False
-    return count, True
-
-
-def _holds(state: State, compare: Compare) -> bool:
+def _holds_in_range(state: State, compare: Compare) -> Steps[bool]:
     """Return whether *compare* holds for each of its keys. A range without keys is treated as a missing key."""
-    if not compare.range_end:
-        kv = state.get(compare.key)
-        if kv is not None:
-            return _holds_for(kv, compare)
-        records = []
-    else:
-        records = state.range(compare.key, compare.range_end)
-    if not records:
-        return compare.target != _VALUE and _holds_for(b"", compare)
-    return all(_holds_for(untagged(record), compare) for record in records)
+    found = yield from read_range(state.view(), compare.key, compare.range_end, 0, state.meter)
+    for records in found.records():
+        for record in records:
+            if not _holds_for(untagged(record), compare):
+                return False
+        if state.meter.ends_step():
+            yield
+    return found.count > 0 or _holds_for(None, compare)
 
 
-def _holds_for(kv: bytes, compare: Compare) -> bool:
-    """Return whether *compare* holds for one stored record. A missing operand is 0 or empty."""
+def _holds_for(kv: bytes | None, compare: Compare) -> bool:
+    """Return whether *compare* holds for one stored record, or a missing key. A missing operand is 0 or empty."""
     target = compare.target
     operand: int | bytes = 0
     if target == _VALUE:
@@ -287,7 +316,9 @@ def _holds_for(kv: bytes, compare: Compare) -> bool:
     return _satisfies(kv, compare.result, target, operand)
 
 
-def _satisfies(kv: bytes, result: int, target: int, operand: int | bytes) -> bool:
+def _satisfies(kv: bytes | None, result: int, target: int, operand: int | bytes) -> bool:
+    if kv is None:
+        return target != _VALUE and _satisfies(b"", result, target, operand)
     holds = _RESULTS.get(result)
     if holds is None:
         return True  # as in etcd, a compare with an unknown result always holds

@@ -90,12 +90,15 @@ class LeaseStore:
             raise LeaseExists
         self._ttl_s[lease_id] = ttl_s
 
-    def revoke(self, lease_id: LeaseId) -> list[bytes]:
-        """Remove the lease, and return its keys in order, to be deleted.
+    def revoke(self, lease_id: LeaseId) -> SortedKeys:
+        """Remove the lease, and return its keys, to be deleted.
 
         Raises LeaseNotFound. The store must be complete.
         """
-        keys = self.keys(lease_id)
+        assert self._complete, lease_id
+        if lease_id not in self._ttl_s:
+            raise LeaseNotFound
+        keys = self.copy_keys(lease_id)
         del self._ttl_s[lease_id]
         self._keys.pop(lease_id, None)
         return keys
@@ -121,7 +124,7 @@ class LeaseStore:
         return copied
 
     def all_keys(self) -> Iterator[bytes]:
-        """Return the keys that are now attached to any lease, unsorted. Another thread may iterate over them."""
+        """Return the keys that are now attached to any lease, unsorted. Later changes do not affect them."""
         listed: list[bytes] = []
         packed: list[Iterator[list[bytes]]] = []
         for attached in self._keys.values():
@@ -139,11 +142,6 @@ class LeaseStore:
         if isinstance(attached, SortedKeys):
             return attached.first_from(start)
         return None if attached is None else min([key for key in self.keys(lease_id) if key >= start], default=None)
-
-    def keys_count(self, lease_id: LeaseId) -> int:
-        """Return the number of attached keys; 0 if the lease does not exist."""
-        attached = self._keys.get(lease_id, ())
-        return 1 if isinstance(attached, bytes) else len(attached)
 
     def attach(self, lease_id: int, key: bytes) -> None:
         """Attach *key* to the lease; it may be attached already. Raises LeaseNotFound."""

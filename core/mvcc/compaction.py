@@ -12,7 +12,7 @@ in bucket meta are etcd's: scheduledCompactRev before the removal, finishedCompa
 from __future__ import annotations
 
 from collections import deque
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from actcd.core.errors import Compacted, FutureRevision
 from actcd.core.mvcc.key_encoding import (
@@ -26,33 +26,28 @@ from actcd.core.mvcc.key_encoding import (
     record_revision,
     record_start,
 )
-from actcd.core.mvcc.predecessors import Predecessors
 from actcd.core.mvcc.record import key_of, succession
+from actcd.core.steps import Meter
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from actcd.core.mvcc.backend import Find, Reader
+    from actcd.core.mvcc.predecessors import Predecessors
     from actcd.core.mvcc.write_buffer import WriteBuffer
 
 NEVER = -1
 """The compact revision of a store that was never compacted."""
 SCHEDULED = Bucket.META.prefix + b"scheduledCompactRev"
 FINISHED = Bucket.META.prefix + b"finishedCompactRev"
-_WALKED_PER_LOOK: Final = 32
-"""Revisions read between two checks of the time. Each step makes at least this much progress, even if other threads use
-the processor most of the time."""
 
 
 class Compaction:
     """The compact revision, and the state of the removal. Belongs to the store's thread."""
 
-    __slots__ = ("_cursor", "_finished", "_staging", "_targets", "predecessors", "removed_count", "revision")
+    __slots__ = ("_cursor", "_finished", "_staging", "_targets", "removed_count", "revision")
 
     def __init__(self, staging: WriteBuffer) -> None:
         """Read the marks, and continue a removal that was interrupted by a crash."""
         self._staging = staging
-        self.predecessors = Predecessors()
         self.removed_count = 0
         """Number of revisions removed since the start."""
         scheduled = _read_mark(staging, SCHEDULED)
@@ -76,27 +71,28 @@ class Compaction:
         self._targets.append(revision)
         self._staging.change(SCHEDULED, _mark(revision))
 
-    def step(self, limit: int, spent: Callable[[], bool]) -> bool:
-        """Remove at most *limit* revisions. Return True when nothing is left.
+    def step(self, limit: int) -> bool:
+        """Remove at most *limit* revisions, and no more than a step can. Return True when nothing is left.
 
-        It ends early soon after *spent* returns True. The removals are staged, and written with the next batch. The
-        space of a removed record is freed then or later, never before.
+        The removals are staged, and written with the next batch. The space of a removed record is freed then or later,
+        never before.
         """
         if not self._targets:
             return True
         staging = self._staging
         target = self._targets[0]
         removed: dict[bytes, bytes | None] = {}
-        superseded = _Superseded(self.predecessors, staging.finder(), self._finished, target)
-        walk = staging.scan(self._cursor, record_start(target + 1))
-        for walked_count, (at, kv) in enumerate(walk, 1):
+        superseded = _Superseded(staging.key_index.predecessors, staging.finder(), self._finished, target)
+        meter = Meter()
+        for at, kv in staging.scan(self._cursor, record_start(target + 1)):
             doomed = superseded.by(at, kv)
             if removed and len(removed) + len(doomed) > 2 * limit:  # there are two rows for each revision
                 break
             removed.update(doomed)
             self.removed_count += len(doomed) // 2
             self._cursor = at + b"\x00"
-            if walked_count % _WALKED_PER_LOOK == 0 and spent():
+            meter.spend(1 + len(doomed) // 2, len(kv))
+            if meter.ends_step():
                 break
         else:
             self._finish(removed)
@@ -106,6 +102,7 @@ class Compaction:
     def _finish(self, removed: dict[bytes, bytes | None]) -> None:
         self._finished = self._targets.popleft()
         self._cursor = record_start(self._finished)
+        self._staging.key_index.forget(self._finished)
         removed[FINISHED] = _mark(self._finished)
 
 
@@ -130,14 +127,14 @@ class _Superseded:
         """Return the rows to remove because of the record *at*: the previous put, and a tombstone's own record."""
         main, sub, tombstone = record_revision(at)
         key = key_of(kv)
-        prefix, revision = history_prefix(key), encode_revision(main, sub)
-        own = prefix + revision
+        prefix = history_prefix(key)
+        own = prefix + encode_revision(main, sub)
         doomed: dict[bytes, None] = {}
         before = self._newest.pop(key, None)
         # Earlier revisions were already removed by the last compaction, and LevelDB is slow at searching ranges with
         # many deleted rows.
         if before is None and main > self._finished and (tombstone or _may_follow(kv, key)):
-            before = self._predecessor(prefix, revision)
+            before = self._predecessor(prefix, main, sub)
         if before is not None:
             doomed[before] = doomed[record_key_of_history(before)] = None
         if not tombstone:
@@ -146,12 +143,12 @@ class _Superseded:
             doomed[own] = doomed[at] = None
         return doomed
 
-    def _predecessor(self, prefix: bytes, revision: bytes) -> bytes | None:
-        """Return the history key of the put that the change at *revision* has replaced, unless it is removed."""
-        known = self._predecessors.advance_to(revision)
-        if known is not None:
-            return prefix + known
-        found = self._find(prefix, prefix + revision)
+    def _predecessor(self, prefix: bytes, main: int, sub: int) -> bytes | None:
+        """Return the history key of the put that a change has replaced, unless it is removed."""
+        replaced_main, replaced_sub = self._predecessors.find(main, sub)
+        if replaced_main:
+            return prefix + encode_revision(replaced_main, replaced_sub)
+        found = self._find(prefix, prefix + encode_revision(main, sub))
         return None if found is None or found[1] == TOMBSTONE else found[0]
 
 

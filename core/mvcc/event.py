@@ -8,8 +8,10 @@ from typing import TYPE_CHECKING, NamedTuple
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from actcd.core.mvcc.watcher_group import WatcherGroup
+
 EVENTS_AT_A_TIME = 1024
-"""Number of events that are read, packed or encoded in one step."""
+"""Number of events that are read or encoded in one step. A deletion with more keeps none of them in memory."""
 
 EVENT_BYTES_AT_A_TIME = 4 << 20
 """A step also ends when the KeyValues of its events exceed this size."""
@@ -38,8 +40,8 @@ class Event(NamedTuple):
 class ManyEvents:
     """The events of a revision that is too large for one step. They become objects one piece at a time."""
 
-    def pieces(self) -> Iterator[list[Event]]:
-        """Yield the events in order."""
+    def pieces(self, watchers: WatcherGroup | None = None) -> Iterator[list[Event]]:
+        """Yield the events in order. Those that concern none of the *watchers* may be left out."""
         raise NotImplementedError
 
     def may_concern(self, key: bytes, range_end: bytes) -> bool:  # noqa: ARG002 - for subclasses

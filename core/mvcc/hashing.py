@@ -1,8 +1,7 @@
 """Hashes with which members detect differences: of the keys at a revision (HashKV), and of everything (Hash).
 
 Both are CRC-32C over the contents of etcd's buckets, so that an etcd member in the same state has the same hash. They
-read a View on any single thread. The generators pause at short intervals, so that the caller can stop or do other work.
-The CRC function is passed in: crc32c(crc so far, data) -> crc.
+read a pinned view in steps. The CRC function is passed in: crc32c(crc so far, data) -> crc.
 """
 
 from __future__ import annotations
@@ -22,12 +21,14 @@ from actcd.core.mvcc.key_encoding import (
     revision_at,
 )
 from actcd.core.mvcc.record import key_of, revision_of_row
+from actcd.core.steps import Meter, finish
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Iterator
+    from collections.abc import Callable, Iterator
 
     from actcd.core.mvcc.kept_revisions import KeptRevisions
     from actcd.core.mvcc.view import View
+    from actcd.core.steps import Steps
 
     Crc32c = Callable[[int, bytes], int]
 
@@ -66,7 +67,7 @@ class CompactionHashes:
 
 def hash_kv(view: View, revision: int, crc32c: Crc32c) -> HashKv:
     """Return the hash of the keys at *revision* (0 or less: that of the view). Raises Compacted or FutureRevision."""
-    return finish_hash(hash_kv_steps(view, revision, crc32c))
+    return finish(hash_kv_steps(view, revision, crc32c))
 
 
 def hash_at_zero(crc32c: Crc32c) -> HashKv:
@@ -74,13 +75,13 @@ def hash_at_zero(crc32c: Crc32c) -> HashKv:
     return HashKv(crc32c(0, _KEY_BUCKET.encode()), 0, NEVER)
 
 
-def hash_kv_steps(view: View, revision: int, crc32c: Crc32c) -> Generator[None, None, HashKv]:
+def hash_kv_steps(view: View, revision: int, crc32c: Crc32c) -> Steps[HashKv]:
     """Like hash_kv(), but pause after every few hundred records. The generator returns the hash."""
-    at = view.revision if view.is_current(revision) or revision <= 0 else revision
-    return _hash(view, HashKv(0, at, view.compact_revision), crc32c, keeps_more=False)
+    at = view.checked(revision)
+    return (yield from _hash(view, HashKv(0, at, view.compact_revision), crc32c, keeps_more=False))
 
 
-def hash_compaction_steps(view: View, at: int, previous: int, crc32c: Crc32c) -> Generator[None, None, HashKv]:
+def hash_compaction_steps(view: View, at: int, previous: int, crc32c: Crc32c) -> Steps[HashKv]:
     """Like hash_kv_steps(), for the keys that a compaction at *at* keeps, with *previous* as compact revision.
 
     Create the view after Store.begin_compaction() and before the first compaction_step().
@@ -89,17 +90,20 @@ def hash_compaction_steps(view: View, at: int, previous: int, crc32c: Crc32c) ->
     return _hash(view, HashKv(0, at, previous), crc32c, keeps_more=any(key.endswith(TOMBSTONE) for key in changes))
 
 
-def hash_all(view: View, crc32c: Crc32c) -> int:
+def hash_all(view: View, crc32c: Crc32c) -> Steps[int]:
     """Return the hash of all buckets: the name, keys and values of each, in the order of their names."""
     buckets: dict[str, Iterator[tuple[bytes, bytes]]] = {_KEY_BUCKET: view.revisions()}
     for bucket in Bucket:
         skipped = _NOT_HASHED if bucket is Bucket.META else frozenset()
         buckets[bucket.bucket_name] = _without(view.bucket_items(bucket), skipped)
-    crc = 0
+    crc, meter = 0, Meter()
     for name in sorted(buckets):
         crc = crc32c(crc, name.encode())
         for key, value in buckets[name]:
             crc = crc32c(crc, key + value)
+            meter.spend(1, len(value))
+            if meter.ends_step():
+                yield
     return crc
 
 
@@ -107,18 +111,7 @@ def _without(items: Iterator[tuple[bytes, bytes]], skipped: frozenset[bytes]) ->
     return filter(lambda item: item[0] not in skipped, items)
 
 
-def finish_hash(steps: Generator[None, None, HashKv], rest: Callable[[], None] = lambda: None) -> HashKv:
-    """Run *steps* to the end, with a call of *rest* after each, and return the hash."""
-    while True:
-        try:
-            next(steps)
-        except StopIteration as stop:
-            made: HashKv = stop.value
-            return made
-        rest()
-
-
-def _hash(view: View, made: HashKv, crc32c: Crc32c, *, keeps_more: bool) -> Generator[None, None, HashKv]:
+def _hash(view: View, made: HashKv, crc32c: Crc32c, *, keeps_more: bool) -> Steps[HashKv]:
     """Hash the stored revisions up to made.revision, by etcd's rule for HashKV.
 
     Revisions at or below the compact revision count only if a compaction at made.revision would keep them, so that the
@@ -153,7 +146,7 @@ def _joined(view: View, parts: list[bytes], kept: KeptRevisions, revision: int) 
     return b"".join(included)
 
 
-def _keeps_any(view: View, revision: int) -> Generator[None, None, bool]:
+def _keeps_any(view: View, revision: int) -> Steps[bool]:
     for count, row in enumerate(live_rows(view, revision), 1):
         if row:
             main, sub = revision_of_row(row)

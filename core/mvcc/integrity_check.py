@@ -3,7 +3,7 @@
 HashKV, with which members are compared, covers only the records. But reads are served from derived data: histories,
 live rows, attachments to leases. So two members with equal hashes have the same data only if each of them also passes
 this check. It compares keys, revisions and leases, but not values, which would need a lookup each. It reads the whole
-View, on any single thread. It can be interrupted, because it takes many seconds for a large store.
+pinned view, in steps.
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ from actcd.core.mvcc.key_encoding import (
     unescape,
 )
 from actcd.core.mvcc.record import key_of, mod_revision_of, revision_of_row, succession
+from actcd.core.steps import Meter, finish, next_rows
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -32,61 +33,63 @@ if TYPE_CHECKING:
     from actcd.core.mvcc.backend import Reader
     from actcd.core.mvcc.view import View
     from actcd.core.mvcc.write_buffer import LayeredReader
+    from actcd.core.steps import Steps
 
-KEYS_BETWEEN_RESTS = 100
-"""Number of keys between two pauses, which takes a few milliseconds at most."""
+_ROWS_PER_KEY = 4
+"""Checking a key takes about as long as reading this many."""
 
 
 def check_integrity(view: View) -> str:
+    """Like check_integrity_steps(), without a pause."""
+    return finish(check_integrity_steps(view))
+
+
+def check_integrity_steps(view: View) -> Steps[str]:
     """Return the first inconsistency in the derived data of *view*, or "". The text contains no keys."""
-    return next(filter(None, iter_integrity_check(view)), "")
-
-
-def iter_integrity_check(view: View) -> Iterator[str]:
-    """Yield "" at intervals, so that the caller can pause, and the first inconsistency, after which it ends."""
+    meter = Meter()
     reader = view.reader
     # Records and histories are in different orders, so their sums are compared instead of the items.
     difference = 0
-    for number, at in enumerate(reader.scan_keys(record_start(0), after(RECORDS))):
+    for at in reader.scan_keys(record_start(0), after(RECORDS)):
         difference += weight(*record_revision(at))
-        if not number % KEYS_BETWEEN_RESTS:
-            yield ""
+        meter.spend(1)
+        if meter.ends_step():
+            yield
     leased_count = 0
-    for number, (key, row, history) in enumerate(iter_keys(reader)):
-        if not number % KEYS_BETWEEN_RESTS:
-            yield ""
+    for key, row, history in iter_keys(reader):
+        meter.spend(_ROWS_PER_KEY + len(history), 0 if row is None else reader.records_bytes([row]))
+        if meter.ends_step():
+            yield
         for change in history:
             difference -= weight(*change)
         newest = history[-1] if history else _NEVER
         if row is None:
             if not newest[2]:
-                yield "it does not serve all of its records"
-                return
+                return "it does not serve all of its records"
             continue
         main, sub = revision_of_row(row)
         if sub < 0:  # from the first layout, which has it in the history
             sub = newest[1]
         if newest[2] and (main, sub) <= newest[:2]:
-            yield "it serves a key without a record"
-            return
+            return "it serves a key without a record"
         if (main, sub) < newest[:2]:
-            yield f"it does not serve the put at revision {newest[0]}"
-            return
+            return f"it does not serve the put at revision {newest[0]}"
         if newest[:2] != (main, sub):
             difference -= weight(main, sub, tombstone=False)
         lease = _lease_at(reader, key, row, main)
         if lease is None:
-            yield f"it does not serve the put at revision {main}"
-            return
+            return f"it does not serve the put at revision {main}"
         if lease:
             leased_count += 1
             if reader.get(attached_key(lease, key)) is None:
-                yield f"lease {lease:x} lacks a key"
-                return
+                return f"lease {lease:x} lacks a key"
     if difference:
-        yield "it does not serve all of its records"
-    elif sum(1 for _ in reader.scan_keys(ATTACHED, after(ATTACHED))) != leased_count:
-        yield "a lease has a key that is not attached to it"
+        return "it does not serve all of its records"
+    attached = reader.scan_keys(ATTACHED, after(ATTACHED))
+    while some := next_rows(attached):
+        leased_count -= len(some)
+        yield
+    return "a lease has a key that is not attached to it" if leased_count else ""
 
 
 _Change = tuple[int, int, bool]

@@ -23,9 +23,10 @@ from actcd.core.mvcc.record import POINTER_TAG, key_of, revision_of_row, untagge
 from actcd.core.mvcc.revision_set import RevisionSet
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Iterator
+    from collections.abc import Iterator
 
     from actcd.core.mvcc.view import View
+    from actcd.core.steps import Steps
 
 ROWS_PER_STEP: Final = 500
 _ROWS_PER_LOOKUP: Final = 10
@@ -50,14 +51,14 @@ class KeptRevisions:
         return self._named.has(main, sub) == self._are_kept
 
 
-def kept_revisions(view: View, revision: int, last: int) -> Generator[None, None, KeptRevisions]:
+def kept_revisions(view: View, revision: int, last: int) -> Steps[KeptRevisions]:
     """Return the revisions up to *last* of the keys that are live at *revision*. Pauses at short intervals."""
     if (yield from _history_is_cheaper(view, revision, last)):
         return (yield from from_history(view, revision, last))
     return (yield from from_live_rows(view, revision, last))
 
 
-def _history_is_cheaper(view: View, revision: int, last: int) -> Generator[None, None, bool]:
+def _history_is_cheaper(view: View, revision: int, last: int) -> Steps[bool]:
     if view.reader.log_start:  # the history of the first layout has the live versions, too
         return False
     changes_count = yield from _count(view, last + 1, revision)
@@ -71,7 +72,7 @@ def _history_is_cheaper(view: View, revision: int, last: int) -> Generator[None,
     return False
 
 
-def _count(view: View, first: int, last: int) -> Generator[None, None, int]:
+def _count(view: View, first: int, last: int) -> Steps[int]:
     count = 0
     for sizes in view.revision_part_sizes(first, last):
         count += len(sizes) // 2
@@ -79,7 +80,7 @@ def _count(view: View, first: int, last: int) -> Generator[None, None, int]:
     return count
 
 
-def from_history(view: View, revision: int, last: int) -> Generator[None, None, KeptRevisions]:
+def from_history(view: View, revision: int, last: int) -> Steps[KeptRevisions]:
     """Like kept_revisions(): all but tombstones and replaced puts, unless these were replaced after *revision*."""
     others = RevisionSet()
     for count, at in enumerate(view.reader.scan_keys(HISTORY, after(HISTORY)), 1):
@@ -95,7 +96,7 @@ def from_history(view: View, revision: int, last: int) -> Generator[None, None, 
     return KeptRevisions(others, are_kept=False, first_main=0)
 
 
-def from_live_rows(view: View, revision: int, last: int) -> Generator[None, None, KeptRevisions]:
+def from_live_rows(view: View, revision: int, last: int) -> Steps[KeptRevisions]:
     """Like kept_revisions(), by a scan of all keys."""
     puts = RevisionSet()
     for count, row in enumerate(live_rows(view, revision), 1):
@@ -127,7 +128,7 @@ def _recent_rows(view: View, revision: int) -> Iterator[bytes]:
 
 def _replaced_since(view: View, revision: int) -> Iterator[tuple[int, int]]:
     """Yield for each later change the revision that its key had at *revision*; (0, 0) if the key was not live."""
-    for _, kv in view.revisions(revision + 1):
+    for kv in view.reader.scan_values(record_start(revision + 1), after(RECORDS)):
         change = view.last_change(key_of(kv), revision)
         yield (0, 0) if change is None or change[2] else (change[0], change[1])
 

@@ -1,14 +1,16 @@
-"""An index of the live keys in memory, which counts ranges and caches records without values.
+"""What the store knows about its keys in memory: the live keys, and shortcuts into their past.
 
-It is built in small steps between requests, in ascending order. At any time, it contains exactly the live keys below
-the frontier, so changes beyond it are left to later steps. Belongs to the store's thread.
+The set of live keys is built in small steps between requests, in ascending order. At any time, it contains exactly the
+live keys below the frontier, so changes beyond it are left to later steps. Belongs to the store's thread.
 """
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from actcd.core.mvcc.key_encoding import FROM_KEY
+from actcd.core.mvcc.churn import Churn
+from actcd.core.mvcc.past_keys import PastKeys
+from actcd.core.mvcc.predecessors import Predecessors
 from actcd.core.mvcc.sorted_keys import SortedKeys
 
 if TYPE_CHECKING:
@@ -22,16 +24,22 @@ repeatedly."""
 class KeyIndex:
     """The live keys up to *frontier*. The index is complete when *frontier* is None."""
 
-    __slots__ = ("_keys", "frontier", "records")
+    __slots__ = ("_keys", "churn", "frontier", "past_keys", "predecessors", "records")
 
-    def __init__(self) -> None:
+    def __init__(self, revision: int = 0) -> None:
+        """*revision* is that of the store at the start."""
         self._keys = SortedKeys()
+        self.churn = Churn(revision)
+        self.past_keys = PastKeys()
+        self.predecessors = Predecessors()
         self.records: dict[bytes, bytes] = {}
         """Records without values of live keys for which they were requested. At most KEY_RECORDS_MAX."""
         self.frontier: bytes | None = b""
 
-    def __len__(self) -> int:
-        return len(self._keys)
+    @property
+    def live_keys(self) -> SortedKeys | None:
+        """All live keys, or None until the index is complete."""
+        return self._keys if self.frontier is None else None
 
     def extend(self, keys: Sequence[bytes], *, last: bool) -> None:
         """Add the next live keys in ascending order from the frontier. *last*: there are no more."""
@@ -65,14 +73,7 @@ class KeyIndex:
         """Whether it is certain that *key* is not live."""
         return (self.frontier is None or key < self.frontier) and key not in self._keys
 
-    def count(self, key: bytes, range_end: bytes) -> int:
-        """Return the number of live keys in [key, range_end). The index must be complete."""
-        assert self.frontier is None, self.frontier
-        if not range_end:
-            return int(key in self._keys)
-        return self._keys.count(key, None if range_end == FROM_KEY else range_end)
-
-    def first(self, key: bytes, count: int) -> list[bytes]:
-        """Return the first *count* live keys from *key* on. The index must be complete."""
-        assert self.frontier is None, self.frontier
-        return self._keys.first(key, count)
+    def forget(self, revision: int) -> None:
+        """Drop what is known about the changes up to the compacted *revision*."""
+        self.churn.forget(revision)
+        self.predecessors.forget(revision)

@@ -16,9 +16,11 @@ def total(counts: list[int], first: int, end: int) -> int:
 class Shelf:
     """Holds the keys from its start up to that of the next shelf."""
 
-    __slots__ = ("_starts", "blocks", "counts")
+    __slots__ = ("_starts", "blocks", "counts", "owner")
 
-    def __init__(self, starts: Block, blocks: list[Block], counts: list[int]) -> None:
+    def __init__(self, starts: Block, blocks: list[Block], counts: list[int], owner: object) -> None:
+        self.owner = owner
+        """Identifies the only set that may change this shelf."""
         self._starts = starts
         """The lowest key that belongs to each block, whether it is present or not."""
         self.blocks = blocks
@@ -30,8 +32,8 @@ class Shelf:
     def start(self) -> bytes:
         return key_at(self._starts, 0)
 
-    def copy(self) -> Shelf:
-        return Shelf(self._starts, self.blocks.copy(), self.counts.copy())
+    def copy(self, owner: object) -> Shelf:
+        return Shelf(self._starts, self.blocks.copy(), self.counts.copy(), owner)
 
     def find(self, key: bytes) -> tuple[int, int, bool]:
         """Return the index of the block for *key*, the key's place in that block, and whether it is present."""
@@ -74,5 +76,5 @@ class Shelf:
         end = 0
         for block in packed:
             first, end = end, end + count_of(block)
-            shelves.append(Shelf(block, self.blocks[first:end], self.counts[first:end]))
+            shelves.append(Shelf(block, self.blocks[first:end], self.counts[first:end], self.owner))
         return shelves

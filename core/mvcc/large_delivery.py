@@ -115,7 +115,7 @@ def encoded_pieces(revision: int, events: ManyEvents, watchers: list[Watcher]) -
     ranges = WatcherGroup()
     for watcher in watchers:
         ranges.add(watcher)
-    for piece in events.pieces():
+    for piece in events.pieces(ranges):
         yield [(alike, fields) for _, alike, fields in watcher_batches(ranges, [RevisionEvents(revision, piece)])]
 
 

@@ -1,58 +1,58 @@
 """The version that each recent change has replaced, in memory until a compaction removes that version.
 
-A write knows it anyway, whereas finding it in the history takes five times as long as removing it. Compaction searches
-only for changes that are missing here: those from before the start, and the oldest beyond the limit.
-
-Revisions have the form in which history keys end. Belongs to the store's thread.
+A write knows it anyway, whereas finding it in the history takes five times as long as reading or removing it. Watchers'
+previous values and compaction search only for changes that are missing here: those from before the start, and the
+oldest beyond the limit. Belongs to the store's thread.
 """
 
 from __future__ import annotations
 
-from collections import deque
+from array import array
+from bisect import bisect_left
 from typing import Final
 
-from actcd.core.mvcc.key_encoding import REVISION_SIZE_BYTES
-
-PAIRS_PER_CHUNK: Final = 1024
-CHUNKS_MAX: Final = 2048
-"""Two million changes, in 48 MiB."""
+CHANGES_MAX: Final = 1 << 21
+"""They take 32 MiB."""
+_SUB_BITS: Final = 24
+_MAIN_BITS: Final = 38
+"""A revision is packed into one small number. Those that do not fit are left out."""
 
 
 class Predecessors:
-    """A queue of pairs: the revision of a change, and that of the version which it has replaced."""
+    """Pairs of revisions in ascending order: that of a change, and that of the version which it has replaced."""
 
-    __slots__ = ("_at", "_chunks", "_newest", "_oldest", "_pairs_per_chunk")
+    __slots__ = ("_changes", "_count_max", "_next", "_replaced")
 
-    def __init__(self, chunks_max: int = CHUNKS_MAX, pairs_per_chunk: int = PAIRS_PER_CHUNK) -> None:
-        self._pairs_per_chunk = pairs_per_chunk
-        self._oldest = b""
-        self._at = 0
-        """Offset of the next pair in _oldest."""
-        self._chunks: deque[bytes] = deque(maxlen=chunks_max)
-        self._newest: list[bytes] = []
+    def __init__(self, count_max: int = CHANGES_MAX) -> None:
+        self._count_max = count_max
+        self._changes = array("q")
+        self._replaced = array("q")
+        self._next = 0
+        """The position after the last one found, because most callers ask in order."""
 
-    def add(self, change: bytes, replaced: bytes) -> None:
-        """Add a *change* that follows all others."""
-        self._newest.append(change + replaced)
-        if len(self._newest) == self._pairs_per_chunk:
-            self._pack()
+    def add(self, main: int, sub: int, replaced_main: int, replaced_sub: int) -> None:
+        """Add a change that follows all others."""
+        if not (main >> _MAIN_BITS or (sub | replaced_sub) >> _SUB_BITS):
+            if len(self._changes) >= self._count_max:
+                self._drop(self._count_max // 4 + 1)
+            self._changes.append(main << _SUB_BITS | sub)
+            self._replaced.append(replaced_main << _SUB_BITS | replaced_sub)
 
-    def advance_to(self, change: bytes) -> bytes | None:
-        """Drop the changes before *change*, and return the version that it has replaced, or None if that is unknown."""
-        while self._at < len(self._oldest) or self._next_chunk():
-            middle = self._at + REVISION_SIZE_BYTES
-            found = self._oldest[self._at : middle]
-            if found >= change:
-                return self._oldest[middle : middle + REVISION_SIZE_BYTES] if found == change else None
-            self._at = middle + REVISION_SIZE_BYTES
-        return None
+    def find(self, main: int, sub: int) -> tuple[int, int]:
+        """Return main and sub revision of the version that a change has replaced; (0, 0) if it is unknown."""
+        changes, change, at = self._changes, main << _SUB_BITS | sub, self._next
+        if at >= len(changes) or changes[at] != change:
+            at = bisect_left(changes, change)
+        if sub >> _SUB_BITS or at == len(changes) or changes[at] != change:
+            return 0, 0
+        self._next = at + 1
+        replaced = self._replaced[at]
+        return replaced >> _SUB_BITS, replaced & (1 << _SUB_BITS) - 1
 
-    def _next_chunk(self) -> bool:
-        if not self._chunks:
-            self._pack()
-        self._oldest, self._at = self._chunks.popleft(), 0
-        return bool(self._oldest)
+    def forget(self, main: int) -> None:
+        """Drop the changes up to the revision *main*."""
+        self._drop(bisect_left(self._changes, main + 1 << _SUB_BITS))
 
-    def _pack(self) -> None:
-        self._chunks.append(b"".join(self._newest))
-        self._newest = []
+    def _drop(self, count: int) -> None:
+        del self._changes[:count]
+        del self._replaced[:count]

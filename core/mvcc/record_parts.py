@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from collections.abc import Container, Iterable, Iterator
 
+_PUT_KEY_SIZE_BYTES: Final = 17
 _PARTS_MAX: Final = 1000
 _SIZE_BYTES_MAX: Final = 1 << 20
 
@@ -27,6 +28,11 @@ def parts_of(rows: Iterable[tuple[bytes, bytes]], ignored: Container[bytes]) -> 
             parts, size_bytes = [], 0
     if parts:
         yield parts
+
+
+def is_tombstone(at: bytes) -> bool:
+    """Return whether a record's key without its prefix is that of a deletion."""
+    return len(at) > _PUT_KEY_SIZE_BYTES
 
 
 def sizes_of(parts: list[bytes]) -> list[int]:

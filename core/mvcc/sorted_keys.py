@@ -3,6 +3,8 @@
 It is a tree of three levels: a list of shelves (core/mvcc/key_shelf.py), their blocks, and the keys packed in these.
 With fewer levels, a search would spend most of its time on cache misses. A single search both finds and inserts a key.
 A range is counted by the sizes of the shelves and blocks between its ends.
+
+Blocks never change, and a shelf that copies share is copied before its first change. So a copy of the set is cheap.
 """
 
 from __future__ import annotations
@@ -11,8 +13,8 @@ from bisect import bisect_right
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.key_block import EMPTY, Block, key_at, pack, unpack, with_key
+from actcd.core.mvcc.key_encoding import FROM_KEY
 from actcd.core.mvcc.key_shelf import Shelf, total
-from actcd.core.pieces import in_pieces
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -20,14 +22,17 @@ if TYPE_CHECKING:
 UNPACKED_MAX: Final = 1024
 """Maximum number of blocks whose keys are cached as objects, for clients that list the same keys repeatedly."""
 
+_FIRST_START: Final = pack([b""])[0]
+
 
 class SortedKeys:
     """A sorted set of keys."""
 
-    __slots__ = ("_count", "_counts", "_shelves", "_starts", "_unpacked")
+    __slots__ = ("_count", "_counts", "_owner", "_shelves", "_starts", "_unpacked")
 
     def __init__(self) -> None:
-        self._shelves = [Shelf(pack([b""])[0], [EMPTY], [0])]
+        self._owner = object()
+        self._shelves = [Shelf(_FIRST_START, [EMPTY], [0], self._owner)]
         """Only the first may be empty."""
         self._starts = [b""]
         """The start of each shelf."""
@@ -49,6 +54,7 @@ class SortedKeys:
         if found:
             return False
         self._count += 1
+        shelf = self._own(number)
         blocks = with_key(shelf.blocks[at], place, key)
         if len(blocks) == 1:
             shelf.blocks[at] = blocks[0]
@@ -62,14 +68,14 @@ class SortedKeys:
         """Add *keys*, which are sorted and greater than all present ones."""
         if keys:
             self._count += len(keys)
-            shelf = self._shelves[-1]
+            shelf = self._own(len(self._shelves) - 1)
             blocks = pack([*unpack(shelf.blocks[-1]), *keys])
             self._replace(len(self._shelves) - 1, shelf.replace(len(shelf.blocks) - 1, blocks))
 
     def remove(self, key: bytes) -> None:
         """Remove *key*, which must be present."""
         number = self._shelf_for(key)
-        self._shelves[number].remove(key)
+        self._own(number).remove(key)
         self._count -= 1
         self._counts[number] -= 1
         if number and not self._counts[number]:
@@ -85,6 +91,12 @@ class SortedKeys:
             return total(self._counts, first, len(self._counts)) - before
         last = self._shelf_for(stop)
         return total(self._counts, first, last) - before + self._shelves[last].rank(stop)
+
+    def count_range(self, key: bytes, range_end: bytes) -> int:
+        """Like count(), with the special meanings of a request's range_end."""
+        if not range_end:
+            return int(key in self)
+        return self.count(key, None if range_end == FROM_KEY else range_end)
 
     def first(self, start: bytes, count: int) -> list[bytes]:
         """Return the first *count* keys from *start* on."""
@@ -116,16 +128,24 @@ class SortedKeys:
 
     def parts(self) -> Iterator[list[bytes]]:
         """Yield all keys in order, a block at a time."""
-        for [shelf] in in_pieces(self._shelves, 1):
+        for shelf in self._shelves:
             for block in shelf.blocks:
                 yield unpack(block)
 
     def copy(self) -> SortedKeys:
-        """Return a copy, which another thread may read. It shares the blocks, so a million keys take below 1 ms."""
+        """Return a copy, which takes a microsecond for a million keys."""
         copied = SortedKeys()
-        copied._replace(0, [shelf.copy() for shelf in self._shelves])
-        copied._count = self._count
+        copied._shelves, copied._starts, copied._counts = self._shelves.copy(), self._starts.copy(), self._counts.copy()
+        copied._count, copied._unpacked = self._count, self._unpacked
+        self._owner = object()
         return copied
+
+    def _own(self, number: int) -> Shelf:
+        """Return a shelf that no copy shares."""
+        shelf = self._shelves[number]
+        if shelf.owner is not self._owner:
+            shelf = self._shelves[number] = shelf.copy(self._owner)
+        return shelf
 
     def _shelf_for(self, key: bytes) -> int:
         return bisect_right(self._starts, key) - 1

@@ -6,11 +6,8 @@ from bisect import bisect_left, insort
 from itertools import islice
 from typing import Final
 
-from actcd.core.pieces import in_pieces
-
 _COMPARISONS_PER_INSERT: Final = 100
 """Cost of inserting one key. Sorting all keys again takes about one comparison for each old one."""
-_VALUES_AT_A_TIME: Final = 4096
 
 
 class StagedRows:
@@ -21,7 +18,12 @@ class StagedRows:
     def __init__(self, rows: dict[bytes, bytes | None]) -> None:
         self.rows = rows
         self._order: list[bytes] = []
-        """The sorted keys. Recent ones are added when the order is needed."""
+        """The sorted keys. Recent ones are added when the order is needed. The list is replaced, never changed."""
+
+    def copy(self) -> StagedRows:
+        copied = StagedRows(self.rows.copy())
+        copied._order = self._order
+        return copied
 
     def between(self, start: bytes, stop: bytes) -> list[bytes]:
         """Return the keys of [start, stop) in order."""
@@ -37,21 +39,21 @@ class StagedRows:
     def values_of(self, keys: list[bytes]) -> list[bytes | None]:
         """Return the rows of staged *keys*."""
         rows = self.rows
-        if len(keys) <= _VALUES_AT_A_TIME:
-            return [rows[key] for key in keys]
-        return [rows[key] for some in in_pieces(keys, _VALUES_AT_A_TIME) for key in some]
+        return [rows[key] for key in keys]
 
     def _sorted(self) -> list[bytes]:
         rows, order = self.rows, self._order
         new_count = len(rows) - len(order)
         if new_count:
             new_keys = islice(reversed(rows), new_count)  # a dictionary has its newest keys at the end
+            order = order.copy()
             if new_count * _COMPARISONS_PER_INSERT > len(order):
                 order.extend(new_keys)
                 order.sort()
             else:
                 for key in new_keys:
                     insort(order, key)
+            self._order = order
         return order
 
 
@@ -71,11 +73,6 @@ class Generation:
     def __len__(self) -> int:
         return len(self.records.rows) + len(self.current.rows) + len(self.history.rows) + len(self.others.rows)
 
-    @property
-    def spaces(self) -> tuple[StagedRows, ...]:
-        """All groups."""
-        return self.records, self.current, self.history, self.others
-
     def space(self, key: bytes) -> StagedRows:
         """Return the group that *key* belongs to."""
         prefix = key[0]
@@ -86,12 +83,12 @@ class Generation:
         return self.history if prefix == _HISTORY else self.others
 
     def copy(self) -> Generation:
-        """Return a copy for another thread, while this generation continues to change."""
+        """Return a copy, which stays as it is while this generation continues to change."""
         copied = Generation()
-        copied.records = StagedRows(self.records.rows.copy())
-        copied.current = StagedRows(self.current.rows.copy())
-        copied.history = StagedRows(self.history.rows.copy())
-        copied.others = StagedRows(self.others.rows.copy())
+        copied.records = self.records.copy()
+        copied.current = self.current.copy()
+        copied.history = self.history.copy()
+        copied.others = self.others.copy()
         return copied
 
 

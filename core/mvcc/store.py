@@ -24,7 +24,6 @@ from actcd.core.mvcc.key_encoding import (
     RECORDS,
     Bucket,
     after,
-    bounds,
     record_revision,
     record_start,
 )
@@ -34,17 +33,12 @@ from actcd.core.mvcc.write_buffer import WriteBuffer
 from actcd.core.mvcc.write_txn import WriteTxn
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Iterator
 
     from actcd.core.mvcc.backend import Backend, Batch
     from actcd.core.mvcc.staged_rows import Generation
 
 EMPTY_REVISION: Final = 1
-
-
-def no_deadline() -> bool:
-    """Default for callers without a time limit."""
-    return False
 
 
 class LeaseAttachments(Protocol):
@@ -76,16 +70,14 @@ class Store:
     def __init__(self, backend: Backend, revision: int, applied_index: int, applied_term: int) -> None:
         """For open(), which reads these values."""
         self.backend = backend
-        self.key_index = KeyIndex()
+        self.key_index = KeyIndex(revision)
         self.staging = WriteBuffer(backend, self.key_index)
         self.compaction = Compaction(self.staging)
         self.revision = max(revision, self.compaction.revision, EMPTY_REVISION)
         self.applied_index = applied_index
         self.applied_term = applied_term
-        self.read_bytes = 0
-        """Total size of the versions that transactions have replaced or got since the start."""
-        self.largest_bytes = 0
-        """Once the key index is complete, no live record is much larger than this."""
+        self.frozen: View | None = None
+        """If set, view() returns it, because the store itself is slow or impossible to read for now."""
         self.emptied: list[tuple[bytes, bytes]] = []
         """Ranges of the backend in which staged changes delete very many rows. The writer may compact them."""
         self._sealed_index = applied_index
@@ -109,7 +101,7 @@ class Store:
         return self.compaction.revision
 
     def transaction(self, leases: LeaseAttachments = _NO_LEASES) -> WriteTxn:
-        """Return a transaction for one entry. Call its end() before any other method of the store."""
+        """Return a transaction for one entry. Until its end(), the store must not be sealed."""
         return WriteTxn(self, leases)
 
     def advance(self, index: int, term: int) -> None:
@@ -158,34 +150,17 @@ class Store:
             self.backend.close()
 
     def view(self) -> View:
-        """Return a view of the applied state for this thread."""
+        """Return a view of the applied state for this thread. It includes no unfinished transaction."""
+        if self.frozen is not None:
+            return self.frozen
         return View(self.staging, self.revision, self.compact_revision, self.applied_index, self.applied_term)
-
-    def count(self, key: bytes, range_end: bytes) -> int:
-        """Return the number of live keys in [key, range_end). Scans the range until the key index is complete."""
-        if self.key_index.frontier is None:
-            return self.key_index.count(key, range_end)
-        return sum(1 for _ in self.staging.scan_keys(*bounds(CURRENT, key, range_end)))
-
-    @property
-    def complete_key_index(self) -> KeyIndex | None:
-        """The index of all live keys, or None until it is complete."""
-        return self.key_index if self.key_index.frontier is None else None
-
-    def key_index_for(self, view: View) -> KeyIndex | None:
-        """Return the key index if it is complete and matches *view*. Valid until the next change."""
-        return self.complete_key_index if view.revision == self.revision else None
 
     def build_key_index_step(self, limit: int) -> bool:
         """Add up to *limit* keys to the key index. Return True when it is complete."""
         frontier = self.key_index.frontier
-        if frontier is None:
-            return True
-        keys: list[bytes] = []
-        for at, row in islice(self.staging.scan(CURRENT + frontier, after(CURRENT)), limit):
-            keys.append(at[1:])
-            self.largest_bytes = max(self.largest_bytes, self.staging.records_bytes([row]))
-        self.key_index.extend(keys, last=len(keys) < limit)
+        if frontier is not None:
+            keys = [at[1:] for at in islice(self.staging.scan_keys(CURRENT + frontier, after(CURRENT)), limit)]
+            self.key_index.extend(keys, last=len(keys) < limit)
         return self.key_index.frontier is None
 
     def begin_compaction(self, revision: int) -> None:
@@ -195,12 +170,9 @@ class Store:
         """
         self.compaction.begin(revision, self.revision)
 
-    def compaction_step(self, limit: int, spent: Callable[[], bool] = no_deadline) -> bool:
-        """Remove at most *limit* superseded revisions. Return True when nothing is left.
-
-        It ends early soon after *spent* returns True.
-        """
-        return self.compaction.step(limit, spent)
+    def compaction_step(self, limit: int) -> bool:
+        """Remove at most *limit* superseded revisions, and no more than a step can. Return True when none is left."""
+        return self.compaction.step(limit)
 
     def bucket_get(self, bucket: Bucket, key: bytes) -> bytes | None:
         """Return the value of *key* in *bucket*, or None."""

@@ -11,6 +11,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from actcd.core.mvcc.event import Event, RevisionEvents
+    from actcd.core.mvcc.watcher_group import WatcherGroup
 
 StreamId = NewType("StreamId", int)
 """Identifies an open watch stream. The caller that opens it chooses the number."""
@@ -51,10 +52,13 @@ class EventHistory(Protocol):
     def compact_revision(self) -> int:
         """The oldest revision that can be read; -1 if there was no compaction."""
 
-    def revised(self, start_revision: int, revisions_max: int, want_prev: bool) -> list[RevisionEvents]:
+    def revised(
+        self, start_revision: int, revisions_max: int, want_prev: bool, watchers: WatcherGroup | None = None
+    ) -> list[RevisionEvents]:
         """Return the events of up to *revisions_max* whole revisions from *start_revision* on, in ascending order.
 
-        There may be fewer if they are large, but at least one if any exists. One with ManyEvents comes alone.
+        There may be fewer if they are large, but at least one if any exists. One with ManyEvents comes alone. Events
+        that concern none of the *watchers* may be left out, and so may revisions without events, except for the last.
         """
 
 

@@ -5,7 +5,7 @@ which any thread may write, and starts the next generation. settle() drops the s
 contains by then. So there are two generations, and reads check both before the backend. Only the batch of a very large
 deletion is divided into more.
 
-Belongs to the store's thread. pin() returns a reader for another thread.
+Belongs to the store's thread. pin() returns a reader that later changes do not affect.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 
     from actcd.core.mvcc.backend import Backend, Batch, Find, Reader
     from actcd.core.mvcc.key_index import KeyIndex
+    from actcd.core.mvcc.sorted_keys import SortedKeys
 
 RECENT_ROWS_MAX: Final = 50_000
 """Maximum number of recently used live rows that are kept in memory. There are two such sets. A row needs some 100
@@ -35,13 +36,40 @@ ROW_SIZE_BYTES: Final = 200
 class LayeredReader:
     """Reads through generations of staged rows, the newest first, and then from a reader of the written data."""
 
-    __slots__ = ("_committed", "_layers", "revision")
+    __slots__ = ("_committed", "_layers", "_live_keys", "_origin", "key_index", "revision")
 
-    def __init__(self, committed: Reader, layers: list[Generation], revision: int) -> None:
+    def __init__(
+        self,
+        committed: Reader,
+        layers: list[Generation],
+        revision: int,
+        key_index: KeyIndex,
+        live_keys: SortedKeys | None = None,
+        origin: LayeredReader | None = None,
+    ) -> None:
+        """Give a pinned reader its own *live_keys*, and the store's reader as its *origin*."""
         self._committed = committed
         self._layers = layers
         self.revision = revision
-        """Revision of the latest change."""
+        """Revision of the latest change. Its transaction may not have ended."""
+        self.key_index = key_index
+        """The store's own, for what it knows of the past. Only the store's thread may use it."""
+        self._live_keys = live_keys
+        self._origin = origin
+
+    @property
+    def is_pinned(self) -> bool:
+        return self._origin is not None
+
+    @property
+    def live_keys(self) -> SortedKeys | None:
+        """The keys that have a live row; None until the key index is complete."""
+        return self._live_keys if self.is_pinned else self.key_index.live_keys
+
+    def key_records(self, revision: int) -> dict[bytes, bytes] | None:
+        """Return the cache of records without values, if the store is still at *revision*."""
+        store = self if self._origin is None else self._origin
+        return self.key_index.records if store.revision == revision else None
 
     @property
     def log_start(self) -> int:
@@ -55,6 +83,10 @@ class LayeredReader:
             if key in rows:
                 return rows[key]
         return self._committed.get(key)
+
+    def get_current(self, key: bytes) -> bytes | None:
+        """Return the live row with this *key*, or None."""
+        return self.get(key)
 
     def resolve(self, rows: list[bytes]) -> list[bytes]:
         """Return the records that live *rows* refer to, in the form of responses."""
@@ -145,8 +177,8 @@ class LayeredReader:
         return keys, parts_of([(at, kv) for at in keys if (kv := staged[at]) is not None], ())
 
     def pin(self) -> LayeredReader:
-        """Return a reader of the same state for one other thread."""
-        return LayeredReader(self._committed, [layer.copy() for layer in self._layers], self.revision)
+        """Return a reader that stays in the current state, and that any thread may use."""
+        return self
 
     def finder(self) -> Find:
         """Return a function that finds the last key of a range, including rows staged until its call."""
@@ -198,16 +230,14 @@ class WriteBuffer(LayeredReader):
         "batch",
         "current",
         "history",
-        "key_index",
         "records",
         "staged",
     )
 
     def __init__(self, backend: Backend, key_index: KeyIndex) -> None:
         """*key_index* contains the known live keys."""
-        super().__init__(backend, [], 0)
+        super().__init__(backend, [], 0, key_index)
         self.backend = backend
-        self.key_index = key_index
         self.applied_index = self.applied_term = 0
         self._recent: dict[bytes, bytes | None] = {}
         self._older: dict[bytes, bytes | None] = {}
@@ -238,7 +268,10 @@ class WriteBuffer(LayeredReader):
     @property
     def unwritten_bytes(self) -> int:
         """Approximate memory use of all changes that are not written, including sealed ones."""
-        return sum([_size_bytes(layer) for layer in self._layers])
+        size_bytes = 0
+        for layer in self._layers:
+            size_bytes += _size_bytes(layer)
+        return size_bytes
 
     def put_record(self, at: bytes, kv: bytes) -> bytes:
         """Stage the record of a change, and return the live row that refers to it."""
@@ -279,7 +312,7 @@ class WriteBuffer(LayeredReader):
 
     @property
     def is_divided(self) -> bool:
-        """Whether an unwritten batch has several generations. Scans and pin() then take long."""
+        """Whether an unwritten batch has several generations. Scans then take long."""
         return bool(self._earlier) or len(self._sealed) > 1
 
     @property
@@ -326,11 +359,11 @@ class WriteBuffer(LayeredReader):
         }
 
     def pin(self) -> LayeredReader:
-        """Return a reader of the current state for one other thread."""
-        # Sealed rows do not change, but each reader needs its own sort order.
-        layers = [layer.copy() for layer in self._layers]
-        layers[0].others.rows.update(self.progress())
-        return LayeredReader(self.backend.snapshot(), layers, self.revision)
+        """Only the newest generation still changes, so all else is shared."""
+        newest, keys = self.staged.copy(), self.live_keys
+        newest.others.rows.update(self.progress())
+        layers, keys = [newest, *self._layers[1:]], None if keys is None else keys.copy()
+        return LayeredReader(self.backend.snapshot(), layers, self.revision, self.key_index, keys, self)
 
     def get_current(self, key: bytes) -> bytes | None:
         """Return the live row of *key*, or None. Recently used rows are not read again.

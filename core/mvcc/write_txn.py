@@ -2,25 +2,26 @@
 
 This is the hottest code of the store. A put of a new key stages its record and its live row. A put of an existing key
 also stages a history row for the replaced version.
+
+A large deletion keeps no events, and so no values. Watchers read them from the store (core/mvcc/history.py).
 """
 
 from __future__ import annotations
 
-from itertools import chain, islice
+from itertools import islice
 from typing import TYPE_CHECKING, Final
 
-from actcd.core.mvcc.event import EVENT_BYTES_AT_A_TIME, EVENTS_AT_A_TIME, Event, EventType, RevisionEvents
+from actcd.core.mvcc import event as limits
+from actcd.core.mvcc.event import Event, EventType, ManyEvents, RevisionEvents
+from actcd.core.mvcc.history import StoredEvents
 from actcd.core.mvcc.key_encoding import (
     CURRENT,
     TOMBSTONE,
     attached_key,
     bounds,
-    encode_revision,
     history_key,
-    history_prefix,
     record_key,
 )
-from actcd.core.mvcc.packed_events import PackedEvents
 from actcd.core.mvcc.record import (
     encode_deleted,
     encode_key_only,
@@ -31,12 +32,12 @@ from actcd.core.mvcc.record import (
 )
 from actcd.core.mvcc.varint import varint
 from actcd.core.mvcc.view import View
+from actcd.core.steps import Meter
 from actcd.core.tuples import make_tuple
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Iterable, Iterator
 
-    from actcd.core.mvcc.key_index import KeyIndex
     from actcd.core.mvcc.store import LeaseAttachments, Store
 
 
@@ -49,6 +50,27 @@ _PUT = EventType.PUT
 _DELETE = EventType.DELETE
 
 
+class LargeDeletion(ManyEvents):
+    """Stands for the events of a large deletion until there is a view to read them from."""
+
+    def __init__(self, main: int, compact_revision: int, keys: list[bytes]) -> None:
+        self._main = main
+        self._compact_revision = compact_revision
+        self.key_min, self.key_max = min(keys), max(keys)
+
+    def include(self, key: bytes) -> None:
+        if key > self.key_max:
+            self.key_max = key
+        elif key < self.key_min:
+            self.key_min = key
+
+    def events(self, view: View) -> StoredEvents:
+        """Return the events. No step of a later compaction may have run before *view* was created."""
+        view = view.pin()
+        view.compact_revision = self._compact_revision
+        return StoredEvents(self._main, view, True, self.key_min, self.key_max)
+
+
 class WriteTxn:
     """Changes at revision + 1. Reads include the changes made so far."""
 
@@ -57,12 +79,15 @@ class WriteTxn:
         "_divided_at",
         "_encoded_main",
         "_events",
+        "_kept_bytes",
+        "_large",
         "_leases",
         "_main",
-        "_packed",
-        "_packed_until_bytes",
         "_staging",
         "_store",
+        "meter",
+        "put_bytes",
+        "put_count",
     )
 
     def __init__(self, store: Store, leases: LeaseAttachments) -> None:
@@ -74,9 +99,11 @@ class WriteTxn:
         self._count = 0
         """Number of changes, which is the next sub revision."""
         self._events: list[Event] = []
-        self._packed: PackedEvents | None = None
-        """The events before those in _events."""
-        self._packed_until_bytes = store.read_bytes
+        self._kept_bytes = 0
+        """Size of the deleted values in the events."""
+        self._large: LargeDeletion | None = None
+        self.meter = Meter()
+        self.put_count = self.put_bytes = 0
         self._divided_at = 0
 
     @property
@@ -89,19 +116,10 @@ class WriteTxn:
         """The oldest revision that can be read."""
         return self._store.compact_revision
 
-    @property
-    def key_index(self) -> KeyIndex | None:
-        """The index of all live keys, including the changes so far; None until it is complete."""
-        return self._store.complete_key_index
-
     def view(self) -> View:
         """Return a view that includes the changes so far. Valid until the next change."""
         store = self._store
         return View(self._staging, self.revision, store.compact_revision, store.applied_index, store.applied_term)
-
-    def count(self, key: bytes, range_end: bytes) -> int:
-        """Return the number of live keys in [key, range_end), including the changes so far."""
-        return self._store.count(key, range_end)
 
     def get(self, key: bytes) -> bytes | None:
         """Return the encoded KeyValue of *key*, or None."""
@@ -109,12 +127,8 @@ class WriteTxn:
         if row is None:
             return None
         kv = self._staging.live_kv(row)
-        self._store.read_bytes += len(kv)
+        self.meter.spend(0, len(kv))
         return kv
-
-    def range(self, key: bytes, range_end: bytes, revision: int = 0, limit: int = 0) -> list[bytes]:
-        """Return records like View.range(), including the changes so far."""
-        return self.view().range(key, range_end, revision, limit)
 
     def put(self, key: bytes, value: bytes, lease: int = 0) -> bytes | None:
         """Set *key*, and return the KeyValue that it replaces, or None.
@@ -132,93 +146,108 @@ class WriteTxn:
             before = staging.live_kv(row)
             create_revision, version, old_lease = succession(before, key)
             version += 1
-            self._store.read_bytes += len(before)
+            self.meter.spend(0, len(before))
             self._store.key_index.changed(key)
             self._keep_version(key, row)
+        else:
+            self._store.key_index.churn.add(self._main)
         kv = encode_kv(key, create_revision, self._encoded_main, version, value, lease)
-        self._store.largest_bytes = max(self._store.largest_bytes, len(kv))
+        self.put_count += 1
+        self.put_bytes += len(kv)
         at = record_key(self._main, self._count)
         staging.revision = self._main
         staging.put_current(live_key, staging.put_record(at, kv))
         if lease != old_lease:
             self._move(key, old_lease, lease)
-        prev_kv = self._before_main(key, before) if self._count and before is not None else before
-        self._events.append(make_tuple(Event, (_PUT, key, kv, prev_kv)))
+        if self._large is None:
+            prev_kv = self._before_main(key, before) if self._count and before is not None else before
+            self._events.append(make_tuple(Event, (_PUT, key, kv, prev_kv)))
+        else:
+            self._large.include(key)
         self._count += 1
         return before
 
-    def delete_range(self, key: bytes, range_end: bytes, deleted: Callable[[bytes], object] | None = None) -> int:
-        """Delete the keys of [key, range_end), and return their number. *deleted* gets each KeyValue, in key order."""
-        staging = self._staging
-        if not range_end:
-            row = staging.get_current(CURRENT + key)
-            if row is None:
-                return 0
-            self._delete(key, row, deleted)
-            return 1
-        count = self.count(key, range_end)
-        if count:
-            # The limit ends the scan, which would otherwise continue through deleted keys after the last live one.
-            for at, live_row in islice(staging.scan(*bounds(CURRENT, key, range_end)), count):
-                self._delete(at[1:], live_row, deleted)
-        return count
+    def delete(self, key: bytes) -> bytes | None:
+        """Delete *key*, and return its KeyValue, or None."""
+        row = self._staging.get_current(CURRENT + key)
+        return None if row is None else self._delete(key, row)
+
+    def delete_in_steps(self, key: bytes, range_end: bytes) -> Iterator[list[bytes]]:
+        """Delete the keys of [key, range_end), and yield their KeyValues in key order, a step's work at a time."""
+        deleted: list[bytes] = []
+        for at, row in self._live_rows(key, range_end):
+            deleted.append(self._delete(at[1:], row))
+            if self.meter.is_full:
+                yield deleted
+                deleted = []
+        yield deleted
+
+    def delete_range(self, key: bytes, range_end: bytes) -> int:
+        """Delete the keys of [key, range_end) without a pause, and return their number."""
+        return sum([len(deleted) for deleted in self.delete_in_steps(key, range_end)])
 
     def end(self) -> RevisionEvents | None:
         """Finish the transaction. If anything has changed, increase the store's revision and return the changes."""
         if not self._count:
             return None
         self._store.revision = self._main
-        if self._packed is None:
+        large, keys = self._large, self._staging.live_keys
+        if large is None:
             return make_tuple(RevisionEvents, (self._main, self._events))
-        packed, key_index = self._packed, self.key_index
-        packed.add(self._events)
-        if self._divided_at:
-            first, end = packed.key_min, packed.key_max + b"\x00"
-            if key_index is None or key_index.count(first, end) <= _KEPT_PER_DELETED_MAX * self._count:
-                self._store.emptied.append((CURRENT + first, CURRENT + end))
-        return RevisionEvents(self._main, packed)
+        first, end = large.key_min, large.key_max + b"\x00"
+        if self._divided_at and (keys is None or keys.count(first, end) <= _KEPT_PER_DELETED_MAX * self._count):
+            self._store.emptied.append((CURRENT + first, CURRENT + end))
+        return RevisionEvents(self._main, large)
 
-    def _delete(self, key: bytes, row: bytes, deleted: Callable[[bytes], object] | None) -> None:
-        store, staging = self._store, self._staging
-        unpacked_bytes = store.read_bytes - self._packed_until_bytes
-        if len(self._events) >= EVENTS_AT_A_TIME or unpacked_bytes > EVENT_BYTES_AT_A_TIME:
-            self._pack()
-        main, sub = self._main, self._count
+    def _live_rows(self, key: bytes, range_end: bytes) -> Iterable[tuple[bytes, bytes]]:
+        staging = self._staging
+        if not range_end:
+            row = staging.get_current(CURRENT + key)
+            return () if row is None else [(CURRENT + key, row)]
+        # The count ends the scan, which would otherwise continue through deleted keys after the last live one.
+        keys = staging.live_keys
+        count = None if keys is None else keys.count_range(key, range_end)
+        return () if count == 0 else islice(staging.scan(*bounds(CURRENT, key, range_end)), count)
+
+    def _delete(self, key: bytes, row: bytes) -> bytes:
+        staging, key_index, main, sub = self._staging, self._store.key_index, self._main, self._count
+        if sub - self._divided_at >= KEYS_PER_GENERATION:  # growing or freeing a large dictionary keeps the GIL
+            self._divided_at = sub
+            staging.divide()
         before = staging.live_kv(row)
-        store.read_bytes += len(before)
+        self.meter.spend(1, len(before))
         self._keep_version(key, row)
         staging.revision = main
         staging.put_record(record_key(main, sub) + TOMBSTONE, encode_key_only(key))
         staging.put_history(history_key(key, main, sub), TOMBSTONE)
         staging.put_current(CURRENT + key, None)
-        store.key_index.deleted(key)
+        key_index.deleted(key)
+        key_index.churn.add(main)
         _, _, lease = succession(before, key)
         if lease:
             self._move(key, lease, 0)
-        kv = encode_deleted(key, self._encoded_main)
-        prev_kv = self._before_main(key, before) if sub else before
-        self._events.append(make_tuple(Event, (_DELETE, key, kv, prev_kv)))
         self._count += 1
-        if deleted is not None:
-            deleted(before)
+        if self._large is None:
+            self._keep_deletion(key, before)
+        else:
+            self._large.include(key)
+        return before
 
-    def _pack(self) -> None:
-        """Keep the containers of a large deletion small, because growing or freeing one keeps the GIL."""
-        if self._packed is None:
-            self._packed = PackedEvents()
-        self._packed.add(self._events)
-        self._events, self._packed_until_bytes = [], self._store.read_bytes
-        if self._count - self._divided_at >= KEYS_PER_GENERATION:
-            self._divided_at = self._count
-            self._staging.divide()
+    def _keep_deletion(self, key: bytes, before: bytes) -> None:
+        events = self._events
+        prev_kv = self._before_main(key, before) if events else before
+        events.append(make_tuple(Event, (_DELETE, key, encode_deleted(key, self._encoded_main), prev_kv)))
+        self._kept_bytes += len(before)
+        if len(events) > limits.EVENTS_AT_A_TIME or self._kept_bytes > limits.EVENT_BYTES_AT_A_TIME:
+            self._large = LargeDeletion(self._main, self.compact_revision, [event.key for event in events])
+            self._events = []
 
     def _keep_version(self, key: bytes, row: bytes) -> None:
         """Add the version that a live *row* refers to, and which is being replaced, to the history of *key*."""
         main, sub = revision_of_row(row)
         if sub >= 0:  # the first layout added each version to the history when it was written
-            replaced = encode_revision(main, sub)
-            self._staging.put_history(history_prefix(key) + replaced, b"")
-            self._store.compaction.predecessors.add(encode_revision(self._main, self._count), replaced)
+            self._staging.put_history(history_key(key, main, sub), b"")
+            self._store.key_index.predecessors.add(self._main, self._count, main, sub)
 
     def _move(self, key: bytes, old_lease: int, lease: int) -> None:
         if old_lease:
@@ -232,4 +261,4 @@ class WriteTxn:
         """Return the KeyValue before this transaction. *before* may already be one of its changes."""
         if mod_revision_of(before) != self._main:
             return before
-        return next(event.prev_kv for event in chain(self._packed or (), self._events) if event.key == key)
+        return next(event.prev_kv for event in self._events if event.key == key)

@@ -47,7 +47,7 @@ def spawn_listeners(
     """Return the listeners for clients, which also serve *additions*, and the one for *extensions*."""
     config, env, member, logger = wiring.config, wiring.env, wiring.config.member, wiring.env.log_of("serve")
     hashers = [wiring.worker() for _ in range(min(os.cpu_count() or 1, HASHERS_MAX))]
-    workers = Workers(storage.worker, storage.checker, storage.exporter, wiring.worker(), hashers)
+    workers = Workers(wiring.worker(), storage.exporter, wiring.worker(), hashers)
     cost = config.auth.bcrypt_cost
     passwords = Passwords(
         cost if is_bcrypt_cost(cost) else BCRYPT_COST_DEFAULT,
@@ -84,8 +84,6 @@ def spawn_listeners(
             ),
             passwords=passwords,
             tokens=tokens,
-            # Called on the thread of another actor, which is safe because both run on the same loop.
-            key_index_for=wiring.booted.applier.key_index_for,
             make_engine=make_engine,
             make_export=env.disk.make_export,
             clock=env.clock,

@@ -153,7 +153,6 @@ def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
         raft=raft,
         lease=lease,
         worker=storage.exporter,
-        checker=storage.checker,
         make_export=env.disk.make_export,
         fs=booted.fs,
         snap_folder=booted.snap_folder,
@@ -222,7 +221,6 @@ def spawn_maintenance(
         apply=storage.apply,
         raft=cluster.raft,
         peers=cluster.peers,
-        checker=storage.checker,
         logger=env.log_of("corruption"),
     )
     return wiring.spawn(

@@ -29,8 +29,6 @@ class StorageActors(NamedTuple):
     wal: Address[WalMessage]
     apply: Address[ApplyMessage]
     worker: Address[Work]
-    checker: Address[Work]
-    """Hashes data for comparisons between members."""
     exporter: Address[Work]
 
 
@@ -58,7 +56,6 @@ def spawn_storage(wiring: Wiring) -> StorageActors:
         logger=env.log_of("wal"),
     )
     worker = wiring.worker()
-    checker = wiring.worker()
     exporter = wiring.worker()
     features = config.features
     apply = wiring.spawn(
@@ -66,7 +63,6 @@ def spawn_storage(wiring: Wiring) -> StorageActors:
         applier=booted.applier,
         wal=wal,
         worker=worker,
-        checker=checker,
         defragmenter=wiring.worker(),
         janitor=janitor,
         writer=wiring.worker(),
@@ -79,4 +75,4 @@ def spawn_storage(wiring: Wiring) -> StorageActors:
         compaction=CompactionRate(features.compaction_batch_limit, features.compaction_sleep_interval_s),
         logger=env.log_of("apply"),
     )
-    return StorageActors(wal, apply, worker, checker, exporter)
+    return StorageActors(wal, apply, worker, exporter)

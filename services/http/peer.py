@@ -28,13 +28,14 @@ from actcd.services.http.peer_requests import (
     promote_refusal,
 )
 from actcd.services.http.status import JSON, NO_SNIFF, PLAIN, version_body
-from actcd.services.lease_lists import INLINE_ITEMS_MAX, encode_keys
+from actcd.services.lease_lists import encode_keys
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from actcd.core.mvcc.hashing import HashKv
     from actcd.core.mvcc.sorted_keys import SortedKeys
+    from actcd.core.steps import Steps
     from actcd.net.rpc import HttpRequest, HttpResponder
     from actcd.services.server import LeaseTimes
 
@@ -90,8 +91,8 @@ class PeerNode(Protocol):
     def lease_keys(self, lease: LeaseId, then: Callable[[SortedKeys], None]) -> None:
         """Call *then* with a copy of the keys of *lease*."""
 
-    def run_in_worker(self, job: Callable[[], bytes], then: Callable[[bytes], None]) -> None:
-        """Run *job* on another thread, and call *then* with its result."""
+    def run(self, steps: Steps[bytes], then: Callable[[bytes], None]) -> None:
+        """Run *steps* by the scheduler, and call *then* with their result."""
 
     def hash_kv(self, revision: int, then: Callable[[tuple[HashKv, int] | EtcdError], None]) -> None:
         """Hash the keys at *revision* (0: the current one).  Call *then* with the hash and the store's revision."""
@@ -185,10 +186,7 @@ class PeerHandler:
             responder.reply(200, [PROTOBUF], field(TIMES_TAG, found.SerializeToString() + encoded_keys))
 
         def with_keys(times: LeaseTimes, keys: SortedKeys) -> None:
-            if len(keys) > INLINE_ITEMS_MAX:
-                self._node.run_in_worker(partial(encode_keys, keys), partial(reply, times))
-            else:
-                reply(times, encode_keys(keys))
+            self._node.run(encode_keys(b"", keys), partial(reply, times))
 
         def with_times(times: LeaseTimes | EtcdError) -> None:
             if isinstance(times, EtcdError):

@@ -56,7 +56,6 @@ class RequestDurations:
         """Duration of the first of the alike reads since the last call of `answering`; 0 without one."""
         self._alike_count = 0
         """Successful reads after the first one that are not counted yet."""
-        self._txn_count = 0
 
     def written(self, calls: Sequence[Waited], ended_s: float) -> None:
         """Count writes that succeeded at *ended_s*."""
@@ -72,12 +71,12 @@ class RequestDurations:
         """Count a write that was rejected or timed out."""
         self._histogram(self._name(call[2]), succeeded=False).observe(ended_s - call[1])
 
-    def answer_range(self, call: Call, request: Message, make: Callable[[], bytes], *, alike: bool) -> None:
+    def answer_range(self, call: Call, request: Message, make: Callable[[], bytes]) -> None:
         """Answer *call* with the range that *make* returns, or with the EtcdError that it raises.
 
-        Set *alike* for a read of one key or a count from the key index.  Only the first of these in a turn is measured.
+        It is a read of one key or a count from the key index.  Only the first of these in a turn is measured.
         """
-        if alike and self.alike_s:
+        if self.alike_s:
             if reply_with(call, make):
                 self._alike_count += 1
             else:
@@ -91,24 +90,12 @@ class RequestDurations:
         self._long_ended(
             call, ended_s - (began_s if self.since_s is None else self.since_s), ended_s, request, size_bytes
         )
-        if alike:
-            self.alike_s = took_s
+        self.alike_s = took_s
 
     def answer_alike(self, call: Call, response: bytes) -> None:
         """Answer a read of a single key with the duration of the first one, `alike_s`, which must not be 0."""
         call.reply(response)
         self._alike_count += 1
-
-    def answer_txn(self, call: Call, request: Message, make: Callable[[], bytes]) -> None:
-        """Answer a read-only transaction in the same way."""
-        began_s = self._now_s() if self.since_s is None else self.since_s
-        size_bytes = reply_with(call, make)
-        ended_s = self._now_s()
-        if size_bytes and self.since_s is not None:
-            self._txn_count += 1
-        else:
-            self._histogram(READ_ONLY_TXN, succeeded=size_bytes > 0).observe(ended_s - began_s)
-        self._long_ended(call, ended_s - began_s, ended_s, request, size_bytes)
 
     def long_range(self, call: Call, request: Message) -> Call:
         """Wrap *call* so that it is counted as a range when it is answered."""
@@ -127,9 +114,6 @@ class RequestDurations:
             self._ranges[True].observe(self.alike_s, self._alike_count)
             self._histogram(RANGE, succeeded=True).observe(self._waiting_time_s(self.alike_s), self._alike_count)
             self._alike_count = 0
-        if self._txn_count:
-            self._histogram(READ_ONLY_TXN, succeeded=True).observe(self._waiting_time_s(0.0), self._txn_count)
-            self._txn_count = 0
         self.alike_s = 0.0
         self.since_s = since_s
 
@@ -182,7 +166,7 @@ class RequestDurations:
 
 
 class _LongRead(ObservedCall):
-    """A read that a worker answers.  Reads that the client cancels are not counted."""
+    """A read that runs in steps.  Reads that the client cancels are not counted."""
 
     def __init__(
         self, call: Call, now_s: Callable[[], float], end: Callable[[float, float, int], None], since_s: float | None

@@ -1,8 +1,8 @@
 """The KV service.
 
 Writes are checked here, and become a field of a log entry: plain ones with the client's bytes, others encoded again.
-They are parsed once for the check, and once when the entry is applied.  Reads are answered from a view, small ones
-immediately, large ones by a worker.
+They are parsed once for the check, and once when the entry is applied.  Reads are answered from a view, in
+steps.
 """
 
 from __future__ import annotations
@@ -12,17 +12,16 @@ from typing import TYPE_CHECKING, Final
 from actcd.core.apply.auth import check_txn as check_txn_permission
 from actcd.core.apply.cost import put_cost, txn_cost
 from actcd.core.apply.fast_path import parse_get, parse_put, parse_txn
-from actcd.core.apply.range import get_response, range_response, records_max
+from actcd.core.apply.range import get_response, range_response
 from actcd.core.apply.txn import read_only_txn_response
 from actcd.core.apply.validation import check_delete, check_put, check_range, check_txn, is_read_only, is_serializable
 from actcd.core.auth.permissions import READ
-from actcd.core.mvcc.read_limit import ReadLimit, ReadTooLong
+from actcd.core.steps import finish
 from actcd.proto.rpc_pb2 import CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest
 from actcd.services.decode import decode, decode_entry, reencode
 from actcd.services.interceptors.auth import admit_read
 
 if TYPE_CHECKING:
-    from actcd.core.mvcc.key_index import KeyIndex
     from actcd.core.mvcc.view import View
     from actcd.core.types import LeaseId
     from actcd.net.rpc import Call
@@ -33,12 +32,6 @@ PUT_TAG: Final = b"\x22"
 DELETE_RANGE_TAG: Final = b"\x2a"
 TXN_TAG: Final = b"\x32"
 COMPACTION_TAG: Final = b"\x3a"
-
-INLINE_KEYS_MAX = 20_000
-"""Ranges that may touch more keys run on a worker.  10,000 keys take about 4 ms."""
-
-INLINE_BYTES_MAX = 16 << 20
-"""So do reads of more bytes of values.  This many take about 20 ms."""
 
 
 class KvService:
@@ -130,23 +123,12 @@ class KvService:
 
     def _answer_range(self, call: Call, request: RangeRequest) -> None:
         view, header = self._newest()
-        key_index = self._reads.key_index_for(view)
-        times = self._reads.times
-        if not request.range_end or (request.count_only and not request.revision and key_index is not None):
-            times.answer_range(call, request, lambda: range_response(view, request, header, key_index), alike=True)
-            return
-        if not is_large(request, key_index):
-            short = for_the_loop(view)
-            try:
-                times.answer_range(
-                    call, request, lambda: range_response(short, request, header, key_index), alike=False
-                )
-            except ReadTooLong:
-                pass
-            else:
-                return
-        pinned = view.pin()
-        self._reads.run_in_worker(times.long_range(call, request), lambda: range_response(pinned, request, header))
+        times, reader = self._reads.times, view.reader
+        is_indexed = reader.live_keys is not None and reader.revision == (request.revision or view.revision)
+        if not request.range_end or (request.count_only and is_indexed):
+            times.answer_range(call, request, lambda: finish(range_response(view, request, header)))
+        else:
+            self._reads.run(times.long_range(call, request), lambda own: range_response(own, request, header))
 
     def _read_only_txn(self, call: Call, request: TxnRequest) -> None:
         if self._node.auth.enabled:
@@ -160,22 +142,9 @@ class KvService:
             self._answer_txn(call, request)
 
     def _answer_txn(self, call: Call, request: TxnRequest) -> None:
-        view, header = self._newest()
-        key_index = self._reads.key_index_for(view)
-        ranges = [op.request_range for ops in (request.success, request.failure) for op in ops]
-        times, compares_ranges = self._reads.times, any(compare.range_end for compare in request.compare)
-        if not compares_ranges and not any(is_large(each, key_index) for each in ranges):
-            short = for_the_loop(view)
-            try:
-                times.answer_txn(call, request, lambda: read_only_txn_response(short, request, header, key_index))
-            except ReadTooLong:
-                pass
-            else:
-                return
-        pinned = view.pin()
-        self._reads.run_in_worker(
-            times.long_txn(call, request), lambda: read_only_txn_response(pinned, request, header)
-        )
+        _, header = self._newest()
+        timed = self._reads.times.long_txn(call, request)
+        self._reads.run(timed, lambda view: read_only_txn_response(view, request, header))
 
     def _newest(self) -> tuple[View, bytes]:
         """Return the latest view, and the header of responses from it.
@@ -189,21 +158,3 @@ class KvService:
 def no_lease(_lease: LeaseId) -> tuple[bytes, ...]:
     """Return no keys for a lease.  A read-only transaction attaches no key to a lease."""
     return ()
-
-
-def for_the_loop(view: View) -> View:
-    """Return *view* for one read, which raises ReadTooLong if it needs a worker."""
-    return view.limited(ReadLimit(INLINE_KEYS_MAX, INLINE_BYTES_MAX))
-
-
-def is_large(request: RangeRequest, key_index: KeyIndex | None) -> bool:
-    """Whether *request* has too many keys to try it on the loop.  Without *key_index*, counting keys needs a scan."""
-    if not request.range_end:
-        return False
-    if key_index is None:
-        return True
-    if request.count_only and not request.revision:
-        return False
-    if 0 < records_max(request) <= INLINE_KEYS_MAX:
-        return request.revision > 0 and key_index.count(request.key, request.range_end) > INLINE_KEYS_MAX
-    return key_index.count(request.key, request.range_end) > INLINE_KEYS_MAX

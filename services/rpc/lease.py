@@ -18,6 +18,7 @@ from actcd.core.auth.permissions import READ, WRITE
 from actcd.core.errors import EtcdError, LeaseTtlTooLarge
 from actcd.core.lease.lease_store import TTL_S_MAX
 from actcd.core.mvcc.varint import varint
+from actcd.core.steps import next_rows
 from actcd.core.types import LeaseId
 from actcd.net.rpc import OK
 from actcd.proto.rpc_pb2 import (
@@ -32,13 +33,15 @@ from actcd.proto.rpc_pb2 import (
 from actcd.services.decode import decode, decode_entry, reencode
 from actcd.services.errors import status_of, undecodable_message
 from actcd.services.interceptors.auth import admit, refuse
-from actcd.services.lease_lists import INLINE_ITEMS_MAX, encode_keys, encode_leases
+from actcd.services.lease_lists import encode_keys, encode_leases
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Iterable
 
     from actcd.core.auth.rules import AuthInfo, AuthRules
     from actcd.core.mvcc.sorted_keys import SortedKeys
+    from actcd.core.mvcc.view import View
+    from actcd.core.steps import Steps
     from actcd.net.rpc import Call, Status, Stream
     from actcd.services.server import EtcdServer, LeaseTimes
 
@@ -111,10 +114,7 @@ class LeaseService:
 
     def _reply_with_keys(self, call: Call, start: bytes, keys: SortedKeys) -> None:
         def reply() -> None:
-            if len(keys) > INLINE_ITEMS_MAX:
-                self._node.reads.run_in_worker(call, lambda: start + encode_keys(keys))
-            else:
-                call.reply(start + encode_keys(keys))
+            self._node.reads.run(call, lambda _view: encode_keys(start, keys))
 
         admit(self._node, call, lambda rules, identity: _check_keys(rules, identity, keys, READ), reply)
 
@@ -129,30 +129,31 @@ class LeaseService:
             if rules.is_root(identity):
                 self._list(call)
             else:
-                node.queries.leased_keys(lambda keys: self._list(call, partial(rules.check_keys, identity, keys, READ)))
+                node.queries.leased_keys(lambda keys: self._list(call, _check_all(rules, identity, keys)))
 
         if node.auth.enabled:
             node.identify(call, with_identity, partial(refuse, call))
         else:
             self._list(call)
 
-    def _list(self, call: Call, check: Callable[[], None] | None = None) -> None:
-        """Reply with all leases.  *check* runs first, on a worker, and rejects the call by raising an EtcdError."""
+    def _list(self, call: Call, check: Iterable[None] = ()) -> None:
+        """Reply with all leases.  The steps of *check* run first, and reject the call by raising an EtcdError."""
+
+        def answer(header: bytes, expiries: dict[LeaseId, float], _view: View) -> Steps[bytes]:
+            yield from check
+            return (yield from encode_leases(header, expiries))
 
         def with_expiries(expiries: dict[LeaseId, float]) -> None:
-            header = self._node.header()
-
-            def answer() -> bytes:
-                if check is not None:
-                    check()
-                return header + encode_leases(expiries)
-
-            if check is not None or len(expiries) > INLINE_ITEMS_MAX:
-                self._node.reads.run_in_worker(call, answer)
-            else:
-                call.reply(answer())
+            self._node.reads.run(call, partial(answer, self._node.header(), expiries))
 
         self._node.queries.list_leases(with_expiries)
+
+
+def _check_all(rules: AuthRules, identity: AuthInfo, keys: Iterable[bytes]) -> Steps[None]:
+    remaining = iter(keys)
+    while some := next_rows(remaining):
+        rules.check_keys(identity, some, READ)
+        yield
 
 
 def _check_keys(rules: AuthRules, identity: AuthInfo, keys: SortedKeys, access: int) -> None:

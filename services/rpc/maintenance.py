@@ -8,7 +8,7 @@ import google_crc32c
 
 from actcd.core.errors import EtcdError, NoLeader, UnknownMethod
 from actcd.core.membership.downgrade import validate_downgrade_target
-from actcd.core.mvcc.hashing import hash_all, hash_kv
+from actcd.core.mvcc.hashing import hash_all, hash_kv_steps
 from actcd.core.mvcc.key_encoding import Bucket
 from actcd.proto.membership_pb2 import DowngradeInfoSetRequest
 from actcd.proto.rpc_pb2 import (
@@ -37,6 +37,7 @@ if TYPE_CHECKING:
 
     from actcd.core.mvcc.hashing import HashKv
     from actcd.core.mvcc.view import View
+    from actcd.core.steps import Steps
     from actcd.core.types import MemberId
     from actcd.net.rpc import Call
     from actcd.services.server import EtcdServer
@@ -168,12 +169,13 @@ class MaintenanceService:
         """Return a hash of the whole store."""
         if decode(call, HashRequest, payload) is None:
             return
-        view, header = self._node.reads.view.pin(), self._node.header()
-        self._node.reads.run_in_worker(
-            call,
-            lambda: header + HashResponse(hash=hash_all(view, google_crc32c.extend)).SerializeToString(),
-            slow=True,
-        )
+        header = self._node.header()
+
+        def hashed(view: View) -> Steps[bytes]:
+            made = yield from hash_all(view.pin(), google_crc32c.extend)
+            return header + HashResponse(hash=made).SerializeToString()
+
+        self._node.reads.run(call, hashed)
 
     def hash_kv(self, call: Call, payload: bytes) -> None:
         """Return a hash of the keys at a revision, to compare members."""
@@ -186,14 +188,14 @@ class MaintenanceService:
             view, made = found
             header = node.headers.encode(view.revision, node.term)
 
-            def job() -> bytes:
-                result = made or hash_kv(view, request.revision, google_crc32c.extend)
+            def hashed(_newest: View) -> Steps[bytes]:
+                result = made or (yield from hash_kv_steps(view, request.revision, google_crc32c.extend))
                 answer = HashKVResponse(
                     hash=result.hash, compact_revision=result.compact_revision, hash_revision=result.revision
                 )
                 return header + answer.SerializeToString()
 
-            node.reads.run_in_worker(call, job, slow=True)
+            node.reads.run(call, hashed)
 
         node.queries.hash_question(request.revision, with_view)
 

@@ -2,35 +2,35 @@
 
 The parts together are the response of Range.  For a slow client, the server holds one part and, for HOLD_S, the view at
 the time of the request.  After that, it reads from the latest view at the same revision; as in etcd, a compaction of
-that revision ends the stream.  Large ranges are read by a worker.  Spec: RangeStream in etcd 3.7's API.
+that revision ends the stream.  Spec: RangeStream in etcd 3.7's API.
 """
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from google.protobuf.message import DecodeError
 
-from actcd.core.apply.range import Chunk, range_chunk, range_response
+from actcd.core.apply.range import Chunk, count_field, range_chunk, range_pieces
 from actcd.core.apply.validation import check_range
 from actcd.core.auth.permissions import READ
 from actcd.core.auth.rules import ANONYMOUS
 from actcd.core.errors import AuthOldRevision, EtcdError
-from actcd.core.mvcc.read_limit import ReadTooLong
-from actcd.core.mvcc.varint import field, varint
+from actcd.core.mvcc.varint import varint
+from actcd.core.steps import Meter, joined, size_of
 from actcd.net.rpc import Code, Status
 from actcd.override import override
 from actcd.proto.rpc_pb2 import RangeRequest
 from actcd.services.errors import status_of, undecodable_message
-from actcd.services.rpc.kv import for_the_loop, is_large
-from actcd.services.server import ReadWaiter, ReplyTarget
+from actcd.services.server import LongCall, ReadWaiter
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from actcd.core.auth.rules import AuthInfo
-    from actcd.core.mvcc.key_index import KeyIndex
     from actcd.core.mvcc.view import View
+    from actcd.core.steps import Steps
     from actcd.net.rpc import Stream
     from actcd.services.server import EtcdServer
 
@@ -42,7 +42,6 @@ NO_FILTERS: Final = Status(Code.UNIMPLEMENTED, "RangeStream does not support rev
 
 _RANGE_RESPONSE: Final = b"\x0a"
 _MORE: Final = b"\x18\x01"
-_COUNT: Final = b"\x20"
 
 
 class RangeStream(ReadWaiter):
@@ -103,6 +102,10 @@ class RangeStream(ReadWaiter):
         self._view = None
 
     @property
+    def peer(self) -> str:
+        return self._stream.peer
+
+    @property
     @override
     def done(self) -> bool:
         return self._ended
@@ -147,82 +150,42 @@ class RangeStream(ReadWaiter):
         view = self._node.reads.view
         self._header = self._node.headers.encode(view.revision, self._node.term)
         if request.count_only or request.sort_target != RangeRequest.KEY:
-            self._answer_whole(view, request)
+            self._node.reads.run(_Part(self, self._send_last), partial(self._whole, request))
             return
         self._view = view.pin()
         self._revision = request.revision if request.revision > 0 else view.revision
         self._key = request.key
         self._read()
 
-    def _answer_whole(self, view: View, request: RangeRequest) -> None:
-        """Send the response in a single part: a count, or a range that is not sorted by key."""
-        key_index = self._node.reads.key_index_for(view)
-
-        def whole(source: View, index: KeyIndex | None) -> bytes:
-            return field(_RANGE_RESPONSE, range_response(source, request, self._header, index))
-
-        short = not is_large(request, key_index)
-        if not (short and self._try_on_the_loop(lambda: whole(for_the_loop(view), key_index), self._send_last)):
-            pinned = view.pin()
-            self._node.reads.run_in_worker(_Part(self, self._send_last), lambda: whole(pinned, None))
-
-    def _try_on_the_loop(self, read: Callable[[], bytes], send: Callable[[bytes], None]) -> bool:
-        """Send the result of *read*, or end the stream with its error.  Return False if it needs a worker."""
-        try:
-            message = read()
-        except ReadTooLong:
-            return False
-        except EtcdError as error:
-            self._finish(status_of(error))
-        else:
-            send(message)
-        return True
+    def _whole(self, request: RangeRequest, view: View) -> Steps[bytes]:
+        """Return the response as a single part: a count, or a range that is not sorted by key."""
+        pieces = yield from range_pieces(view, request, self._header, Meter())
+        return (yield from _message(pieces))
 
     def _let_go(self) -> None:
         self._view = None
 
     def _read(self) -> None:
-        """Read the next part: immediately if little is left, otherwise on a worker."""
+        """Read and send the next part."""
+        found: list[Chunk] = []
+        self._reading = True
+        part = _Part(self, lambda message: self._send(found[0], message))
+        self._node.reads.run(part, partial(self._part, found), at_once=not self._sent_count)
+
+    def _part(self, found: list[Chunk], newest: View) -> Steps[bytes]:
+        """Return the message of the next part, and append the part to *found*."""
         request = self._request
         assert request is not None, "there is no request yet"
-        view = self._view or self._node.reads.view.pin()
-        left = RangeRequest()
-        left.CopyFrom(request)
-        left.key = self._key
-        if view.revision == self._revision:
-            left.revision = 0
-        found: list[Chunk] = []
-
-        def part(source: View) -> bytes:
-            chunk, message = self._part(source, request)
-            found.append(chunk)
-            return message
-
-        def send(message: bytes) -> None:
-            self._send(found[0], message)
-
-        # Parts after the first one are always read by a worker.  Otherwise a fast client would occupy the loop.
-        short = not self._sent_count and not is_large(left, self._node.reads.key_index_for(view))
-        if not (short and self._try_on_the_loop(lambda: part(for_the_loop(view)), send)):
-            self._reading = True
-            self._node.reads.run_in_worker(_Part(self, send), lambda: part(view))
-
-    def _part(self, view: View, request: RangeRequest) -> tuple[Chunk, bytes]:
-        """Return the next part, and its encoded message.  Runs on any thread."""
-        limit = max(request.limit, 0)
+        limit, size_bytes = max(request.limit, 0), self._node.limits.request_bytes_max
         room = limit - self._sent_count if limit else 0
-        chunk = range_chunk(view, request, self._key, self._revision, room, self._node.limits.request_bytes_max)
+        chunk = yield from range_chunk(self._view or newest, request, self._key, self._revision, room, size_bytes)
         pieces = chunk.pieces
         count = self._sent_count + chunk.keys_count
         full = bool(limit) and count == limit
         if full or not chunk.next_key:
-            pieces = [self._header, *pieces]
-            if chunk.next_key:
-                pieces.append(_MORE)
-                count += view.count(chunk.next_key, request.range_end, self._revision)
-            if count:
-                pieces.append(_COUNT + varint(count))
-        return (chunk._replace(next_key=b"") if full else chunk), field(_RANGE_RESPONSE, b"".join(pieces))
+            pieces = [self._header, *pieces, _MORE if chunk.next_key else b"", count_field(count + chunk.left_count)]
+        found.append(chunk._replace(next_key=b"") if full else chunk)
+        return (yield from _message(pieces))
 
     def _send(self, chunk: Chunk, message: bytes) -> None:
         self._reading = False
@@ -251,12 +214,17 @@ class RangeStream(ReadWaiter):
             self._stream.finish(status)
 
 
-class _Part(ReplyTarget):
-    """Receives a part from the worker."""
+class _Part(LongCall):
+    """Receives a part from its job."""
 
     def __init__(self, stream: RangeStream, then: Callable[[bytes], None]) -> None:
         self._stream = stream
         self._then = then
+
+    @property
+    @override
+    def peer(self) -> str:
+        return self._stream.peer
 
     @property
     @override
@@ -271,6 +239,10 @@ class _Part(ReplyTarget):
     @override
     def fail(self, status: Status) -> None:
         self._stream.fail(status)
+
+
+def _message(pieces: list[bytes]) -> Steps[bytes]:
+    return joined([_RANGE_RESPONSE + varint(size_of(pieces)), *pieces])
 
 
 def unsupported(request: RangeRequest) -> Status | None:

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 import structlog
 
 from actcd.actors.runtime.actor import Mailbox, deliver
+from actcd.actors.runtime.scheduler import Scheduler
 from tests.fakes import FakeClock
 
 if TYPE_CHECKING:
@@ -55,6 +56,10 @@ class TestMailbox(Mailbox):
         return not self.queue
 
 
+class SchedulerTurn:
+    """A turn of the scheduler, in the order of the mailboxes."""
+
+
 class TestDispatcher:
     """A dispatcher for actors that are not started."""
 
@@ -62,11 +67,16 @@ class TestDispatcher:
 
     def __init__(self) -> None:
         self.crashes: list[tuple[str, BaseException]] = []
-        self.order: deque[TestMailbox] = deque()
+        self.order: deque[TestMailbox | SchedulerTurn] = deque()
         self.clock = FakeClock()
+        self.scheduler = Scheduler(self.clock.monotonic_s, lambda: self.order.append(SchedulerTurn()))
+        """Its slices last until the test advances the clock."""
         self.later = Later(self.clock)
         self.log = structlog.testing.LogCapture()
         self.logger = structlog.stdlib.BoundLogger(None, [self.log], {})
+
+    def pause_after_each_step(self) -> None:
+        self.scheduler._slice_s = 0.0
 
     def fatal(self, actor: str, error: BaseException) -> None:
         """Record the crash for the test."""
@@ -102,7 +112,10 @@ class TestDispatcher:
         if not self.order:
             return False
         inbox = self.order.popleft()
-        deliver(inbox.actor, inbox.get())
+        if isinstance(inbox, SchedulerTurn):
+            self.scheduler.turn()
+        else:
+            deliver(inbox.actor, inbox.get())
         return True
 
     def run(self) -> None:

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
+import tracemalloc
 from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
 from actcd.actors.apply import ApplyActor, _WriteDue
 from actcd.actors.applying import snapshot_trigger, store_writer
-from actcd.actors.applying.background_compaction import STEP_S, CompactionRate
-from actcd.actors.applying.backlog import SLICE_BYTES
+from actcd.actors.applying.background_compaction import HASHES_WAITING_MAX, CompactionRate
 from actcd.actors.applying.snapshot_trigger import SnapshotPolicy
 from actcd.actors.applying.store_maintenance import MEASURE_S, PURGE_S, READERS_WAIT_S, VIEW_HELD_S
 from actcd.actors.applying.store_writer import GATHER_S
@@ -36,6 +36,7 @@ from actcd.core.lease.lease_events import Checkpointed, Granted, LeaseEvent, Pro
 from actcd.core.membership.change import add_member_change
 from actcd.core.membership.member import Member
 from actcd.core.mvcc.backend import MemoryBackend
+from actcd.core.mvcc.history import History
 from actcd.core.mvcc.store import Store
 from actcd.core.raft.messages import ConfChange, ConfChangeType
 from actcd.core.types import Index, LeaseId, MemberId, Term
@@ -62,8 +63,8 @@ from actcd.proto.rpc_pb2 import (
 )
 from tests.actors.dispatcher import TestDispatcher
 from tests.entries import MEMBER, MINIMUM_TTL_S, Log, contents, make_applier
-from tests.fakes import FakeClock, Told
-from tests.large_revisions import make_revisions_large
+from tests.fakes import Told
+from tests.large_revisions import make_revisions_large, make_steps_small
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -73,14 +74,6 @@ if TYPE_CHECKING:
 PAUSE_S = 0.01
 SLOW_S = 0.1
 OWNER = 2
-
-
-class PassingClock(FakeClock):
-    """A clock that advances by half a step's time per reading."""
-
-    def monotonic_s(self) -> float:
-        self.pass_s(STEP_S / 2)
-        return super().monotonic_s()
 
 
 class Machine:
@@ -94,7 +87,6 @@ class Machine:
         last_snapshot: int = 0,
         unsaved_bytes: int = 0,
         revisions_per_batch: int = 1,
-        clock: FakeClock | None = None,
         backend: MemoryBackend | None = None,
     ) -> None:
         self.dispatcher = TestDispatcher()
@@ -107,19 +99,18 @@ class Machine:
         """The raft index of each call of discard_received."""
         self.journal: list[Any] = []
         self.raft, self.wal, self.worker = Told(self.journal), Told(self.journal), Told()
-        self.checker, self.defragmenter, self.janitor, self.writer = Told(), Told(), Told(), Told()
+        self.defragmenter, self.janitor, self.writer = Told(), Told(), Told()
         self.listener = Told(self.journal)
         self.actor = self.dispatcher.spawn(
             ApplyActor,
             applier=self.applier,
             wal=self.wal,
             worker=self.worker,
-            checker=self.checker,
             defragmenter=self.defragmenter,
             janitor=self.janitor,
             writer=self.writer,
             later=self.dispatcher.later,
-            clock=clock or self.dispatcher.clock,
+            clock=self.dispatcher.clock,
             replace_store=self._replace_store,
             discard_received=self.discarded.append,
             snapshot=SnapshotPolicy(snapshot_entries, Index(last_snapshot), unsaved_bytes),
@@ -138,6 +129,13 @@ class Machine:
     def apply(self, *entries: Entry, term: int = 1) -> None:
         commit = entries[-1].index
         self.tell(ApplyEntries(entries, Term(term), commit, self.raft))
+
+    def begin(self, *entries: Entry) -> None:
+        """Apply one step at a time, until an entry pauses or all are applied."""
+        self.dispatcher.pause_after_each_step()
+        self.actor.actor_ref.tell(ApplyEntries(entries, Term(1), entries[-1].index, self.raft))
+        while self.applier.unfinished is None and self.dispatcher.deliver_one():
+            pass
 
     def write(self) -> None:
         """Let the time pass after which changes are written, and write them."""
@@ -188,51 +186,75 @@ NESTED_DELETE = RequestOp(request_txn=TxnRequest(success=[RequestOp(request_dele
     [{"delete_range": DELETE_ALL}, {"txn": TxnRequest(success=[NESTED_DELETE])}, {"lease_revoke": {"ID": 7}}],
 )
 @pytest.mark.parametrize("stops", [False, True])
-def test_a_large_deletion_is_applied_in_the_worker(machine, monkeypatch, deletion, stops):
-    """Until its end, readers see the state before it, and nothing of it is written."""
-    monkeypatch.setattr("actcd.actors.apply.DELETIONS_MAX", 2)
-    log, store = machine.log, machine.applier.store
+def test_a_large_deletion_is_invisible_until_its_last_step(machine, monkeypatch, deletion, stops):
+    """Until then, readers and queries see the state before it, and nothing of it is written."""
+    make_steps_small(monkeypatch, 2)
+    log = machine.log
     machine.tell(ObserveView(machine.listener), ObserveOutcomes(OWNER, machine.listener))
-    machine.apply(
+    machine.begin(
         log.request(lease_grant=LeaseGrantRequest(ID=7, TTL=60))[0],
-        *[log.put(key, lease=7) for key in (b"a", b"b", b"c")],
+        *[log.put(b"a%d" % number, lease=7) for number in range(9)],
         log.request(**deletion)[0],
         log.put(b"d"),
     )
-    [work], frozen = machine.worker.take(), machine.of(Published)[-1].view
-    assert (store.applied_index, machine.applier.key_index_for(frozen)) == (4, None)
-    work.job()
     answers = []
-    machine.tell(LocalQuery(lambda applier: answers.append(applier.store.applied_index)))
-    machine.write()
-    assert (answers, frozen.count(b"a", b"z"), Store.open(machine.backend).applied_index) == ([], 3, 0)
+    machine.actor.handle(LocalQuery(lambda applier: answers.append(applier.store.view().pin())))
+    machine.actor.handle(_WriteDue())
+    assert machine.writer.messages == []
+    for view in (answers[0], machine.of(Published)[-1].view):
+        assert (view.applied_index, len(view.range(b"a", b"z")), len(list(view.revisions()))) == (10, 9, 9)
     if stops:
-        monkeypatch.setattr(machine.backend, "batch", None)
         machine.applier.close()
+        assert Store.open(machine.backend).applied_index == 0
         return
-    machine.tell(Reply(work.token, None))
+    machine.dispatcher.run()
     machine.work()
-    assert [applied.index for applied in machine.of(Applied)] == [4, 5, 6]
-    assert machine.of(CompletionDeferred) == [CompletionDeferred([machine.of(Completed)[1].outcomes[0][0]])]
-    assert (answers, machine.of(Published)[-1].view.count(b"a", b"z")) == ([5], 1)
+    assert [applied.index for applied in machine.of(Applied)][-3:] == [10, 11, 12]
+    assert machine.of(CompletionDeferred) == [CompletionDeferred([machine.of(Completed)[-2].outcomes[0][0]])]
+    assert (Store.open(machine.backend).applied_index, machine.of(Published)[-1].view.count(b"a", b"z")) == (11, 1)
 
 
-@pytest.mark.parametrize("earlier_write", ["none", "ends before", "ends after"])
+def test_a_large_deletion_keeps_no_values(machine):
+    """Watchers read them from the store, also if a compaction follows at once."""
+    log, value = machine.log, bytes(1 << 20)
+    machine.tell(ObserveChanges(machine.listener))
+    machine.apply(*[log.put(b"k%d" % number, value) for number in range(20)])
+    machine.write()
+    machine.journal.clear()
+    tracemalloc.start()
+    machine.apply(log.request(delete_range=DELETE_ALL)[0], log.request(compaction=CompactionRequest(revision=22))[0])
+    peak_bytes = tracemalloc.get_traced_memory()[1]
+    tracemalloc.stop()
+    assert peak_bytes < 10 * len(value)
+    machine.write()
+    [revised] = machine.of(RevisionsApplied)[0].revisions
+    assert [value in event.prev_kv for event in revised.events] == [True] * 20
+
+
+def test_a_snapshot_is_installed_after_the_entry_in_progress(machine, monkeypatch):
+    make_steps_small(monkeypatch, 1)
+    machine.apply(machine.log.put(b"a"), machine.log.put(b"b"))
+    machine.begin(machine.log.request(delete_range=DELETE_ALL)[0], machine.log.put(b"c"))
+    machine.tell(InstallSnapshot(machine.applier.raft_snapshot(), machine.raft))
+    machine.work()
+    written = Store.open(machine.backend)
+    assert (written.applied_index, written.view().count(b"a", b"z"), len(machine.worker.messages)) == (3, 0, 1)
+
+
+@pytest.mark.parametrize("earlier_write", [False, True])
 def test_a_very_large_deletion_is_written_before_it_is_published(machine, monkeypatch, earlier_write):
     """Reads would take long in its staged rows, and in LevelDB's marks of the deleted ones."""
-    monkeypatch.setattr("actcd.actors.apply.DELETIONS_MAX", 2)
     make_revisions_large(monkeypatch, events_count=1)
     compacted = []
     monkeypatch.setattr(machine.backend, "compact", lambda *bounds: compacted.append(bounds))
     log = machine.log
     machine.tell(ObserveView(machine.listener), ObserveChanges(machine.listener))
     machine.apply(*[log.put(key) for key in (b"a", b"b", b"c")])
-    if earlier_write != "none":
+    if earlier_write:
         machine.tell(_WriteDue())
     earlier = machine.writer.take()
     machine.apply(log.request(delete_range=DELETE_ALL)[0], log.put(b"d"))
-    [deletion] = machine.worker.take()
-    for work in [*earlier, deletion] if earlier_write == "ends before" else [deletion, *earlier]:
+    for work in earlier:
         machine.tell(Reply(work.token, work.job()))
     assert machine.of(Published)[-1].view.count(b"a", b"z") == 3
     [write] = machine.writer.take()
@@ -246,36 +268,36 @@ def test_a_very_large_deletion_is_written_before_it_is_published(machine, monkey
 
 
 @pytest.mark.parametrize(
-    ("fields", "on_the_loop"),
+    ("fields", "is_short"),
     [
         ({"success": [{"request_range": ALL_KEYS}]}, False),
-        ({"failure": [{"request_txn": {"compare": [ALL_KEYS]}}]}, False),
+        ({"success": [{"request_txn": {"compare": [{**ALL_KEYS, "result": "GREATER"}]}}]}, False),
         ({"success": [{"request_range": {**ALL_KEYS, "limit": 1, "sort_target": "MOD", "sort_order": 1}}]}, False),
         ({"success": [{"request_range": {**ALL_KEYS, "limit": 1}}]}, True),
         ({"success": [{"request_range": {**ALL_KEYS, "count_only": True}}]}, True),
     ],
 )
-def test_a_transaction_that_reads_many_keys_is_applied_in_the_worker(machine, monkeypatch, fields, on_the_loop):
+def test_a_transaction_that_reads_many_keys_takes_steps(machine, monkeypatch, fields, is_short):
     """Only transactions without writes are answered like ranges."""
-    monkeypatch.setattr("actcd.actors.apply.DELETIONS_MAX", 1)
+    make_steps_small(monkeypatch, 6)
     machine.applier.store.build_key_index_step(100)
     machine.apply(*[machine.log.put(b"k%d" % number) for number in range(8)])
     txn = TxnRequest(**fields)
     txn.success.add().request_put.key = b"z"
-    machine.apply(machine.log.request(txn=txn)[0])
-    assert len(machine.worker.take()) == (not on_the_loop)
+    machine.begin(machine.log.request(txn=txn)[0])
+    assert (machine.applier.unfinished is None) == is_short
 
 
 @pytest.mark.parametrize("deletion", [{"delete_range": DELETE_ALL}, {"lease_revoke": {"ID": 7}}])
-def test_a_deletion_of_few_large_values_is_applied_in_the_worker(machine, deletion):
+def test_a_deletion_of_few_large_values_takes_steps(machine, deletion):
     """It has to read all of them."""
     log = machine.log
     machine.apply(log.request(lease_grant=LeaseGrantRequest(ID=7, TTL=60))[0])
     for number in range(9):
         machine.apply(log.put(b"k%d" % number, bytes(1 << 20), lease=7))
         machine.write()
-    machine.apply(log.request(**deletion)[0])
-    assert len(machine.worker.take()) == 1
+    machine.begin(log.request(**deletion)[0])
+    assert machine.applier.unfinished is not None
 
 
 X_TO_Y = {"key": b"x", "range_end": b"y"}
@@ -288,9 +310,8 @@ LARGE_KEYS = [b"k%d" % number for number in range(9)]
         {"success": [{"request_put": {"key": key}} for key in LARGE_KEYS]},
         {"success": [{"request_put": {"key": key, "prev_kv": True}} for key in LARGE_KEYS]},
         {"success": [{"request_delete_range": {"key": key}} for key in LARGE_KEYS]},
-        {"failure": [{"request_range": {"key": key}} for key in LARGE_KEYS]},
+        {"success": [{"request_range": {"key": key}} for key in LARGE_KEYS]},
         {"success": [{"request_range": {"key": key, "keys_only": True}} for key in LARGE_KEYS]},
-        {"success": [{"request_range": {"key": b"gone", "revision": 2}}]},
         {
             "success": [
                 {"request_put": {"key": b"own", "value": bytes(1 << 20)}},
@@ -298,42 +319,16 @@ LARGE_KEYS = [b"k%d" % number for number in range(9)]
             ]
         },
         {"success": [{"request_put": {"key": b"x", "value": bytes(1 << 20)}}, *[{"request_range": X_TO_Y}] * 9]},
-        {"compare": [{"key": key} for key in LARGE_KEYS]},
-        {"success": [{"request_txn": {"compare": [{"key": key} for key in LARGE_KEYS]}}]},
+        {"compare": [{"key": key, "result": "GREATER"} for key in LARGE_KEYS]},
+        {"success": [{"request_txn": {"compare": [{"key": key, "result": "GREATER"} for key in LARGE_KEYS]}}]},
     ],
 )
-@pytest.mark.parametrize("key_index", ["complete", "incomplete", "built again"])
-def test_a_transaction_on_single_keys_with_large_values_is_applied_in_the_worker(machine, fields, key_index):
-    applier = machine.applier
-    if key_index == "complete":
-        applier.store.build_key_index_step(100)
-    for key in LARGE_KEYS:
-        machine.apply(machine.log.put(key, bytes(1 << 20)))
-        machine.write()
-    if key_index == "built again":
-        applier.restart()
-        applier.store.build_key_index_step(100)
+def test_a_transaction_on_single_keys_with_large_values_takes_steps(machine, fields):
+    machine.apply(*[machine.log.put(key, bytes(1 << 20)) for key in LARGE_KEYS])
     small, large = TxnRequest(success=[{"request_put": {"key": b"new%d" % n}} for n in range(9)]), TxnRequest(**fields)
     large.success.add().request_put.key = b"z"
-    machine.apply(machine.log.request(txn=small)[0], machine.log.request(txn=large)[0])
-    assert (len(machine.worker.take()), applier.store.applied_index) == (1, len(LARGE_KEYS) + 1)
-
-
-def test_small_transactions_that_compare_large_values_end_a_slice(machine):
-    machine.applier.store.build_key_index_step(100)
-    machine.apply(machine.log.put(b"a", bytes(1 << 20)))
-    machine.journal.clear()
-    txn = TxnRequest(compare=[{"key": b"a"}], failure=[{"request_put": {"key": b"z"}}])
-    machine.apply(*[machine.log.request(txn=txn)[0] for _ in range(9)])
-    assert [applied.index for applied in machine.of(Applied)] == [7, 10]
-
-
-def test_small_entries_that_replace_large_values_end_a_slice(machine):
-    keys = [b"k%d" % number for number in range(9)]
-    machine.apply(*[machine.log.put(key, bytes(1 << 20)) for key in keys])
-    machine.journal.clear()
-    machine.apply(*[machine.log.put(key) for key in keys])
-    assert [applied.index for applied in machine.of(Applied)] == [15, 18]
+    machine.begin(machine.log.request(txn=small)[0], machine.log.request(txn=large)[0])
+    assert (machine.applier.unfinished is None, machine.applier.store.applied_index) == (False, len(LARGE_KEYS) + 1)
 
 
 def test_listeners_on_the_same_thread_get_outcomes_first(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -431,15 +426,16 @@ def test_a_snapshot_that_is_due_among_waiting_entries_waits_for_the_current_writ
 
 
 def test_other_messages_are_handled_between_the_slices_of_a_large_batch(machine: Machine) -> None:
-    entries = [machine.log.put(b"%d" % number, b"x" * (SLICE_BYTES // 2)) for number in range(6)]
+    machine.dispatcher.pause_after_each_step()
+    entries = [machine.log.put(b"%d" % number) for number in range(6)]
     seen = []
     machine.tell(
         ApplyEntries(entries[:5], Term(1), Index(5), machine.raft),
         ApplyEntries(entries[5:], Term(1), Index(6), machine.raft),
         LocalQuery(lambda applier: seen.append(applier.store.applied_index)),
     )
-    assert seen == [2]
-    assert [applied.index for applied in machine.of(Applied)] == [2, 4, 5, 6]
+    assert seen == [1]
+    assert [applied.index for applied in machine.of(Applied)] == [1, 2, 3, 4, 5, 6]
 
 
 def test_readers_keep_the_old_keys_while_a_snapshot_replaces_the_store(machine: Machine) -> None:
@@ -450,7 +446,7 @@ def test_readers_keep_the_old_keys_while_a_snapshot_replaces_the_store(machine: 
     machine.work()
     machine.backend.clear()
     for view in (machine.of(Published)[-1].view, machine.of(RevisionsApplied)[-1].view):
-        assert len(view.range(b"a", b"b")) == len(view.pin().history(0, 10)) == 1
+        assert len(view.range(b"a", b"b")) == len(History(view.pin()).revised(0, 10, False)) == 1
 
 
 def test_a_batch_without_events_sends_the_latest_view(machine: Machine) -> None:
@@ -608,18 +604,18 @@ def test_an_interrupted_compaction_is_finished_after_a_restart(machine: Machine)
     ]
 
 
-def test_a_step_of_a_compaction_ends_when_its_time_is_up() -> None:
-    """A batch of a thousand revisions may take long. Concurrent writes wait only a few milliseconds."""
-    machine = Machine(revisions_per_batch=1000, clock=PassingClock())
-    machine.apply(*[machine.log.put(b"a") for _ in range(200)])
-    machine.apply(machine.log.request(compaction=CompactionRequest(revision=201))[0])
-    left = []
-    while machine.dispatcher.later:
-        machine.dispatcher.later.advance(PAUSE_S)
-        machine.dispatcher.run()
-        left.append(len(list(machine.applier.store.view().revisions())))
-    assert 100 < left[0] < 200
-    assert left[-1] == 1
+def test_hashes_of_compactions_do_not_pile_up(machine: Machine) -> None:
+    """Each keeps a view, and with it the store's old files. The latest ones are those that members compare."""
+    machine.apply(*[machine.log.put(b"a") for _ in range(20)])
+    machine.dispatcher.pause_after_each_step()
+    machine.dispatcher.scheduler._wake = lambda: None
+    for revision in range(2, 22):
+        machine.apply(machine.log.request(compaction=CompactionRequest(revision=revision))[0])
+    assert machine.backend.open_snapshots.count == 1 + HASHES_WAITING_MAX
+    while any(machine.dispatcher.scheduler.counts):
+        machine.dispatcher.scheduler.turn()
+    assert [made.revision for made in machine.applier.compaction_hashes.newest_first()] == [21, 20, 19, 2]
+    assert machine.backend.open_snapshots.count == 0
 
 
 def test_compactions_are_hashed_for_comparison(machine: Machine) -> None:
@@ -628,9 +624,6 @@ def test_compactions_are_hashed_for_comparison(machine: Machine) -> None:
         machine.apply(machine.log.put(b"a"), machine.log.request(compaction=CompactionRequest(revision=revision))[0])
     machine.dispatcher.later.advance(1.0)
     machine.dispatcher.run()
-    for _ in range(2):
-        [work] = machine.checker.take()
-        machine.tell(Reply(work.token, work.job()))
     newest, older = machine.applier.compaction_hashes.newest_first()
     assert newest[1:] == (3, 2)
     assert older[1:] == (2, -1)
@@ -641,9 +634,6 @@ def test_a_compaction_hash_is_not_returned_for_the_latest_revision(machine: Mach
     """A compaction at revision 0 is valid, but 0 also means the latest revision in a request."""
     machine.apply(machine.log.put(b"a"), machine.log.request(compaction=CompactionRequest(revision=0))[0])
     machine.dispatcher.later.advance(1.0)
-    machine.dispatcher.run()
-    for work in cast("list[Work]", machine.checker.take()):
-        work.reply_to.tell(Reply(work.token, work.job()))
     machine.dispatcher.run()
     assert [made.revision for made in machine.applier.compaction_hashes.newest_first()] == [0]
     assert machine.applier.hash_question(0)[1] is None
@@ -677,10 +667,10 @@ def test_a_physical_compaction_is_answered_when_it_is_done(machine: Machine) -> 
 def test_background_work_continues_after_a_start() -> None:
     """The index of keys is built in the background, and an interrupted compaction continues."""
     machine = Machine()
-    assert machine.applier.store.key_index_for(machine.applier.store.view()) is None
+    assert machine.applier.store.key_index.live_keys is None
     machine.dispatcher.later.advance(PAUSE_S)
     machine.dispatcher.run()
-    assert machine.applier.store.key_index_for(machine.applier.store.view()) is not None
+    assert machine.applier.store.key_index.live_keys is not None
     assert len(machine.dispatcher.later) == 0
 
 
@@ -774,16 +764,16 @@ def test_entries_from_before_the_start_count_for_the_next_snapshot() -> None:
 def test_a_slow_batch_is_logged(machine: Machine) -> None:
     """Operators of slow disks find etcd's message in the log."""
     clock = machine.dispatcher.clock
-    apply = machine.applier.apply
+    begin = machine.applier.begin
 
     def slow(*entries) -> None:
         clock.now_s += SLOW_S + 0.05
-        apply(*entries)
+        begin(*entries)
 
-    machine.applier.apply = slow
-    machine.apply(machine.log.put(b"a"), machine.log.put(b"b"))
+    machine.applier.begin = slow
+    machine.apply(machine.log.put(b"a"))
     [warning] = machine.dispatcher.logged("apply request took too long")
-    assert (warning["count"], warning["index"], warning["took_s"]) == (2, 2, 0.15)
+    assert (warning["count"], warning["index"], warning["took_s"]) == (1, 1, 0.15)
 
 
 def test_questions_are_answered_between_batches(machine: Machine) -> None:
@@ -857,7 +847,6 @@ def test_observers_do_not_hold_views(machine: Machine) -> None:
     for number in range(3):
         machine.apply(machine.log.put(b"a", b"%d" % number))
     machine.apply(machine.log.request(compaction=CompactionRequest(revision=4))[0])
-    machine.checker.take()
     for _ in range(4):
         machine.dispatcher.later.advance(PAUSE_S)
         machine.dispatcher.run()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from concurrent.futures import Future
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import google_crc32c
 import pytest
@@ -11,11 +11,9 @@ import pytest
 from actcd.actors.corruption import (
     OWN,
     OWN_S,
-    OWN_STEP_S,
     CheckSchedule,
     CorruptionActor,
     CorruptionError,
-    run_time_slice,
 )
 from actcd.actors.messages.apply import LocalQuery
 from actcd.actors.messages.common import MembershipUpdate, Tick
@@ -23,11 +21,11 @@ from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse
 from actcd.actors.messages.raft import Propose, ReadIndex, SoftState
 from actcd.actors.messages.serve import ReadIndexResult, Reply
-from actcd.actors.messages.worker import Work
 from actcd.core.alarms.alarm_store import Alarm
 from actcd.core.membership.cluster import Cluster
 from actcd.core.membership.member import Member
 from actcd.core.mvcc.hashing import HashKv, hash_kv
+from actcd.core.mvcc.integrity_check import check_integrity_steps
 from actcd.core.mvcc.key_encoding import CURRENT
 from actcd.core.mvcc.rebuild import needs_rebuild
 from actcd.core.types import Index, MemberId, Term
@@ -36,10 +34,8 @@ from actcd.proto.rpc_pb2 import AlarmRequest, AlarmType
 from actcd.services.http.peer_requests import HASH_PATH
 from tests.actors.dispatcher import TestDispatcher
 from tests.entries import Log, make_applier
-from tests.fakes import FakeClock, Told
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
+from tests.fakes import Told
+from tests.large_revisions import make_steps_small
 
 LOCAL, B, C = MemberId(1), MemberId(2), MemberId(3)
 LEADS = SoftState(Term(3), LOCAL, is_leader=True)
@@ -53,7 +49,7 @@ class Member1:
 
     def __init__(self, *, initial: bool = False, periodic_s: float = 0.0, compaction_s: float = 0.0) -> None:
         self.dispatcher = TestDispatcher()
-        self.apply, self.raft, self.peers, self.checker = Told(), Told(), Told(), Told()
+        self.apply, self.raft, self.peers = Told(), Told(), Told()
         self.may_serve: Future[None] = Future()
         self.applier = make_applier()
         self.log = Log()
@@ -68,7 +64,6 @@ class Member1:
             apply=self.apply,
             raft=self.raft,
             peers=self.peers,
-            checker=self.checker,
             logger=self.dispatcher.logger,
         )
         self.apply.take()
@@ -81,13 +76,10 @@ class Member1:
 
     def tell(self, *messages: object) -> None:
         self.dispatcher.tell(self.actor, *messages)
-        while self.apply.messages or self.checker.messages:
+        while self.apply.messages:
             for asked in self.apply.take():
                 assert isinstance(asked, LocalQuery), asked
                 asked.question(self.applier)
-            for work in self.checker.take():
-                assert isinstance(work, Work)
-                work.reply_to.tell(Reply(work.token, work.job()))
             self.dispatcher.run()
 
     def pass_time(self, by_s: float) -> None:
@@ -376,20 +368,11 @@ def test_a_member_with_wrong_derived_data_raises_the_alarm(checks: dict[str, Any
     assert "does not serve all" in told["reason"]
 
 
-@pytest.mark.parametrize("fault", ["", "it serves a key without a record"])
-def test_the_check_of_a_large_store_has_pauses(fault: str) -> None:
-    """A check takes many seconds, in which requests also need the interpreter."""
-    clock = FakeClock()
-
-    def look() -> Iterator[str]:
-        for _ in range(5):
-            clock.pass_s(OWN_STEP_S / 2)
-            yield ""
-        if fault:
-            yield fault
-
-    walk = look()
-    assert [run_time_slice(walk, clock) for _ in range(3)] == [None, None, fault]
+def test_the_check_of_a_large_store_has_pauses(monkeypatch) -> None:
+    """A check takes many seconds, in which requests also need the loop."""
+    make_steps_small(monkeypatch, 1)
+    view = Member1().applier.store.view()
+    assert len(list(check_integrity_steps(view))) >= 2 * view.count(b"\0", b"\0") > 0
 
 
 def test_a_member_checks_its_own_data_periodically() -> None:

@@ -109,7 +109,6 @@ class Transport:
         self.dispatcher = TestDispatcher()
         self.loop = asyncio.new_event_loop()
         self.raft, self.apply, self.lease, self.worker = Told(), Told(), Told(), Told()
-        self.checker = Told()
         self.links = FakeLinks()
         self.engine: list[str] = []
         self.removed: list[bool] = []
@@ -125,7 +124,6 @@ class Transport:
                 raft=self.raft,
                 lease=self.lease,
                 worker=self.worker,
-                checker=self.checker,
                 make_export=no_export,
                 fs=DISK,
                 snap_folder=folder,

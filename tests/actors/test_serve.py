@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, Any
 
@@ -118,7 +119,7 @@ class Listener:
         self.loop = TestLoop(self.dispatcher)
         self.raft, self.apply, self.space = Told(), Told(), Told()
         self.watch, self.lease = Told(), Told()
-        self.worker, self.checker, self.hasher = Told(), Told(), Told()
+        self.worker, self.hasher = Told(), Told()
         self.engine: list[Any] = []
         self.applier = make_applier()
         self.paths: set[str] = set()
@@ -142,7 +143,7 @@ class Listener:
                     space=self.space,
                     metrics=Told(),
                 ),
-                workers=Workers(self.worker, self.checker, exporter=Told(), profiler=Told(), hashers=[self.hasher]),
+                workers=Workers(self.worker, exporter=Told(), profiler=Told(), hashers=[self.hasher]),
                 options=ServerOptions(
                     server_version="3.7.4",
                     request_timeout_s=TIMEOUT_S,
@@ -153,7 +154,6 @@ class Listener:
                 ),
                 passwords=Passwords(4, 0, bytes, structlog.get_logger()),
                 tokens=SimpleTokenProvider(SimpleTokens(300.0), Random(1)),
-                key_index_for=lambda _view: None,
                 make_engine=make_engine,
                 make_export=no_export,
                 clock=self.dispatcher.clock,
@@ -666,6 +666,23 @@ def test_renewals_of_one_turn_share_a_message(listener: Listener) -> None:
     assert received == [10, 10]
 
 
+def test_a_read_that_pauses_keeps_its_view_and_too_many_are_refused(listener: Listener, monkeypatch) -> None:
+    """A read that ends in its first step is never refused, and pins nothing."""
+    monkeypatch.setattr("actcd.actors.serving.reads.JOBS_WAITING_MAX", 1)
+    listener.dispatcher.pause_after_each_step()
+
+    def read(steps_count, view):
+        yield from [None] * steps_count
+        return b"%d" % view.reader.is_pinned
+
+    calls = FakeCall(), FakeCall(), FakeCall()
+    for call, steps_count in zip(calls, (3, 3, 0), strict=True):
+        listener.actor.reads.run(call, partial(read, steps_count))
+    listener.dispatcher.run()
+    assert [call.answer for call in calls] == [b"1", None, b"0"]
+    assert failure(calls[1]) == (Code.UNKNOWN, "etcdserver: too many requests")
+
+
 def test_a_workers_result_ends_the_call(listener: Listener) -> None:
     """The result may be a response or an error."""
     good, bad = FakeCall(), FakeCall()
@@ -704,12 +721,12 @@ def test_slow_and_short_jobs_have_separate_bounded_queues(listener: Listener, mo
     monkeypatch.setattr("actcd.actors.serving.reads.JOBS_WAITING_MAX", 2)
     calls = [FakeCall() for _ in range(4)]
     listener.turn(
-        lambda: listener.actor.reads.run_in_worker(calls[0], lambda: b"hash", slow=True),
+        lambda: listener.actor.reads.run_in_worker(calls[0], lambda: b"hash"),
         lambda: listener.actor.reads.run_in_worker(calls[1], lambda: b"range"),
         lambda: listener.actor.reads.run_in_worker(calls[2], lambda: b"too many"),
     )
     assert failure(calls[2]) == (Code.UNKNOWN, "etcdserver: too many requests")
-    [slow], [short] = listener.checker.of(Work), listener.worker.of(Work)
+    slow, short = listener.worker.of(Work)
     listener.tell(Reply(short.token, short.job()))
     listener.turn(lambda: listener.actor.reads.run_in_worker(calls[3], lambda: b"room again"))
     assert (calls[0].ends, calls[1].answer, calls[3].ends) == (0, b"range", 0)

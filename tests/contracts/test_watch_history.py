@@ -5,8 +5,8 @@ from __future__ import annotations
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from actcd.actors.watch import ViewHistory
 from actcd.core.mvcc.backend import MemoryBackend
+from actcd.core.mvcc.history import History
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.watch_hub import WatchHub
 from actcd.core.mvcc.watch_streams import StreamId, WatchCreate
@@ -38,7 +38,7 @@ def test_history_has_the_same_events_as_live_watchers(
     hub = WatchHub(header=lambda _: b"", fragment_size_bytes=1 << 20, revision=store.revision)
     for stream in (LIVE, RESUMED):
         hub.open_stream(stream, now_s=0, progress_interval_s=600)
-    hub.create(LIVE, EVERYTHING, ViewHistory(store.view()))
+    hub.create(LIVE, EVERYTHING, History(store.view()))
     live: dict[int, list[bytes]] = {}
     for index, changes in enumerate(transactions, 1):
         transaction = store.transaction()
@@ -53,8 +53,8 @@ def test_history_has_the_same_events_as_live_watchers(
             live[revised.revision] = events(list(hub.notify([revised])), LIVE)
     store.flush()
     start = max(2, store.revision - back)
-    hub.create(RESUMED, EVERYTHING._replace(start_revision=start), ViewHistory(store.view()))
+    hub.create(RESUMED, EVERYTHING._replace(start_revision=start), History(store.view()))
     frames: list[tuple[StreamId, bytes]] = []
     while hub.unsynced_count:
-        frames += hub.catch_up(ViewHistory(store.view()), watchers_max=10)
+        frames += hub.catch_up(History(store.view()), watchers_max=10)
     assert events(frames, RESUMED) == [event for revision in live if revision >= start for event in live[revision]]

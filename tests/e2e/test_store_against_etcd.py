@@ -20,6 +20,7 @@ from actcd.core.apply.validation import check_delete, check_put, check_range, ch
 from actcd.core.errors import EtcdError
 from actcd.core.mvcc.hashing import hash_kv
 from actcd.core.mvcc.store import Store
+from actcd.core.steps import finish
 from actcd.proto import rpc_pb2
 from actcd.services.errors import status_of
 from actcd.storage.leveldb import LevelDbBackend, open_leveldb
@@ -119,7 +120,7 @@ class InProcess:
             case rpc_pb2.DeleteRangeRequest():
                 check_delete(request)
                 return rpc_pb2.DeleteRangeResponse.FromString(
-                    kv.delete_range(request.key, request.range_end, request.prev_kv)
+                    finish(kv.delete_range(request.key, request.range_end, request.prev_kv))
                 )
             case rpc_pb2.TxnRequest():
                 check_txn(request, TXN_OPS_MAX)
@@ -139,16 +140,16 @@ class InProcess:
 
     def _range(self, request: rpc_pb2.RangeRequest) -> bytes:
         if self.store.staging:
-            return self._kv.range(request)
+            return finish(self._kv.range(request))
         view = self.store.view()
-        return range_response(view, request, self._headers.encode(view.revision, 0), self.store.key_index_for(view))
+        return finish(range_response(view, request, self._headers.encode(view.revision, 0)))
 
     def _txn(self, request: rpc_pb2.TxnRequest) -> bytes:
         if self.store.staging or not is_read_only(request):
-            return self._kv.txn(request)
+            return finish(self._kv.txn(request))
         view = self.store.view()
         header = self._headers.encode(view.revision, 0)
-        return read_only_txn_response(view, request, header, self.store.key_index_for(view))
+        return finish(read_only_txn_response(view, request, header))
 
 
 class Comparison:

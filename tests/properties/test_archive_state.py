@@ -86,7 +86,7 @@ def test_every_revision_is_restored(steps, base_after, compacts_later):
             size = measure(segment, after + 1, revision, size, lambda *_: None)
             after = segment.last_revision
         if all(step.removes for step in steps):
-            assert size.key_count == store.count(b"\0", b"\0")
+            assert size.key_count == store.view().count(b"\0", b"\0")
         compact_revision = min(max(state.compact_revision, 0) + compacts_later, revision)
         view = replayed(steps, revision, compact_revision).view()
         assert state.hash(compact_revision or -1) == hash_kv(view, 0, google_crc32c.extend)

@@ -14,9 +14,11 @@ from hypothesis import strategies as st
 from actcd.core.errors import EtcdError
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.hashing import hash_all, hash_kv
+from actcd.core.mvcc.history import History
 from actcd.core.mvcc.key_encoding import ATTACHED, CURRENT, HISTORY, Bucket, after, record_key
 from actcd.core.mvcc.rebuild import rebuild
 from actcd.core.mvcc.store import Store
+from actcd.core.steps import finish
 from actcd.storage.bbolt.export import Export, export
 from actcd.storage.bbolt.load import NotAStore, import_into
 from actcd.storage.bbolt.pages import BoltError
@@ -106,7 +108,7 @@ def test_a_store_survives_export_and_import(history: History) -> None:
     assert content(opened) == content(store)
     assert opened.revision == store.revision
     assert (opened.applied_index, opened.applied_term) == (store.applied_index, store.applied_term)
-    assert hash_all(opened.view(), google_crc32c.extend) == hash_all(store.view(), google_crc32c.extend)
+    assert finish(hash_all(opened.view(), google_crc32c.extend)) == finish(hash_all(store.view(), google_crc32c.extend))
     assert hash_kv(opened.view(), 0, google_crc32c.extend) == hash_kv(store.view(), 0, google_crc32c.extend)
 
 
@@ -129,7 +131,7 @@ def test_damaged_stores_are_refused_or_can_be_opened(history: History, data: st.
             return
     view = Store.open(copy).view()
     hash_kv(view, 0, google_crc32c.extend)
-    view.history(view.compact_revision, 1000, prev_kv=True)
+    History(view).revised(view.compact_revision, 1000, True)
     view.range(b"\x00", b"\x00")
 
 
@@ -137,14 +139,14 @@ def test_a_raised_revision_without_a_key_is_imported(tmp_path: Path) -> None:
     """To raise a revision, etcdutl writes an empty record. It counts for revision and hash, but is not a key."""
     store = store_with([[("put", b"k", b"v", 0)]])
     store.backend.write([(record_key(1000, 0), b"")])
+    store.revision = 1000
     export(store.view(), tmp_path / "db")
     copy = MemoryBackend()
     import_into(tmp_path / "db", copy)
     opened = Store.open(copy)
     assert opened.revision == 1000
     assert len(opened.view().range(b"\x00", b"\x00")) == 1
-    assert opened.view().history(3, 10) == []
-    store.revision = 1000
+    assert History(opened.view()).revised(3, 10, False) == [(1000, [])]
     assert hash_kv(opened.view(), 0, google_crc32c.extend).revision == 1000
     _compact(opened, 1000, 9)
     assert dict(opened.view().revisions(1000)) == {record_key(1000, 0)[1:]: b""}
@@ -192,7 +194,7 @@ def test_invalid_records_are_rejected(tmp_path: Path, key: bytes, kv: bytes) -> 
     backend = MemoryBackend()
     backend.write([(b"r" + key, kv)])
     view = Store.open(MemoryBackend()).view()
-    view.reader = backend
+    view.reader, view.revision = backend, (1 << 63) - 1
     export(view, tmp_path / "db")
     with pytest.raises(NotAStore, match=r"contains an invalid record at offset \d+: "):
         import_into(tmp_path / "db", MemoryBackend())

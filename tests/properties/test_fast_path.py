@@ -26,6 +26,7 @@ from actcd.core.apply.validation import check_txn, is_read_only
 from actcd.core.errors import EtcdError
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.store import Store
+from actcd.core.steps import finish
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest, RequestHeader
 from actcd.proto.rpc_pb2 import (
     Compare,
@@ -230,9 +231,9 @@ def test_both_parsers_of_transactions_lead_to_the_same_state(txns: list[TxnReque
         plain = parse_txn(data, 0, len(data))
         assert plain is not None
         answers = []
-        for apply in (partial(by_protobuf.txn, txn), partial(by_hand.txn_plain, plain)):
+        for apply in (partial(by_protobuf.txn, txn), partial(by_hand.txn, plain)):
             try:
-                answers.append(apply())
+                answers.append(finish(apply()))
             except EtcdError as error:
                 answers.append(repr(error).encode())
         assert answers[0] == answers[1]

@@ -10,9 +10,10 @@ from hypothesis import strategies as st
 
 from actcd.core.apply.header import ResponseHeaders
 from actcd.core.apply.kv import KvExecutor
-from actcd.core.apply.range import RECORDS_AT_A_TIME, range_chunk, range_response
+from actcd.core.apply.range import range_chunk, range_response
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.store import Store
+from actcd.core.steps import ROWS_PER_STEP, finish
 from actcd.proto.rpc_pb2 import RangeRequest, RangeResponse
 from tests.naive_history import NaiveHistory
 from tests.properties.test_mvcc_store import Book
@@ -20,14 +21,14 @@ from tests.properties.test_mvcc_store import Book
 if TYPE_CHECKING:
     from actcd.core.mvcc.view import View
 
-COUNT = 2 * RECORDS_AT_A_TIME + 3
-REVISIONS = st.sampled_from([0, 0, 1, RECORDS_AT_A_TIME, COUNT, COUNT + 5])
+COUNT = 2 * ROWS_PER_STEP + 3
+REVISIONS = st.sampled_from([0, 0, 1, ROWS_PER_STEP, COUNT, COUNT + 5])
 REQUESTS = st.builds(
     RangeRequest,
     key=st.sampled_from([b"0", b"0100", b"0511"]),
     range_end=st.sampled_from([b"\0", b"0300"]),
-    limit=st.sampled_from([0, 1, RECORDS_AT_A_TIME - 1, RECORDS_AT_A_TIME, COUNT]),
-    revision=st.sampled_from([0, COUNT]),
+    limit=st.sampled_from([0, 1, ROWS_PER_STEP - 1, ROWS_PER_STEP, COUNT]),
+    revision=st.sampled_from([0, COUNT, 400]),
     sort_order=st.integers(0, 2),
     sort_target=st.integers(0, 4),
     keys_only=st.booleans(),
@@ -39,7 +40,7 @@ REQUESTS = st.builds(
 
 
 @cache
-def filled() -> tuple[View, NaiveHistory]:
+def filled(*, is_indexed) -> tuple[View, NaiveHistory]:
     """Return a view of a store and its model, with various values and leases. Some keys were written twice."""
     store, model = Store.open(MemoryBackend()), NaiveHistory()
     kv = KvExecutor(store, Book(set()), ResponseHeaders(0, 0))
@@ -49,26 +50,28 @@ def filled() -> tuple[View, NaiveHistory]:
         model.put(key, value or b"*" * 9000, lease)
         model.end()
     store.flush(sync=False)
+    if is_indexed:
+        store.build_key_index_step(2 * COUNT)
     return store.view(), model
 
 
-@given(request=REQUESTS)
-def test_long_ranges_equal_a_list(request: RangeRequest) -> None:
+@given(request=REQUESTS, is_indexed=st.booleans())
+def test_long_ranges_equal_a_list(request: RangeRequest, is_indexed: bool) -> None:
     """Records are decoded in parts. None may be lost between the parts, or change places."""
-    view, model = filled()
+    view, model = filled(is_indexed=is_indexed)
     header = ResponseHeaders(0, 0).encode(view.revision, 0)
-    assert RangeResponse.FromString(range_response(view, request, header)) == model.range(request)
+    assert RangeResponse.FromString(finish(range_response(view, request, header))) == model.range(request)
 
 
 @given(keys_only=st.booleans(), size_bytes_max=st.integers(1, 50_000), count_max=st.integers(0, COUNT))
 def test_parts_of_a_long_range_are_complete(keys_only: bool, size_bytes_max: int, count_max: int) -> None:
     """Each part begins where the last one ended, and has the number of its keys."""
-    view, model = filled()
+    view, model = filled(is_indexed=True)
     request = RangeRequest(key=b"0", range_end=b"\0", keys_only=keys_only)
     found = RangeResponse()
     key = b"0"
     while key:
-        chunk = range_chunk(view, request, key, view.revision, count_max, size_bytes_max)
+        chunk = finish(range_chunk(view, request, key, view.revision, count_max, size_bytes_max))
         part = RangeResponse.FromString(b"".join(chunk.pieces))
         assert len(part.kvs) == chunk.keys_count
         assert chunk.keys_count <= (count_max or COUNT)

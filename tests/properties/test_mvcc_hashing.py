@@ -12,8 +12,9 @@ from hypothesis import strategies as st
 from actcd.cli.data.restore import raise_revision
 from actcd.core.mvcc import hashing, kept_revisions
 from actcd.core.mvcc.backend import MemoryBackend
-from actcd.core.mvcc.hashing import finish_hash, hash_compaction_steps, hash_kv
+from actcd.core.mvcc.hashing import hash_compaction_steps, hash_kv
 from actcd.core.mvcc.store import Store
+from actcd.core.steps import finish
 from tests.naive_history import NaiveHistory
 
 KEYS = st.sampled_from([b"a", b"b", b"c"])
@@ -153,7 +154,7 @@ def test_a_compaction_hash_follows_the_rule(steps: list[Step], previous: int, co
     model.compact_revision = previous
     store.begin_compaction(compacted)
     store.flush()
-    made = finish_hash(hash_compaction_steps(store.view(), compacted, previous, google_crc32c.extend))
+    made = finish(hash_compaction_steps(store.view(), compacted, previous, google_crc32c.extend))
     hashed = model.hashed_bytes(compacted, stored=model.compacted(), kept_too=_tombstones_at(model, compacted))
     assert made == (google_crc32c.value(hashed), compacted, previous)
 

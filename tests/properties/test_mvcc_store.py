@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import islice
 from typing import TYPE_CHECKING
 
 import google_crc32c
@@ -24,10 +25,10 @@ from actcd.core.apply.validation import check_txn
 from actcd.core.errors import Compacted, DuplicateKey, EtcdError, FutureRevision
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.hashing import hash_kv
+from actcd.core.mvcc.history import History
 from actcd.core.mvcc.integrity_check import check_integrity
-from actcd.core.mvcc.record import untagged
 from actcd.core.mvcc.store import Store
-from actcd.core.mvcc.undo_view import undo_view
+from actcd.core.steps import finish
 from actcd.proto.kv_pb2 import KeyValue
 from actcd.proto.rpc_pb2 import (
     Compare,
@@ -128,6 +129,7 @@ class StoreMachine(RuleBasedStateMachine):
         self.flushed = self.model.copy()
         self.synced = self.model.copy()
         self.index = 0
+        self.paused = []
         self._open()
 
     def _open(self) -> None:
@@ -160,7 +162,9 @@ class StoreMachine(RuleBasedStateMachine):
     def delete(self, request: DeleteRangeRequest) -> None:
         doomed = self.model.delete(request.key, request.range_end)
         self.model.end()
-        got = DeleteRangeResponse.FromString(self.kv.delete_range(request.key, request.range_end, request.prev_kv))
+        got = DeleteRangeResponse.FromString(
+            finish(self.kv.delete_range(request.key, request.range_end, request.prev_kv))
+        )
         assert (got.header.revision, got.deleted) == (self.model.revision, len(doomed))
         assert list(got.prev_kvs) == (doomed if request.prev_kv else [])
         self._applied()
@@ -172,13 +176,13 @@ class StoreMachine(RuleBasedStateMachine):
         except DuplicateKey:
             return
         expected = self.model.txn(request)
-        assert TxnResponse.FromString(self.kv.txn(request)) == expected
+        assert TxnResponse.FromString(finish(self.kv.txn(request))) == expected
         self._applied()
 
     @rule(request=RANGES, revision=REVISIONS, back=BACK)
     def range_staged(self, request: RangeRequest, revision: int, back: int) -> None:
         request.revision = max(self.model.revision - back, 0) if revision == 1 else revision
-        self._compare_range(request, lambda: self.kv.range(request))
+        self._compare_range(request, lambda: finish(self.kv.range(request)))
 
     @rule(request=RANGES, back=BACK)
     def range_view(self, request: RangeRequest, back: int) -> None:
@@ -186,8 +190,7 @@ class StoreMachine(RuleBasedStateMachine):
         self.flush(sync=False)
         view = self.store.view()
         header = ResponseHeaders(0, 0).encode(view.revision, 0)
-        key_index = self.store.key_index_for(view)
-        self._compare_range(request, lambda: range_response(view, request, header, key_index))
+        self._compare_range(request, lambda: finish(range_response(view, request, header)))
 
     def _compare_range(self, request: RangeRequest, answer: Callable[[], bytes]) -> None:
         try:
@@ -198,23 +201,43 @@ class StoreMachine(RuleBasedStateMachine):
             return
         assert RangeResponse.FromString(answer()) == expected
 
-    @rule(key=KEYS, range_end=RANGE_ENDS.filter(bool), back=BACK, limit=st.integers(0, 3))
-    def range_of_recent_past(self, key: bytes, range_end: bytes, back: int, limit: int) -> None:
-        self.flush(sync=False)
-        revision = self.model.revision - back
-        if revision < max(self.model.compact_revision, 1):
+    @rule(request=RANGES, back=BACK, steps_count=st.integers(1, 3))
+    def begin_a_read(self, request: RangeRequest, back: int, steps_count: int) -> None:
+        """The read continues after any other rules, as if the scheduler had paused it."""
+        request.revision = max(self.model.revision - back + 1, 0) if back > 1 else 0
+        if 0 < request.revision < self.model.compact_revision:
             return
         view = self.store.view()
-        live_count = view.count(key, range_end)
-        # The response must be correct for any number of current keys. The number only decides whether this way is
-        # tried.
-        past = undo_view(view, key, range_end, revision, 1000)
-        assert past is not None
-        expected = self.model.range(RangeRequest(key=key, range_end=range_end, revision=revision))
-        assert past.count(live_count) == expected.count
-        assert [KeyValue.FromString(untagged(record)) for record in past.range(limit)] == list(
-            expected.kvs[: limit or None]
-        )
+        outcome = []
+
+        def read():
+            header = ResponseHeaders(0, 0).encode(view.revision, 0)
+            outcome.append((yield from range_response(view, request, header)))
+
+        steps = read()
+        list(islice(steps, steps_count))
+        view.hold()
+        self.paused.append((steps, outcome, self.model.range(request)))
+
+    @precondition(lambda self: self.paused)
+    @rule()
+    def end_a_read(self) -> None:
+        steps, outcome, expected = self.paused.pop(0)
+        list(steps)
+        assert RangeResponse.FromString(outcome[0]) == expected
+
+    @rule(request=RANGES, steps_count=st.integers(1, 3))
+    def read_during_a_deletion(self, request: RangeRequest, steps_count: int) -> None:
+        """Views ignore a transaction that has not ended."""
+        steps, view = self.kv.delete_range(b"a", b"\x00"), self.store.view()
+        list(islice(steps, steps_count))
+        header = ResponseHeaders(0, 0).encode(view.revision, 0)
+        for each in (view, view.pin()):
+            self._compare_range(request, lambda each=each: finish(range_response(each, request, header)))
+        list(steps)
+        self.model.delete(b"a", b"\x00")
+        self.model.end()
+        self._applied()
 
     # -- compaction, counting, hashes --------------------------------------------------------------------------------
 
@@ -259,9 +282,9 @@ class StoreMachine(RuleBasedStateMachine):
     @invariant()
     def all_keys_are_listed(self) -> None:
         """The cached attributes of keys must not outlive a change."""
-        if self.store.complete_key_index is not None:
+        if self.store.key_index.live_keys is not None:
             request = RangeRequest(key=b"\0", range_end=b"\0", keys_only=True)
-            self._compare_range(request, lambda: self.kv.range(request))
+            self._compare_range(request, lambda: finish(self.kv.range(request)))
 
     @rule(back=BACK)
     def hash_keys(self, back: int) -> None:
@@ -312,8 +335,8 @@ class StoreMachine(RuleBasedStateMachine):
     @invariant()
     def counts_agree(self) -> None:
         live = self.model.live()
-        assert self.store.count(b"\x00", b"\x00") == len(live)
-        assert self.store.count(b"a", b"b") == sum(1 for key in live if b"a" <= key < b"b")
+        assert self.store.view().count(b"\x00", b"\x00") == len(live)
+        assert self.store.view().count(b"a", b"b") == sum(1 for key in live if b"a" <= key < b"b")
 
     @invariant()
     def announced_events_agree(self) -> None:
@@ -326,7 +349,7 @@ class StoreMachine(RuleBasedStateMachine):
         """The comparison begins after the compact revision, because a compaction removes values up to there."""
         first = max(self.model.compact_revision + 1, 1)
         history, start = [], first
-        while some := self.store.view().history(start, 1000, prev_kv=True):
+        while some := History(self.store.view()).revised(start, 1000, True):
             history += some
             start = some[-1].revision + 1
         expected = self.model.events(first)

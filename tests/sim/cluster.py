@@ -10,9 +10,12 @@ from dataclasses import replace
 from random import Random
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+import pytest
+
 from actcd.core.raft.role import Role
 from actcd.daemon.bootstrap.existing_cluster import RemoteCluster
 from actcd.testing.history.revisions import Failure
+from tests.large_revisions import make_revisions_large
 from tests.sim.checker import Checks
 from tests.sim.clients import SimClient
 from tests.sim.faults import Faults
@@ -216,7 +219,10 @@ def run(seed: int, *, lines_max: int | None = 200, plant: str = "") -> Result:
     failure = ""
     cluster = Cluster(seed, trace, plant)
     try:
-        cluster.run()
+        with pytest.MonkeyPatch.context() as limits:
+            if cluster.settings.rows_per_step:
+                make_revisions_large(limits, cluster.settings.rows_per_step)
+            cluster.run()
     except Failure as failed:
         failure = str(failed)
         cluster.schedule.note("!", failure)

@@ -19,6 +19,7 @@ from actcd.actors.messages.common import Tick
 from actcd.actors.peer_transport import PeerTransportActor
 from actcd.actors.runtime import actor as base
 from actcd.actors.runtime.actor import deliver
+from actcd.actors.runtime.scheduler import Scheduler
 from actcd.actors.serve import ServeActor
 from tests.sim.crash import SimulatedCrash
 from tests.sim.describe import describe
@@ -212,6 +213,14 @@ class SimDispatcher:
         self.host = host
         self.free_s = 0.0
         self._loop = SimLoop(self)
+        self.scheduler = Scheduler(host.clock.monotonic_s, lambda: self.call(self._run_jobs), host.slice_s)
+
+    def _run_jobs(self) -> None:
+        try:
+            self.scheduler.turn()
+        except Exception as error:  # noqa: BLE001 - as the real loop
+            self.fatal("Scheduler", error)
+        self.host.schedule.spent_s += self.host.hop_s()
 
     @property
     def fatal(self) -> Callable[[str, BaseException], None]:
@@ -300,6 +309,8 @@ class SimHost:
         self.actors: list[NodeActor[Any]] = []
         self._random = random
         self._hop_s = hop_s
+        self.slice_s = random.choice((0.0, 0.0, 1.0))
+        """Steps take no virtual time, so a job is paused after each of them, or never."""
         self._around = around
         self._mailboxes: dict[int, Mailbox] = {}
         self._loops: dict[str, SimDispatcher] = {}

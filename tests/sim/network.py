@@ -175,7 +175,7 @@ class SimPeers:
         self._active_since_s: dict[MemberId, float] = {}
         self._observers: list[Address[PeerActivityUpdate]] = []
         self.transfers = SnapshotTransfers(self, network, dispatcher, given)
-        self.pages = SimPages(self, given)
+        self.pages = SimPages(self, given, dispatcher.scheduler)
         self.raft.tell(SetTransport(self))
 
     def tell(self, message: Any) -> None:

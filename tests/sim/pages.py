@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from actcd.actors.messages.apply import LocalQuery, ObserveCluster
@@ -11,9 +10,9 @@ from actcd.actors.messages.lease import AppliedIndex, KeepAlive, TimeToLive
 from actcd.actors.messages.membership import PromoteMember
 from actcd.actors.messages.peer_transport import PeerResponse, SetPeerClient
 from actcd.actors.messages.serve import KeepAliveResults, ReadIndexResult, Reply
-from actcd.actors.messages.worker import Work
 from actcd.actors.peer_transport import hash_at_revision
 from actcd.actors.read_index import ReadIndexQueue
+from actcd.actors.runtime.scheduler import READING, UPKEEP
 from actcd.core.errors import EtcdError, NotLeader
 from actcd.net.rpc import HttpRequest
 from actcd.services.http.peer import PeerHandler
@@ -65,7 +64,7 @@ class Responder:
 class SimPages:
     """The pages of one member, and the PeerNode that they use.  It is also the address for replies."""
 
-    def __init__(self, peers: SimPeers, given: dict[str, Any]) -> None:
+    def __init__(self, peers: SimPeers, given: dict[str, Any], scheduler) -> None:
         """*given* contains the arguments of PeerTransportActor."""
         self.cluster_id: int = given["identity"].cluster_id
         self.server_version: str = given["identity"].server_version
@@ -74,7 +73,7 @@ class SimPages:
         self._peers = peers
         self._apply: Address[ApplyMessage] = given["apply"]
         self._lease: Address[LeaseMessage] = given["lease"]
-        self._checker: Address[Work] = given["checker"]
+        self._scheduler = scheduler
         self._answers: dict[int, Callable[..., None]] = {}
         self._last_token = 0
         self._clock = given["clock"]
@@ -141,8 +140,8 @@ class SimPages:
     def lease_keys(self, lease: LeaseId, then: Callable[..., None]) -> None:
         self._inspect(then, lambda applier: applier.leases.copy_keys(lease))
 
-    def run_in_worker(self, job, then):
-        self._checker.tell(Work(self._token(then), job, self))
+    def run(self, steps, then):
+        self._scheduler.run(steps, then, READING)
 
     def hash_kv(self, revision: int, then: Callable[[tuple[HashKv, int] | EtcdError], None]) -> None:
 
@@ -151,7 +150,7 @@ class SimPages:
             if made is not None:
                 then((made, view.revision))
             else:
-                self._checker.tell(Work(self._token(then), partial(hash_at_revision, view, revision), self))
+                self._scheduler.run(hash_at_revision(view, revision), then, UPKEEP)
 
         self._inspect(with_view, lambda applier: applier.hash_question(revision))
 

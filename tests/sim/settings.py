@@ -84,6 +84,8 @@ class Settings:
     """Whether members are added only if all others have been connected for some time.  With faults, that is rare."""
     authenticates: bool
     segment_size_bytes: int
+    rows_per_step: int
+    """Scales down the limits of long work, because clients use few keys.  0 keeps the real ones."""
     faults: tuple[tuple[str, float], ...]
     """Kinds of faults, with their rates."""
 
@@ -147,5 +149,6 @@ def from_seed(seed: int) -> Settings:
         changes_strictly=Random(f"strictly {seed}").random() < STRICT_SHARE,
         authenticates=Random(f"authenticates {seed}").random() < AUTHENTICATES_SHARE,
         segment_size_bytes=random.choice((4096, 65536)),
+        rows_per_step=Random(f"steps {seed}").choice((0, 1, 1, 2, 3)),
         faults=tuple((kind, rate) for kind in chosen),
     )

@@ -6,14 +6,18 @@ import os
 import subprocess
 import sys
 import warnings
+from collections import Counter
 from pathlib import Path
 
 import pytest
 
+from actcd.actors.apply import ApplyActor
 from actcd.actors.applying.store_writer import StoreWriter
-from tests.large_revisions import make_revisions_large
+from actcd.actors.serving.reads import ServerReads
+from actcd.core.mvcc.write_buffer import WriteBuffer
 from tests.sim.cluster import run
 from tests.sim.mutants import PLANTS
+from tests.sim.settings import from_seed
 
 ROOT = Path(__file__).resolve().parents[2]
 SEEDS = (1, 4, 5, 6, 7)
@@ -24,14 +28,14 @@ PLANTED_SEEDS_MAX = 50
 yet that another one was elected."""
 CAUGHT_BY = {
     "acknowledge-before-sync": 1,
-    "cache-is-durable": 5,
-    "checkpoint-before-commit": 9,
-    "entries-behind-snapshot": 10,
+    "cache-is-durable": 3,
+    "checkpoint-before-commit": 8,
+    "entries-behind-snapshot": 4,
     "hang-at-second-snapshot": 11,
-    "header-of-the-newest": 2,
+    "header-of-the-newest": 1,
     "keep-received-snapshots": 1,
     "live-keys-last": 21,
-    "read-without-quorum": 3,
+    "read-without-quorum": 5,
     "revive-deleted-keys": 5,
 }
 """The seed that is tried first, for bugs that not every seed detects.  Changes of the code change the effect of a seed;
@@ -55,13 +59,19 @@ def test_the_guarantees_hold(seed: int) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", SEEDS[:2])
-def test_the_guarantees_hold_with_deletions_on_the_worker(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The simulated clients use too few keys for a large deletion."""
-    monkeypatch.setattr("actcd.actors.apply.DELETIONS_MAX", 0)
-    make_revisions_large(monkeypatch, events_count=1)
-    result = run(seed)
-    assert not result.failure, "\n".join([*result.trace.lines, result.failure])
+def test_most_seeds_reach_long_work(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Reads pause, entries pause, and deletions are divided, although the simulated clients use few keys."""
+    assert sum(from_seed(seed).rows_per_step > 0 for seed in range(100)) > 70
+    reached = Counter()
+    for owner, name in ((ServerReads, "_pause"), (ApplyActor, "_pause_within_entry"), (WriteBuffer, "divide")):
+
+        def counted(*args, name=name, method=getattr(owner, name), **kwargs):  # noqa: B008
+            reached[name] += 1
+            return method(*args, **kwargs)
+
+        monkeypatch.setattr(owner, name, counted)
+    assert not run(next(seed for seed in SEEDS if from_seed(seed).rows_per_step == 1)).failure
+    assert len(reached) == 3, reached
 
 
 @pytest.mark.long
@@ -89,9 +99,9 @@ def test_detects_a_planted_bug(plant: str) -> None:
 @pytest.mark.long
 def test_a_store_that_finds_its_disk_full_waits_for_space(monkeypatch) -> None:
     """The disk hides that it fills up, so no request is rejected in advance."""
-    reported, report = [], StoreWriter._report_space
+    reported, report = [], StoreWriter.report_space
     monkeypatch.setattr(
-        StoreWriter, "_report_space", lambda self, *, lacks: (reported.append(lacks), report(self, lacks=lacks))
+        StoreWriter, "report_space", lambda self, *, lacks: (reported.append(lacks), report(self, lacks=lacks))
     )
     result = run(2, plant="refuse-nothing")
     assert not result.failure, "\n".join([*result.trace.lines, result.failure])

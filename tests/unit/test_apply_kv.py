@@ -28,6 +28,7 @@ from actcd.core.errors import (
 )
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.store import Store
+from actcd.core.steps import finish
 from actcd.proto.rpc_pb2 import (
     Compare,
     DeleteRangeRequest,
@@ -79,10 +80,10 @@ class Fixture:
         return PutResponse.FromString(self.kv.put(key, value, lease))
 
     def range(self, request: RangeRequest) -> RangeResponse:
-        return RangeResponse.FromString(self.kv.range(request))
+        return RangeResponse.FromString(finish(self.kv.range(request)))
 
     def txn(self, request: TxnRequest) -> TxnResponse:
-        return TxnResponse.FromString(self.kv.txn(request))
+        return TxnResponse.FromString(finish(self.kv.txn(request)))
 
     def value(self, key: bytes) -> bytes | None:
         kvs = self.range(RangeRequest(key=key)).kvs
@@ -255,7 +256,7 @@ def test_puts_are_refused_without_effect(fixture: Fixture) -> None:
 def test_deleting_nothing_changes_nothing(fixture: Fixture) -> None:
     """The revision counts changes, not requests."""
     fixture.put(b"k")
-    answer = DeleteRangeResponse.FromString(fixture.kv.delete_range(b"a", b"b"))
+    answer = DeleteRangeResponse.FromString(finish(fixture.kv.delete_range(b"a", b"b")))
     assert (answer.deleted, answer.header.revision) == (0, 2)
     assert [revised.revision for revised in fixture.kv.take_changes()] == [2]
 
@@ -263,7 +264,7 @@ def test_deleting_nothing_changes_nothing(fixture: Fixture) -> None:
 def test_a_delete_takes_keys_off_their_lease(fixture: Fixture) -> None:
     """The lease must not delete a key that was created again without it."""
     fixture.put(b"k", lease=LEASE)
-    fixture.kv.delete_range(b"k")
+    finish(fixture.kv.delete_range(b"k"))
     assert fixture.leases.keys == set()
     assert list(fixture.store.attached_keys()) == []
 
@@ -375,11 +376,11 @@ def test_a_read_only_transaction_reads_a_view(fixture: Fixture) -> None:
     fixture.put(b"k")
     header = ResponseHeaders(1, 2).encode(view.revision, 3)
     request = TxnRequest(success=[range_op(), range_op(revision=2)])
-    answer = TxnResponse.FromString(read_only_txn_response(view, request, header))
+    answer = TxnResponse.FromString(finish(read_only_txn_response(view, request, header)))
     assert answer.header.revision == 2
     assert [op.response_range.kvs[0].mod_revision for op in answer.responses] == [2, 2]
     with pytest.raises(FutureRevision):
-        read_only_txn_response(view, TxnRequest(success=[range_op(revision=3)]), header)
+        finish(read_only_txn_response(view, TxnRequest(success=[range_op(revision=3)]), header))
 
 
 class SteppingBackend(MemoryBackend):
@@ -402,26 +403,27 @@ class SteppingBackend(MemoryBackend):
             yield item
 
 
-def test_a_scan_stops_at_the_last_live_key() -> None:
+def test_a_scan_stops_at_the_last_live_key(monkeypatch) -> None:
     """Behind it there may be 100,000 deleted records. LevelDB would need a quarter of a second to skip them."""
+    monkeypatch.setattr("actcd.core.mvcc.range_reader.LOOKED_UP_MAX", 0)
     backend = SteppingBackend()
     fixture = Fixture(backend)
     for key in (b"a", b"b", b"c"):
         fixture.put(key)
     assert fixture.store.build_key_index_step(100)
-    fixture.kv.delete_range(b"c", b"")
+    finish(fixture.kv.delete_range(b"c", b""))
     fixture.store.flush()
     backend.steps_count = 0
     found = fixture.range(RangeRequest(key=b"a", range_end=b"z"))
     assert [kv.key for kv in found.kvs] == [b"a", b"b"]
     assert backend.steps_count == 2
     assert fixture.range(RangeRequest(key=b"a", range_end=b"z", limit=1)).count == 2
-    assert backend.steps_count == 4
+    assert backend.steps_count == 3
     assert fixture.range(RangeRequest(key=b"c", range_end=b"z")).count == 0
-    assert DeleteRangeResponse.FromString(fixture.kv.delete_range(b"c", b"z")).deleted == 0
-    assert backend.steps_count == 4
-    assert DeleteRangeResponse.FromString(fixture.kv.delete_range(b"a", b"z")).deleted == 2
-    assert backend.steps_count == 6
+    assert DeleteRangeResponse.FromString(finish(fixture.kv.delete_range(b"c", b"z"))).deleted == 0
+    assert backend.steps_count == 3
+    assert DeleteRangeResponse.FromString(finish(fixture.kv.delete_range(b"a", b"z"))).deleted == 2
+    assert backend.steps_count == 5
 
 
 def test_attributes_of_listed_keys_are_cached() -> None:
@@ -444,7 +446,7 @@ def test_attributes_of_listed_keys_are_cached() -> None:
     assert listed() == before
     assert backend.steps_count == steps_count
     fixture.put(keys[0])
-    fixture.kv.delete_range(keys[1], b"")
+    finish(fixture.kv.delete_range(keys[1], b""))
     assert listed() == [(keys[0], 22, 2, b""), *before[2:]]
 
 
@@ -457,7 +459,7 @@ def test_large_values_are_read_through_their_pointer(fixture: Fixture) -> None:
     view = fixture.store.view()
     header = operation_header(view.revision)
     for request in (RangeRequest(key=b"k"), RangeRequest(key=b"a", range_end=b"\x00", limit=1)):
-        assert RangeResponse.FromString(range_response(view, request, header)).kvs[0].value == large
+        assert RangeResponse.FromString(finish(range_response(view, request, header))).kvs[0].value == large
     got = PutResponse.FromString(fixture.kv.put(b"k", b"small", prev_kv=True))
     assert got.prev_kv.value == large
     assert got.prev_kv.version == 1

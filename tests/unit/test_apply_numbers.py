@@ -13,16 +13,14 @@ from actcd.core.apply.metrics import OTHER, ApplyMetrics, OperationCounts, opera
 from actcd.core.lease.lease_store import LeaseStore
 from actcd.core.metrics import Distribution
 from actcd.core.mvcc.backend import MemoryBackend
-from actcd.core.mvcc.event import Event, EventType, RevisionEvents
+from actcd.core.mvcc.sorted_keys import SortedKeys
 from actcd.core.mvcc.store import Store
+from actcd.core.steps import finish
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.proto.rpc_pb2 import Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest
 
 if TYPE_CHECKING:
     from collections.abc import Callable
-
-PUT = Event(EventType.PUT, b"k", b"12345", None)
-DELETE = Event(EventType.DELETE, b"k", b"", None)
 
 
 def values(numbers: ApplyMetrics) -> dict[str, float | Distribution]:
@@ -31,13 +29,14 @@ def values(numbers: ApplyMetrics) -> dict[str, float | Distribution]:
 
 
 def test_puts_are_counted_with_their_bytes() -> None:
-    """The executor counts the other operations, because it knows the requests."""
-    numbers = ApplyMetrics()
-    numbers.count([RevisionEvents(2, [PUT]), RevisionEvents(3, [PUT, DELETE]), RevisionEvents(4, [DELETE])])
-    numbers.count([])
-    found = values(numbers)
+    """The size is that of the stored KeyValue."""
+    kv = KvExecutor(Store.open(MemoryBackend()), LeaseStore(()), ResponseHeaders(1, 2))
+    for key in (b"a", b"b"):
+        kv.put(key, b"v")
+        finish(kv.delete_range(key))
+    found = {sample.family: sample.value for sample in ApplyMetrics().samples(kv.counts)}
     assert found["etcd_mvcc_put_total"] == 2
-    assert found["etcd_debugging_mvcc_total_put_size_in_bytes"] == 10
+    assert found["etcd_debugging_mvcc_total_put_size_in_bytes"] == 24
 
 
 def test_operations_are_counted_by_request() -> None:
@@ -61,14 +60,16 @@ def test_operations_are_counted_by_request() -> None:
     nested = RequestOp(request_txn=TxnRequest(compare=[there], success=[put], failure=[delete]))
     assert grown(lambda: kv.put(b"a", b"")) == (0, 0, 0)
     assert grown(lambda: kv.put(b"b", b"", prev_kv=True)) == (1, 1, 0)
-    assert grown(lambda: kv.txn(TxnRequest(success=[put, get]))) == (1, 1, 0)
-    assert grown(lambda: kv.txn(TxnRequest(compare=[there], success=[put]))) == (0, 1, 0)
-    assert grown(lambda: kv.txn_plain(FastPathTxn([(2, 0, b"a", 1)] * 2, [], [b"a"]))) == (0, 2, 0)
-    assert grown(lambda: kv.txn(TxnRequest(success=[put_again]))) == (1, 2, 0)
-    assert grown(lambda: kv.txn(TxnRequest(compare=[there], success=[nested]))) == (1, 2, 0)
-    assert grown(lambda: kv.txn(TxnRequest(success=[delete]))) == (0, 0, 1)
-    assert grown(lambda: kv.delete_range(b"a", b"z", prev_kv=True)) == (1, 1, 1)
-    assert grown(lambda: kv.delete_keys([b"a", b"b"])) == (1, 0, 2)
+    assert grown(lambda: finish(kv.txn(TxnRequest(success=[put, get])))) == (1, 1, 0)
+    assert grown(lambda: finish(kv.txn(TxnRequest(compare=[there], success=[put])))) == (0, 1, 0)
+    assert grown(lambda: finish(kv.txn(FastPathTxn([(2, 0, b"a", 1)] * 2, [], [b"a"])))) == (0, 2, 0)
+    assert grown(lambda: finish(kv.txn(TxnRequest(success=[put_again])))) == (1, 2, 0)
+    assert grown(lambda: finish(kv.txn(TxnRequest(compare=[there], success=[nested])))) == (1, 2, 0)
+    assert grown(lambda: finish(kv.txn(TxnRequest(success=[delete])))) == (0, 0, 1)
+    assert grown(lambda: finish(kv.delete_range(b"a", b"z", prev_kv=True))) == (1, 1, 1)
+    keys = SortedKeys()
+    keys.extend([b"a", b"b"])
+    assert grown(lambda: finish(kv.delete_keys(keys))) == (1, 0, 2)
 
 
 @pytest.mark.parametrize(

@@ -95,7 +95,7 @@ def test_revoke_returns_the_keys_in_order(count: int) -> None:
         book.attach(ONE, key)
         book.attach(ONE, key)
     assert book.keys(ONE) == keys
-    assert book.revoke(ONE) == keys
+    assert book.revoke(ONE).to_list() == keys
     assert not book.exists(ONE)
     book.grant(ONE, 60)
     assert book.keys(ONE) == []
@@ -144,7 +144,7 @@ def test_book_with_leases_becomes_complete_by_a_rebuild() -> None:
     book.rebuilt()
     assert (before, book.complete) == (False, True)
     assert book.keys(ONE) == [b"a", b"b"]
-    assert book.revoke(TWO) == [b"c"]
+    assert book.revoke(TWO).to_list() == [b"c"]
 
 
 def test_rebuild_does_not_restore_detached_keys() -> None:

@@ -13,16 +13,19 @@ from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.hashing import (
     CompactionHashes,
     HashKv,
-    finish_hash,
     hash_all,
     hash_compaction_steps,
     hash_kv,
     hash_kv_steps,
 )
+from actcd.core.mvcc.history import History
 from actcd.core.mvcc.key_encoding import Bucket, history_key, record_key
 from actcd.core.mvcc.predecessors import Predecessors
 from actcd.core.mvcc.record import decode_kv
 from actcd.core.mvcc.store import Store
+from actcd.core.mvcc.watch_streams import WatchCreate, Watcher
+from actcd.core.mvcc.watcher_group import WatcherGroup
+from actcd.core.steps import finish
 
 if TYPE_CHECKING:
     from actcd.core.mvcc.backend import Find
@@ -146,7 +149,7 @@ def test_history_at_the_compact_revision_has_no_previous_values() -> None:
     bench.put(b"a")
     bench.put(b"a")
     bench.compact(3)
-    history = bench.store.view().history(3, 10, prev_kv=True)
+    history = History(bench.store.view()).revised(3, 10, True)
     assert [revised.events[0].prev_kv is None for revised in history] == [True, False]
 
 
@@ -158,23 +161,39 @@ def test_a_revision_raised_by_a_tool_has_no_events() -> None:
     raised = Bench(bench.backend)
     assert raised.store.revision == 1000
     raised.put(b"a")
-    history = raised.store.view().history(2, 10, prev_kv=True)
-    assert [revised.revision for revised in history] == [2, 1001]
+    history = [revised for start in (2, 3) for revised in History(raised.store.view()).revised(start, 10, True)]
+    assert [revised.revision for revised in history if revised.events] == [2, 1001]
     raised.compact(1001)
     raised.finish()
     assert raised.stored()[-1] == (1001, False)
 
 
-def test_history_is_bounded_by_whole_revisions() -> None:
+def test_history_is_bounded_by_whole_revisions(monkeypatch) -> None:
     """A watcher that is far behind must not load the whole history into memory."""
     bench = Bench()
     for _ in range(5):
         bench.put(b"a", bytes(100))
-    history = bench.store.view().history
-    assert [revised.revision for revised in history(3, 2)] == [3, 4]
-    assert [revised.revision for revised in history(3, 9, size_bytes_max=150)] == [3, 4]
-    assert [revised.revision for revised in history(3, 9, size_bytes_max=0)] == [3]
-    assert history(7, 9) == []
+
+    def revisions(start, count_max, size_bytes_max=1 << 20):
+        monkeypatch.setattr("actcd.core.mvcc.event.EVENT_BYTES_AT_A_TIME", size_bytes_max)
+        return [revised.revision for revised in History(bench.store.view()).revised(start, count_max, False)]
+
+    assert revisions(3, 2) == revisions(3, 9, 150) == [3, 4]
+    assert (revisions(3, 9, 1), revisions(7, 9)) == ([3], [])
+
+
+def test_history_reads_previous_values_only_for_watched_keys() -> None:
+    """The last revision is returned without events, so that the watcher advances. Known predecessors need no search."""
+    bench, watchers = Bench(CountingBackend()), WatcherGroup()
+    for key in (b"a", b"b") * 3:
+        bench.put(key, key)
+    watchers.add(Watcher(1, 1, WatchCreate(b"a"), key=b"a", next_revision=2))
+    bench.store.flush()
+    for store, searches_count in ((bench.store, 0), (Store.open(bench.backend), 2)):
+        history = History(store.view()).revised(2, 10, True, watchers)
+        found = [(revision, [event.prev_kv is not None for event in events]) for revision, events in history]
+        assert found == [(2, [False]), (4, [True]), (6, [True]), (7, [])]
+        assert bench.backend.found_count == searches_count
 
 
 def test_reads_below_fail_before_anything_is_removed() -> None:
@@ -186,7 +205,7 @@ def test_reads_below_fail_before_anything_is_removed() -> None:
     with pytest.raises(Compacted):
         bench.store.view().range(b"a", b"", 2)
     with pytest.raises(Compacted):
-        bench.store.view().history(2, 10)
+        History(bench.store.view()).revised(2, 10, False)
     assert len(bench.store.view().range(b"a", b"", 3)) == 1
     assert bench.stored() == [(2, False), (3, False)]
 
@@ -253,28 +272,30 @@ def test_a_second_compaction_while_one_runs_follows_it() -> None:
     assert bench.stored() == [(6, False)]
 
 
-def test_a_step_is_bounded_even_where_nothing_is_removed() -> None:
+def test_a_step_is_bounded_even_where_nothing_is_removed(monkeypatch) -> None:
     """With many new keys and no garbage, a step must not scan all keys while clients wait."""
     bench = Bench()
     for number in range(100):
         bench.put(b"%d" % number)
     bench.compact(101)
+    monkeypatch.setattr("actcd.core.steps.ROWS_PER_STEP", 20)
     steps = 1
-    while not bench.store.compaction_step(1000, lambda: True):
+    while not bench.store.compaction_step(1000):
         steps += 1
     assert steps > 3
     assert len(bench.stored()) == 100
 
 
-def test_a_step_ends_when_its_time_is_up() -> None:
-    """The time for a revision depends on the disk. Requests wait for a step, so its time is bounded, too."""
+def test_a_step_ends_after_large_values(monkeypatch) -> None:
+    """Requests wait for a step, however few revisions it has read."""
+    monkeypatch.setattr("actcd.core.steps.BYTES_PER_STEP", 200)
     bench = Bench()
     for _ in range(100):
         bench.put(b"a")  # revisions 2 to 101
     bench.compact(101)
-    assert not bench.store.compaction_step(1000, lambda: True)
+    assert not bench.store.compaction_step(1000)
     assert 0 < bench.store.compaction.removed_count < 50
-    while not bench.store.compaction_step(1000, lambda: True):
+    while not bench.store.compaction_step(1000):
         pass
     assert bench.stored() == [(101, False)]
 
@@ -299,12 +320,12 @@ def test_one_step_looks_for_a_keys_older_version_at_most_once() -> None:
     assert bench.stored() == [(main, main == 302) for main in (200, *range(202, 303))]
 
 
-@pytest.mark.parametrize(("chunks_max", "searches"), [(1000, False), (3, True)])
-def test_known_predecessors_remove_the_same_as_searches(chunks_max, searches) -> None:
+@pytest.mark.parametrize(("count_max", "searches"), [(1000, False), (12, True)])
+def test_known_predecessors_remove_the_same_as_searches(count_max, searches) -> None:
     """One store knows all or the latest predecessors; the other is opened again before each compaction."""
     random = Random(1)
     running, restarted = Bench(CountingBackend()), Bench()
-    running.store.compaction.predecessors = Predecessors(chunks_max, pairs_per_chunk=4)
+    running.store.key_index.predecessors = Predecessors(count_max)
     for _ in range(8):
         for _ in range(30):
             changes = [(b"%d" % random.randrange(9), random.random() < 0.3) for _ in range(3)]
@@ -358,10 +379,10 @@ def test_ranks_are_exact_while_keys_come_and_go_at_their_frontier() -> None:
     bench.delete(b"c")
     while not store.build_key_index_step(1):
         pass
-    assert store.key_index_for(store.view()) is not None
-    assert store.count(b"\x00", b"\x00") == 2
-    assert store.count(b"a\x00", b"") == 1
-    assert store.count(b"b", b"a") == 0
+    assert store.key_index.live_keys is not None
+    assert store.view().count(b"\x00", b"\x00") == 2
+    assert store.view().count(b"a\x00", b"") == 1
+    assert store.view().count(b"b", b"a") == 0
 
 
 def test_hash_kv_does_not_depend_on_the_progress_of_the_removal() -> None:
@@ -390,7 +411,7 @@ def test_a_compaction_hash_is_that_of_its_revision_before_it() -> None:
     bench.compact(9)
     steps = hash_compaction_steps(bench.store.view().pin(), 9, 5, google_crc32c.extend)
     bench.finish()
-    assert finish_hash(steps) == expected == HashKv(expected.hash, 9, 5)
+    assert finish(steps) == expected == HashKv(expected.hash, 9, 5)
 
 
 @pytest.mark.parametrize("back", [0, 1, 1999])
@@ -413,9 +434,8 @@ def test_hashing_stops_at_short_intervals(removed, back, monkeypatch) -> None:
             yield item
 
     monkeypatch.setattr(bench.backend, "scan", counted)
-    finish_hash(
-        hash_kv_steps(bench.store.view(), bench.store.revision - back, google_crc32c.extend), lambda: counts.append(0)
-    )
+    for _ in hash_kv_steps(bench.store.view(), bench.store.revision - back, google_crc32c.extend):
+        counts.append(0)  # noqa: PERF401 - the scans count into the last item
     assert sum(counts) >= 2 * len(keys)
     assert max(counts) <= 1100
 
@@ -448,17 +468,17 @@ def test_the_hash_of_everything_covers_buckets_but_not_the_applied_index() -> No
     """Members with equal data have equal hashes, even if one has applied one more entry without effect."""
     bench = Bench()
     bench.put(b"a")
-    before = hash_all(bench.store.view(), google_crc32c.extend)
+    before = finish(hash_all(bench.store.view(), google_crc32c.extend))
     bench.store.advance(99, 7)
     bench.store.flush()
-    assert hash_all(bench.store.view(), google_crc32c.extend) == before
+    assert finish(hash_all(bench.store.view(), google_crc32c.extend)) == before
     bench.store.bucket_put(Bucket.AUTH, b"authRevision", b"2")
     bench.store.flush()
-    changed = hash_all(bench.store.view(), google_crc32c.extend)
+    changed = finish(hash_all(bench.store.view(), google_crc32c.extend))
     assert changed != before
     bench.store.bucket_delete(Bucket.AUTH, b"authRevision")
     bench.store.flush()
-    assert hash_all(bench.store.view(), google_crc32c.extend) == before
+    assert finish(hash_all(bench.store.view(), google_crc32c.extend)) == before
 
 
 def test_the_hash_of_everything_is_over_names_keys_and_values() -> None:
@@ -467,4 +487,4 @@ def test_the_hash_of_everything_is_over_names_keys_and_values() -> None:
     bench.store.bucket_put(Bucket.CLUSTER, b"clusterVersion", b"3.7.0")
     bench.store.flush()
     hashed = b"alarmauthauthRolesauthUsersclusterclusterVersion3.7.0keyleasemembersmembers_removedmeta"
-    assert hash_all(bench.store.view(), google_crc32c.extend) == google_crc32c.value(hashed)
+    assert finish(hash_all(bench.store.view(), google_crc32c.extend)) == google_crc32c.value(hashed)

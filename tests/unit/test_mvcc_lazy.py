@@ -96,18 +96,18 @@ def _kv(number: int) -> bytes:
 
 
 def test_scans_of_a_view_are_lazy() -> None:
-    """This holds for current and historic ranges, snapshots, buckets and attached keys."""
+    """This holds for historic versions, snapshots, buckets and attached keys."""
     view = View(
-        LayeredReader(Steep(_filled()), [], 11), revision=11, compact_revision=0, applied_index=1, applied_term=1
+        LayeredReader(Steep(_filled()), [], 11, KeyIndex()),
+        revision=11,
+        compact_revision=0,
+        applied_index=1,
+        applied_term=1,
     )
-    assert next(view.walk(b"key", b"kez")) == tagged(_kv(0))
-    assert next(view.walk(b"key", b"kez", revision=5)) == tagged(_kv(0))
     assert next(each for each in view.versions_at(b"key", b"kez", 11) if each[1]) == (KEYS[0], tagged(_kv(0)))
     assert next(view.revisions()) == (record_key(2, 0)[1:], _kv(0))
     assert next(view.bucket_items(Bucket.LEASE)) == (KEYS[0], b"lease")
     assert next(view.attached()) == (7, KEYS[0])
-    assert view.range(b"key", b"kez", limit=1) == [tagged(_kv(0))]
-    assert len(view.history(0, 1)) == 1
 
 
 def test_scans_through_staged_changes_are_lazy() -> None:

@@ -7,9 +7,10 @@ import google_crc32c
 from actcd.actors.peer_transport import hash_at_revision
 from actcd.cli.data.restore import raise_revision
 from actcd.core.mvcc.backend import MemoryBackend
-from actcd.core.mvcc.hashing import HashKv, finish_hash, hash_compaction_steps, hash_kv
+from actcd.core.mvcc.hashing import HashKv, hash_compaction_steps, hash_kv
 from actcd.core.mvcc.key_encoding import history_key, record_key
 from actcd.core.mvcc.store import Store
+from actcd.core.steps import finish
 
 
 def put(store: Store, key: bytes) -> None:
@@ -52,9 +53,9 @@ def test_another_member_asks_for_revision_0_only_after_a_compaction_there() -> N
     store = Store.open(MemoryBackend())
     store.begin_compaction(0)
     store.flush()
-    left = finish_hash(hash_compaction_steps(store.view(), 0, -1, google_crc32c.extend))
+    left = finish(hash_compaction_steps(store.view(), 0, -1, google_crc32c.extend))
     while not store.compaction_step(1):
         pass
     put(store, b"a")
-    assert hash_at_revision(store.view(), 0) == (left, 2)
+    assert finish(hash_at_revision(store.view(), 0)) == (left, 2)
     assert left == HashKv(google_crc32c.value(b"key"), 0, -1)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actcd.core.apply.range import encode_keys_only
+from actcd.core.apply.range import _piece
 from actcd.core.mvcc.key_encoding import (
     attached_key,
     attached_parts,
@@ -76,7 +76,7 @@ def test_records_are_fields_of_a_response(kv: KeyValue) -> None:
     record = tagged(_encoded(kv))
     assert RangeResponse.FromString(record + record).kvs == [kv, kv]
     assert untagged(record) == _encoded(kv)
-    assert b"".join(encode_keys_only([record, record])) == RangeResponse(kvs=[_key_only(kv)] * 2).SerializeToString()
+    assert _piece([record, record], keys_only=True) == RangeResponse(kvs=[_key_only(kv)] * 2).SerializeToString()
 
 
 @given(key=KEYS, main=NUMBERS)

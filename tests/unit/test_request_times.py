@@ -36,7 +36,7 @@ class Measured:
         self.told.append(took_s)
         self.sizes.append(size_bytes)
 
-    def read(self, took_s: float = 0.0, *, alike: bool = True, error: EtcdError | None = None) -> FakeCall:
+    def read(self, took_s: float = 0.0, *, error: EtcdError | None = None) -> FakeCall:
         """Serve a range that takes this time."""
         call = FakeCall()
 
@@ -46,7 +46,7 @@ class Measured:
                 raise error
             return b"range"
 
-        self.times.answer_range(call, ASKED, make, alike=alike)
+        self.times.answer_range(call, ASKED, make)
         return call
 
     def found(self, family: str, *labels: str) -> tuple[int, float]:
@@ -99,7 +99,7 @@ def test_linearizable_reads_include_their_waiting_time() -> None:
     measured.times.answering(since_s)
     measured.read()
     measured.read()
-    measured.times.answer_txn(FakeCall(), ASKED, lambda: b"txn")
+    measured.times.long_txn(FakeCall(), ASKED).reply(b"txn")
     measured.times.answering(None)
     assert measured.found(REQUESTS, "Range", "true") == (2, 1.0)
     assert measured.found(REQUESTS, "ReadonlyTxn", "true") == (1, 0.5)
@@ -110,7 +110,9 @@ def test_a_range_of_many_keys_is_always_measured_itself() -> None:
     """Slow ranges are what operators look for. One must not be hidden by fast reads, or make them look slow."""
     measured = Measured()
     measured.read(0.001)
-    measured.read(2.0, alike=False)
+    long = measured.times.long_range(FakeCall(), ASKED)
+    measured.clock.now_s += 2.0
+    long.reply(b"range")
     measured.read(0.001)
     measured.times.answering(None)
     assert measured.found(RANGES, "true") == (3, 2.002)
@@ -124,7 +126,7 @@ def test_slow_small_reads_are_reported_too() -> None:
     measured.times.answering(since_s)
     measured.read(0.25)
     measured.read(0.25)
-    measured.times.answer_txn(FakeCall(), ASKED, lambda: b"txn")
+    measured.times.long_txn(FakeCall(), ASKED).reply(b"txn")
     assert (measured.told, measured.sizes) == ([0.75, 1.0], [5, 3])
 
 
@@ -133,7 +135,7 @@ def test_rejected_requests_are_counted_separately() -> None:
     measured = Measured()
     measured.read()
     first = measured.read(error=Compacted())
-    measured.times.answer_txn(FakeCall(), ASKED, lambda: b"txn")
+    measured.times.long_txn(FakeCall(), ASKED).reply(b"txn")
     measured.times.answering(None)
     assert first.status is not None
     assert first.status.code is Code.OUT_OF_RANGE
@@ -141,7 +143,7 @@ def test_rejected_requests_are_counted_separately() -> None:
     assert measured.found(REQUESTS, "ReadonlyTxn", "true")[0] == 1
 
 
-def test_reads_of_a_worker_are_counted_and_reported_at_their_end() -> None:
+def test_reads_in_steps_are_counted_and_reported_at_their_end() -> None:
     """These are the slow requests, which are logged. A read whose client has left does not count."""
     measured = Measured()
     answered, refused, left = (measured.times.long_range(FakeCall(), ASKED) for _ in range(3))

@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 from itertools import count
-from typing import Any
 
 import pytest
 
 from actcd.core.auth.rules import AuthInfo, AuthRules, Role, User
+from actcd.core.mvcc.past_keys import IDLE_AGES_MAX
 from actcd.core.mvcc.varint import field
 from actcd.net.rpc import OK, Code
 from actcd.proto.kv_pb2 import KeyValue
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.proto.rpc_pb2 import (
     CompactionRequest,
-    Compare,
     DeleteRangeRequest,
     PutRequest,
     RangeRequest,
@@ -24,7 +23,6 @@ from actcd.proto.rpc_pb2 import (
     TxnResponse,
 )
 from actcd.services.interceptors.request_duration import RequestDurations
-from actcd.services.rpc import kv as kv_module
 from actcd.services.rpc.kv import KvService
 from tests.fake_node import MEMBER, FakeNode
 from tests.fakes import FakeCall
@@ -193,79 +191,52 @@ def test_a_range_at_a_missing_revision_is_an_error(revision: int, code: str) -> 
     assert code in call.status.message
 
 
-def test_a_large_range_is_left_to_a_worker(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The scan of one client must not block the loop for the others."""
-    monkeypatch.setattr(kv_module, "INLINE_KEYS_MAX", 2)
-    node, small, large = FakeNode(), FakeCall(), FakeCall()
-    node.put(b"a", b"b", b"c")
-    service = KvService(node)
-    service.range(small, RangeRequest(key=b"a", range_end=b"c", serializable=True).SerializeToString())
-    service.range(large, RangeRequest(key=b"a", range_end=b"z", serializable=True).SerializeToString())
-    assert small.done
-    assert not large.done
-    node.run_jobs()
-    assert large.answer is not None
-    assert RangeResponse.FromString(large.answer).count == 3
-
-
-def test_a_count_of_a_large_range_needs_no_worker(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The index of keys has the count. A worker would scan a million of them."""
-    monkeypatch.setattr(kv_module, "INLINE_KEYS_MAX", 2)
-    node, now, before = FakeNode(), FakeCall(), FakeCall()
-    node.put(b"a", b"b", b"c")
-    asked = RangeRequest(key=b"a", range_end=b"z", count_only=True, serializable=True)
-    KvService(node).range(now, asked.SerializeToString())
-    assert now.answer is not None
-    assert RangeResponse.FromString(now.answer).count == 3
-    asked.revision = 3
-    KvService(node).range(before, asked.SerializeToString())
-    assert not before.done
-
-
-def test_without_counts_every_range_is_left_to_a_worker() -> None:
-    """Just after the start, the number of keys in a range is unknown."""
-    node, call = FakeNode(), FakeCall()
-    node.put(b"a")
-    node.counts = False
-    KvService(node).range(call, RangeRequest(key=b"a", range_end=b"z", serializable=True).SerializeToString())
-    assert len(node.jobs) == 1
-    node.run_jobs()
-    assert call.status == OK
-
-
-def test_a_page_of_a_large_range_needs_no_worker(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A small limit makes a range small, unless an order, a filter or an old revision requires reading all of it."""
-    monkeypatch.setattr(kv_module, "INLINE_KEYS_MAX", 2)
-    node = FakeNode()
-    node.put(b"a", b"b", b"c")
-    service = KvService(node)
-
-    def on_the_spot(**fields: Any) -> bool:
-        call = FakeCall()
-        asked = RangeRequest(key=b"a", range_end=b"z", limit=1, serializable=True, **fields)
-        service.range(call, asked.SerializeToString())
-        return call.done
-
-    assert on_the_spot()
-    assert on_the_spot(sort_order=RangeRequest.ASCEND)
-    assert not on_the_spot(sort_order=RangeRequest.DESCEND)
-    assert not on_the_spot(sort_order=RangeRequest.ASCEND, sort_target=RangeRequest.VALUE)
-    assert not on_the_spot(revision=4)
-    for bound in ("min_mod_revision", "max_mod_revision", "min_create_revision", "max_create_revision"):
-        assert not on_the_spot(**{bound: 1})
-
-
 A_TO_Z = {"key": b"a", "range_end": b"z", "serializable": True}
 
 
-def read(node, request):
-    """Return the response, and whether it needed a worker."""
+def read(node, request, meanwhile=lambda: None):
+    """Return the response, and whether it took several steps."""
     call, service = FakeCall(), KvService(node)
     (service.txn if isinstance(request, TxnRequest) else service.range)(call, request.SerializeToString())
-    on_worker = bool(node.jobs)
+    has_paused = bool(node.jobs)
+    meanwhile()
     node.run_jobs()
     assert call.status == OK
-    return call.answer, on_worker
+    return call.answer, has_paused
+
+
+@pytest.mark.parametrize(
+    ("fields", "pauses"),
+    [
+        ({}, True),
+        ({"count_only": True}, False),
+        ({"limit": 1}, False),
+        ({"limit": 1, "sort_order": "ASCEND"}, False),
+        ({"limit": 1, "revision": 50}, False),
+        ({"count_only": True, "revision": 50}, False),
+        ({"limit": 1, "sort_order": "DESCEND"}, True),
+        ({"limit": 1, "sort_order": "ASCEND", "sort_target": "VALUE"}, True),
+        ({"limit": 1, "min_mod_revision": 40}, True),
+    ],
+)
+def test_the_cost_of_a_page_depends_on_the_page(monkeypatch, fields, pauses):
+    """That holds at an old revision, too, unless an order or a filter requires reading the whole range."""
+    monkeypatch.setattr("actcd.core.steps.ROWS_PER_STEP", 10)
+    node = FakeNode()
+    node.put(*[b"k%d" % number for number in range(40)], *[b"k0"] * 100)
+    assert read(node, RangeRequest(**A_TO_Z, **fields))[1] == pauses
+
+
+def test_the_keys_of_an_old_revision_are_found_once_for_all_pages(monkeypatch):
+    monkeypatch.setattr("actcd.core.steps.ROWS_PER_STEP", 10)
+    node = FakeNode()
+    node.put(*[b"k%02d" % number for number in range(80)])
+    pages = [RangeRequest(key=key, range_end=b"z", limit=2, revision=41, serializable=True) for key in (b"a", b"k10")]
+    answers, paused = zip(*[read(node, page) for page in pages], strict=True)
+    assert ([RangeResponse.FromString(answer).count for answer in answers], paused) == ([40, 30], (True, False))
+    for _ in range(IDLE_AGES_MAX):
+        node.store.key_index.past_keys.age()
+    assert read(node, pages[1]) == (answers[1], True)
 
 
 @pytest.mark.parametrize(
@@ -280,52 +251,33 @@ def read(node, request):
         TxnRequest(success=[{"request_range": {"key": b"a", "serializable": True}}] * 3),
         TxnRequest(success=[{"request_range": {"key": b"a", "revision": 2, "serializable": True}}] * 3),
         TxnRequest(compare=[{"key": b"a", "result": "GREATER"}] * 3),
+        TxnRequest(compare=[{"key": b"a", "range_end": b"z", "result": "GREATER"}]),
     ],
 )
-def test_a_read_of_few_large_values_is_left_to_a_worker(monkeypatch, request_):
+def test_a_read_of_few_large_values_pauses_and_ignores_later_changes(monkeypatch, request_):
     node, limited = FakeNode(), FakeNode()
     for each in (node, limited):
         each.put(b"a", b"b", b"c", b"d", value=bytes(1000))
-    answer, on_worker = read(node, request_)
-    monkeypatch.setattr(kv_module, "INLINE_BYTES_MAX", 2500)
-    assert (on_worker, read(limited, request_)) == (False, (answer, True))
+
+    def change_everything():
+        limited.put(b"a", b"bb", b"c", b"d")
+        limited.store.begin_compaction(limited.store.revision)
+        limited.store.compaction_step(100)
+        limited.publish()
+
+    answer, has_paused = read(node, request_)
+    monkeypatch.setattr("actcd.core.steps.BYTES_PER_STEP", 1500)
+    assert (has_paused, read(limited, request_, change_everything)) == (False, (answer, True))
+    if isinstance(request_, RangeRequest) and request_.keys_only:  # the paused read has not cached its old keys
+        assert [kv.version for kv in RangeResponse.FromString(read(limited, request_)[0]).kvs] == [2, 1, 1, 2, 2]
 
 
 @pytest.mark.parametrize("fields", [{}, {"keys_only": True}])
 def test_the_ranges_of_a_transaction_count_together(monkeypatch, fields):
-    monkeypatch.setattr(kv_module, "INLINE_KEYS_MAX", 10)
+    monkeypatch.setattr("actcd.core.steps.ROWS_PER_STEP", 15)
     node, op = FakeNode(), {"request_range": {**A_TO_Z, **fields}}
     node.put(b"a", b"b", b"c", b"d")
     assert [read(node, TxnRequest(success=[op] * count))[1] for count in (2, 11)] == [False, True]
-
-
-@pytest.mark.parametrize("fields", [{}, {"limit": 1}, {"count_only": True}])
-def test_a_range_of_one_key_with_a_long_history_is_left_to_a_worker(monkeypatch, fields):
-    monkeypatch.setattr(kv_module, "INLINE_KEYS_MAX", 10)
-    node = FakeNode()
-    node.put(*[b"a"] * 20)
-    answer, on_worker = read(node, RangeRequest(**A_TO_Z, revision=5, **fields))
-    assert (RangeResponse.FromString(answer).count, on_worker) == (1, True)
-
-
-def test_a_page_is_left_to_a_worker_if_the_changes_after_its_revision_are_large(monkeypatch):
-    monkeypatch.setattr(kv_module, "INLINE_BYTES_MAX", 2500)
-    node = FakeNode()
-    node.put(*[b"k%d" % number for number in range(10)])
-    page = RangeRequest(**A_TO_Z, limit=1, revision=node.view.revision)
-    node.put(b"z1", b"z2", value=bytes(1000))
-    assert not read(node, page)[1]
-    node.put(b"z3", value=bytes(1000))
-    assert read(node, page)[1]
-
-
-def test_repeated_reads_of_keys_fill_the_cache_despite_large_values(monkeypatch):
-    monkeypatch.setattr(kv_module, "INLINE_BYTES_MAX", 2500)
-    monkeypatch.setattr("actcd.core.apply.range.RECORDS_AT_A_TIME", 2)
-    node = FakeNode()
-    node.put(b"a", b"b", b"c", b"d", b"e", b"f", value=bytes(1000))
-    answers, on_worker = zip(*[read(node, RangeRequest(**A_TO_Z, keys_only=True)) for _ in range(4)], strict=True)
-    assert (len(set(answers)), on_worker) == (1, (True, True, False, False))
 
 
 def test_a_read_only_transaction_is_not_proposed() -> None:
@@ -345,19 +297,6 @@ def test_a_read_only_transaction_is_not_proposed() -> None:
         key=b"a", value=b"v", create_revision=2, mod_revision=2, version=1
     )
     assert not node.proposed
-
-
-def test_a_comparison_over_a_range_is_left_to_a_worker() -> None:
-    """It may have to read every key."""
-    node, call = FakeNode(), FakeCall()
-    node.put(b"a")
-    compare = Compare(key=b"a", range_end=b"z", target=Compare.VERSION, version=1)
-    read = RequestOp(request_range=RangeRequest(key=b"a", serializable=True))
-    KvService(node).txn(call, TxnRequest(compare=[compare], success=[read]).SerializeToString())
-    assert len(node.jobs) == 1
-    node.run_jobs()
-    assert call.answer is not None
-    assert TxnResponse.FromString(call.answer).succeeded
 
 
 def test_a_disconnected_reader_gets_no_response() -> None:
@@ -384,7 +323,9 @@ def test_header_and_data_have_the_same_revision(method: str, counts: bool) -> No
     """
     node, call = FakeNode(), FakeCall()
     node.auth = AuthRules(True, 5, {"root": User("root", b"", ("root",))}, {"root": Role("root", ())})
-    node.identity, node.counts = None, counts
+    node.identity = None
+    if not counts:
+        node.store.key_index.frontier = b""
     node.put(b"a1")
     getattr(KvService(node), method)(call, SERIALIZABLE_READS[method].SerializeToString())
     node.put(b"a2")

@@ -11,6 +11,7 @@ from actcd.core.auth.rules import AuthInfo, AuthRules, Role, User
 from actcd.core.errors import NotPrimaryLessor, PermissionDenied
 from actcd.core.lease.lease_store import TTL_S_MAX
 from actcd.core.mvcc.sorted_keys import SortedKeys
+from actcd.core.steps import ROWS_PER_STEP
 from actcd.net.rpc import OK, Code
 from actcd.proto.rpc_pb2 import (
     LeaseGrantRequest,
@@ -22,7 +23,6 @@ from actcd.proto.rpc_pb2 import (
     LeaseTimeToLiveRequest,
     LeaseTimeToLiveResponse,
 )
-from actcd.services.lease_lists import INLINE_ITEMS_MAX
 from actcd.services.rpc import lease as lease_module
 from actcd.services.rpc.lease import (
     GRANT_TAG,
@@ -36,7 +36,7 @@ from tests.fake_node import FakeNode
 from tests.fakes import FakeCall, FakeStream
 
 NOT_A_MESSAGE = b"\xff"
-MANY_KEYS = [b"k/%05d" % number for number in range(20 * INLINE_ITEMS_MAX)]
+MANY_KEYS = [b"k/%05d" % number for number in range(20 * ROWS_PER_STEP)]
 
 
 def sorted_keys(keys):
@@ -148,7 +148,7 @@ def test_keys_are_looked_up_if_asked_for() -> None:
     assert list(LeaseTimeToLiveResponse.FromString(call.answer).keys) == [b"a", b"b"]
 
 
-def test_many_keys_are_checked_by_range_and_encoded_on_a_worker():
+def test_many_keys_are_checked_by_range_and_encoded_in_steps():
     node = sign_in(FakeNode())
     time_to_live(node, LeaseTimes(7, 10), keys=True)
     node.answer(sorted_keys(MANY_KEYS))
@@ -164,13 +164,13 @@ def test_one_foreign_key_among_many_hides_all():
     assert (call.status.code, node.jobs) == (Code.PERMISSION_DENIED, [])
 
 
-def test_the_keys_of_all_leases_are_checked_on_a_worker():
+def test_the_keys_of_all_leases_are_checked_in_steps():
     node = sign_in(FakeNode())
     for keys in (MANY_KEYS, [*MANY_KEYS, b"other"]):
         LeaseService(node).leases(FakeCall(), b"")
         node.answer(iter(keys))
         node.answer({5: 20.0})
-    assert node.auth.checks_count == 0
+    assert node.auth.checks_count == 2 * ROWS_PER_STEP
     [(_, permitted), (_, denied)] = node.jobs
     assert [lease.ID for lease in LeaseLeasesResponse.FromString(permitted()).leases] == [5]
     with pytest.raises(PermissionDenied):
@@ -185,7 +185,7 @@ def test_a_member_that_is_not_primary_says_so() -> None:
 
 
 def test_leases_are_listed_in_their_order() -> None:
-    """The lease that expires first comes first. Long lists are sorted on another thread."""
+    """The lease that expires first comes first. Long lists are sorted in steps."""
     node, call = FakeNode(), FakeCall()
     LeaseService(node).leases(call, LeaseLeasesRequest().SerializeToString())
     node.answer({5: 20.0, 7: 10.0})
@@ -193,11 +193,11 @@ def test_leases_are_listed_in_their_order() -> None:
     assert [lease.ID for lease in LeaseLeasesResponse.FromString(call.answer).leases] == [7, 5]
     other = FakeCall()
     LeaseService(node).leases(other, LeaseLeasesRequest().SerializeToString())
-    node.answer({number: -number for number in range(INLINE_ITEMS_MAX + 1)})
+    node.answer({number: -number for number in range(ROWS_PER_STEP + 1)})
     [(waiting, job)] = node.jobs
     assert waiting is other
     listed = [lease.ID for lease in LeaseLeasesResponse.FromString(job()).leases]
-    assert listed == list(range(INLINE_ITEMS_MAX, -1, -1))
+    assert listed == list(range(ROWS_PER_STEP, -1, -1))
 
 
 class KeepAlive:

@@ -15,6 +15,7 @@ from actcd.services.rpc.kv import KvService
 from actcd.services.rpc.range_stream import NO_FILTERS, NO_ORDER, RangeStream
 from tests.fake_node import FakeNode
 from tests.fakes import FakeCall, FakeStream
+from tests.large_revisions import make_steps_small
 
 PART_BYTES = 60
 FUTURE = FutureRevision.text
@@ -100,7 +101,8 @@ def ranged(node: FakeNode, request: RangeRequest) -> RangeResponse:
 def test_the_parts_form_the_response_of_range(request_: RangeRequest, counts: bool) -> None:
     """Protobuf's merge must give the same response. Only the last part has header, more and count."""
     node = filled(20)
-    node.counts = counts
+    if not counts:
+        node.store.key_index.frontier = b""
     whole = ranged(node, request_)
     parts = finish(node, *begin(node, request_))
     assert merged(parts) == whole
@@ -247,13 +249,12 @@ def test_a_stream_begins_when_its_caller_is_identified() -> None:
     assert answer.header.revision == answer.kvs[-1].mod_revision
 
 
-@pytest.mark.parametrize("request_", [every(limit=1), every(sort_target=RangeRequest.MOD, limit=10)], ids=str)
-def test_a_first_part_that_reaches_the_limit_of_the_loop_is_read_by_a_worker(monkeypatch, request_):
-    """The last part counts the rest of the range, and a sorted one reads all values."""
+@pytest.mark.parametrize("request_", [every(limit=2), every(sort_target=RangeRequest.MOD, limit=10)], ids=str)
+def test_a_first_part_that_takes_several_steps_is_sent_later(monkeypatch, request_):
+    """A part has several keys, and a sorted one reads all values."""
     node = filled(20)
     whole = ranged(node, request_)
-    monkeypatch.setattr("actcd.services.rpc.kv.INLINE_KEYS_MAX", 15)
-    monkeypatch.setattr("actcd.services.rpc.kv.INLINE_BYTES_MAX", 100)
+    make_steps_small(monkeypatch, 1)
     handler, stream = begin(node, request_)
     assert not stream.sent
     assert merged(finish(node, handler, stream)) == whole

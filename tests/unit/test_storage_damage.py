@@ -4,6 +4,7 @@ import os
 
 import pytest
 
+from actcd.core.mvcc.history import History
 from actcd.core.mvcc.store import Store
 from actcd.storage import plyvel
 from actcd.storage.leveldb import open_leveldb
@@ -40,7 +41,7 @@ READS = {
     "an old revision": lambda view: view.range(b"0", b"1", KEYS_COUNT - 5),
     "a count": lambda view: view.count(b"0", b"1"),
     "a snapshot": lambda view: list(view.revisions()),
-    "a watcher": lambda view: view.history(0, KEYS_COUNT),
+    "a watcher": lambda view: History(view).revised(0, KEYS_COUNT, False),
 }
 
 

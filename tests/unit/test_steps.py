@@ -1,4 +1,4 @@
-"""Long lists give the same results in pieces as at once."""
+"""Long lists give the same results in steps as at once."""
 
 import random
 
@@ -7,9 +7,10 @@ import pytest
 from actcd.core.apply.range import range_response
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.store import Store
-from actcd.core.pieces import BYTES_AT_A_TIME, SORTED_AT_A_TIME, in_small_pieces, sorted_positions
+from actcd.core.steps import BYTES_PER_STEP, finish, joined, sorted_positions
 from actcd.proto.rpc_pb2 import RangeRequest, RangeResponse
-from tools.compiled import sources
+
+SORTED_AT_A_TIME = 4096
 
 
 @pytest.mark.parametrize("reverse", [False, True])
@@ -17,7 +18,7 @@ from tools.compiled import sources
 def test_equal_values_keep_their_order(count, reverse):
     values = random.Random(count).choices(range(50), k=count)
     expected = sorted(range(count), key=values.__getitem__, reverse=reverse)
-    assert list(sorted_positions(values, reverse=reverse)) == expected
+    assert finish(sorted_positions(values, reverse=reverse)) == expected
 
 
 @pytest.mark.parametrize("limit", [0, 5, SORTED_AT_A_TIME + 1, (1 << 63) - 1])
@@ -31,19 +32,16 @@ def test_a_large_range_is_filtered_and_sorted(limit):
     request = RangeRequest(
         key=b"0", range_end=b"a", limit=limit, min_mod_revision=12, sort_target="MOD", sort_order="DESCEND"
     )
-    response = RangeResponse.FromString(range_response(store.view(), request, b""))
+    response = RangeResponse.FromString(finish(range_response(store.view(), request, b"")))
     expected = keys[10:][::-1]
     assert [kv.key for kv in response.kvs] == expected[: limit or None]
     assert (response.more, response.count) == (0 < limit < len(expected), len(keys))
 
 
-def test_large_items_come_one_by_one():
-    large = bytes(BYTES_AT_A_TIME)
-    assert list(in_small_pieces([b"a", b"b", large, b"c", b"d"], 2)) == [[b"a", b"b"], [large], [b"c"], [b"d"]]
-
-
-def test_the_module_is_not_compiled():
-    assert "actcd/core/pieces.py" not in sources()
+def test_large_pieces_are_joined_in_steps():
+    pieces = [bytes([number]) * BYTES_PER_STEP for number in range(10)]
+    assert len(list(joined(pieces.copy()))) == 10
+    assert finish(joined(pieces.copy())) == b"".join(pieces)
 
 
 def test_many_staged_rows_are_scanned_in_both_directions():
