@@ -38,6 +38,9 @@ class Http1Connection(SharedBufferProtocol):
         limits = server.limits
         self._server = server
         self._transport = transport
+        self._peer = peer_name(transport)
+        self._is_secure = transport.get_extra_info("ssl_object") is not None
+        self._common_name = common_name(transport)
         self._parser = RequestParser(limits.http_head_bytes_max, limits.http_body_bytes_max)
         self._response: Http1Response | None = None
         self._out: list[bytes] = []
@@ -233,9 +236,9 @@ class Http1Connection(SharedBufferProtocol):
             query=head.query,
             headers=head.headers,
             body=head.body,
-            peer=peer_name(self._transport),
-            secure=self._transport.get_extra_info("ssl_object") is not None,
-            common_name=common_name(self._transport),
+            peer=self._peer,
+            secure=self._is_secure,
+            common_name=self._common_name,
         )
         if self._server.http is None:
             response.reply(HTTPStatus.NOT_FOUND, (), b"")

@@ -7,7 +7,7 @@ HTTP/1.0 clients do not know chunks; a response of unknown length ends with thei
 from __future__ import annotations
 
 from http import HTTPStatus
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -15,6 +15,9 @@ if TYPE_CHECKING:
     from actcd.net.http1.connection import Http1Connection
     from actcd.net.http1.parser import Head
     from actcd.net.http1.websocket import WebSocket
+
+_PHRASES: Final = {status.value: status.phrase for status in HTTPStatus}
+_WITHOUT_BODY: Final = frozenset((HTTPStatus.NO_CONTENT.value, HTTPStatus.NOT_MODIFIED.value))
 
 
 class Http1Response:
@@ -57,7 +60,7 @@ class Http1Response:
     def reply(self, status: int, headers: Sequence[tuple[str, str]], body: bytes) -> None:
         if self.done or self._started:
             return
-        bare = status in {HTTPStatus.NO_CONTENT, HTTPStatus.NOT_MODIFIED}
+        bare = status in _WITHOUT_BODY
         length = () if bare else (("content-length", str(len(body))),)
         self._connection.send(encode_head(status, [*headers, *length, *self._connection_header()], self._head.version))
         if not bare and self._head.method != "HEAD":
@@ -117,6 +120,6 @@ class Http1Response:
 
 def encode_head(status: int, headers: Sequence[tuple[str, str]], version: str = "1.1") -> bytes:
     """Encode a status line and headers; any status is allowed."""
-    phrase = HTTPStatus(status).phrase if status in HTTPStatus._value2member_map_ else ""
-    lines = [f"HTTP/{version} {status} {phrase}", *(f"{name}: {value}" for name, value in headers), "", ""]
-    return "\r\n".join(lines).encode("utf-8", "surrogateescape")
+    fields = "".join([f"{name}: {value}\r\n" for name, value in headers])
+    head = f"HTTP/{version} {int(status)} {_PHRASES.get(status, '')}\r\n{fields}\r\n"
+    return head.encode("utf-8", "surrogateescape")

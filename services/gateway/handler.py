@@ -21,7 +21,8 @@ from actcd.override import override
 from actcd.proto.descriptor_pool import find
 from actcd.proto.rpc_pb2 import TxnRequest
 from actcd.services.gateway.calls import DEADLINE, GatewayCall, GatewayStream, refuse
-from actcd.services.gateway.json_codec import JsonFault, fill, values
+from actcd.services.gateway.json_codec import fill
+from actcd.services.gateway.json_values import JsonFault, values
 from actcd.services.gateway.txn_limits import check_txn_limits
 from actcd.services.gateway.websocket import GatewaySession, token_in_protocols
 from actcd.services.server import ReplyTarget

@@ -8,30 +8,26 @@ them.  Spec: the JSON mapping of protobuf 3, and the JSON gateway in etcd's docu
 from __future__ import annotations
 
 import binascii
-import json
 import re
-from base64 import b64encode
-from collections import Counter
 from decimal import Decimal
 from functools import cache
 from json.encoder import encode_basestring
-from typing import TYPE_CHECKING, Any, Final, NoReturn
+from typing import TYPE_CHECKING, Any, Final
 
 from google.protobuf.descriptor import FieldDescriptor
 
 from actcd.core.printable import shortened
-from actcd.services.gateway.json_errors import explain
+from actcd.services.gateway.json_values import JsonFault, Number, Repeating, unquoted
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping, Sequence
+    from collections.abc import Callable, Mapping
 
     from google.protobuf.descriptor import Descriptor
     from google.protobuf.message import Message
 
 _OBJECT: Final = "map[string]json.RawMessage"
 _ENUM: Final = "protoreflect.EnumNumber"
-_SPACE: Final = re.compile(r"[ \t\r\n]*")
-_SURROGATE: Final = re.compile("[\ud800-\udfff]")
+_SURROGATE: Final = re.compile(r"[\ud800-\udfff]")
 _INTEGERS: Final[Mapping[int, tuple[str, int, int]]] = {
     FieldDescriptor.TYPE_INT32: ("int32", -(1 << 31), (1 << 31) - 1),
     FieldDescriptor.TYPE_UINT32: ("uint32", 0, (1 << 32) - 1),
@@ -49,66 +45,13 @@ DIGITS_MAX: Final = 20
 """Most digits of a 64-bit integer.  Longer numbers are not expanded, which could take extremely long."""
 
 
-class JsonFault(Exception):
-    """The client's JSON is invalid or does not match the message; the text is for the client."""
-
-
-class _Number(str):
-    """A JSON number as text, exactly as the client wrote it."""
-
-    __slots__ = ()
-
-
-def _refuse_constant(name: str) -> NoReturn:
-    raise ValueError(name)
-
-
-class _Repeating(dict[str, Any]):
-    """A JSON object with repeated names, which are in *names*."""
-
-    def __init__(self, pairs: Sequence[tuple[str, Any]]) -> None:
-        super().__init__(pairs)
-        self.names = {name for name, times in Counter(name for name, _ in pairs).items() if times > 1}
-
-
-def _object(pairs: Sequence[tuple[str, Any]]) -> dict[str, Any]:
-    found = dict(pairs)
-    return found if len(found) == len(pairs) else _Repeating(pairs)
-
-
-_ESCAPED_BYTE: Final = re.compile("[\udc80-\udcff]")
-_DECODER: Final = json.JSONDecoder(
-    object_pairs_hook=_object, parse_float=_Number, parse_int=_Number, parse_constant=_refuse_constant
-)
-
-
-def values(body: bytes) -> Iterator[Any]:
-    """Yield the JSON values in *body*, which follow each other.  Raises JsonFault at an invalid one."""
-    try:
-        text = lossless = body.decode()
-    except UnicodeDecodeError:
-        # In strings, Go replaces each byte that is not valid UTF-8 by U+FFFD.
-        lossless = body.decode("utf-8", "surrogateescape")
-        text = _ESCAPED_BYTE.sub("\N{REPLACEMENT CHARACTER}", lossless)
-    position = _skip_space(text, 0)
-    while position < len(text):
-        try:
-            value, position = _DECODER.raw_decode(text, position)
-        except (ValueError, RecursionError):
-            # Go's parser works on bytes, and its error messages name single bytes.
-            rest = lossless[position:].encode("utf-8", "surrogateescape").decode("latin-1")
-            raise JsonFault(explain(rest, 0, "unexpected EOF")) from None
-        yield value
-        position = _skip_space(text, position)
-
-
 def fill(message: Message, value: Any) -> None:
     """Set the fields of *message* from the parsed JSON *value*.  Raises JsonFault."""
     if value is None:
         return
     if not isinstance(value, dict):
         raise _mismatch(value, _OBJECT)
-    twice = value.names if isinstance(value, _Repeating) else ()
+    twice = value.names if isinstance(value, Repeating) else ()
     by_name = _fields_by_name(message.DESCRIPTOR)
     for _, name in sorted([(by_name[name].index, name) for name in value if name in by_name]):
         field = by_name[name]
@@ -151,12 +94,6 @@ def _escape_html(match: re.Match[str]) -> str:
     return _HTML[match.group()]
 
 
-def _skip_space(text: str, position: int) -> int:
-    match = _SPACE.match(text, position)
-    assert match is not None, position
-    return match.end()
-
-
 def _fill_list(message: Message, field: FieldDescriptor, given: object) -> None:
     if not isinstance(given, list):
         raise _mismatch(given, "[]json.RawMessage")
@@ -180,13 +117,13 @@ def _scalar(field: FieldDescriptor, given: object) -> bool | int | str | bytes |
             return b""
         if isinstance(given, list):  # Go also accepts a list of numbers for bytes
             return bytes(_integer(each, "uint8", 0, 255) for each in map(_not_quoted, given))
-        if not isinstance(given, str) or isinstance(given, _Number):
+        if not isinstance(given, str) or isinstance(given, Number):
             raise _mismatch(given, "[]uint8")
         return _bytes(given)
     if kind == FieldDescriptor.TYPE_STRING:
         if given is None:
             return ""
-        if not isinstance(given, str) or isinstance(given, _Number):
+        if not isinstance(given, str) or isinstance(given, Number):
             raise _mismatch(given, "string")
         return _SURROGATE.sub("\ufffd", given)
     if kind == FieldDescriptor.TYPE_BOOL:
@@ -198,12 +135,12 @@ def _scalar(field: FieldDescriptor, given: object) -> bool | int | str | bytes |
 
 
 def _integer(given: object, go_name: str, least: int, greatest: int) -> int:
-    if isinstance(given, str) and not isinstance(given, _Number):
+    if isinstance(given, str) and not isinstance(given, Number):
         # A quoted number is accepted, too.
-        given = _unquoted(given)
+        given = unquoted(given)
     if given is None:
         return 0
-    if not isinstance(given, _Number):
+    if not isinstance(given, Number):
         raise _mismatch(given, go_name)
     if len(given) < DIGITS_MAX and given.isdigit() and int(given) <= greatest:
         return int(given)
@@ -219,30 +156,14 @@ def _integer(given: object, go_name: str, least: int, greatest: int) -> int:
 
 def _not_quoted(given: object) -> object:
     """Return *given*; raise JsonFault if it is a string."""
-    if isinstance(given, str) and not isinstance(given, _Number):
+    if isinstance(given, str) and not isinstance(given, Number):
         raise _mismatch(given, "uint8")
     return given
 
 
-def _unquoted(text: str) -> object:
-    if text.isascii() and text.isdigit() and (text == "0" or text[0] != "0"):
-        return _Number(text)
-    try:
-        value, end = _DECODER.raw_decode(text, _skip_space(text, 0))
-    except (ValueError, RecursionError):
-        raise _broken_number(text) from None
-    if _skip_space(text, end) < len(text):
-        raise _broken_number(text)
-    return value
-
-
-def _broken_number(text: str) -> JsonFault:
-    return JsonFault(explain(text, 0, "unexpected end of JSON input"))
-
-
 def _enum(field: FieldDescriptor, given: object) -> int | None:
     """Return the number of *given*; None for an unknown name, which etcd 3.7 ignores like an unknown field."""
-    if isinstance(given, str) and not isinstance(given, _Number):
+    if isinstance(given, str) and not isinstance(given, Number):
         assert field.enum_type is not None, field.full_name
         value = field.enum_type.values_by_name.get(given)
         return None if value is None else value.number
@@ -250,8 +171,9 @@ def _enum(field: FieldDescriptor, given: object) -> int | None:
 
 
 def _bytes(text: str) -> bytes:
+    is_standard = not ("-" in text or "_" in text or "\r" in text or "\n" in text)  # translate() is slow
     try:
-        return binascii.a2b_base64(_padded(text.translate(_TO_STANDARD)), strict_mode=True)
+        return binascii.a2b_base64(_padded(text if is_standard else text.translate(_TO_STANDARD)), strict_mode=True)
     except ValueError:
         raise JsonFault(f"illegal base64 data at input byte {_bad_base64_position(text)}") from None
 
@@ -283,7 +205,7 @@ def _bad_base64_position(text: str) -> int:
 def _mismatch(value: object, go_name: str) -> JsonFault:
     if isinstance(value, bool):
         kind = "bool"
-    elif isinstance(value, _Number):
+    elif isinstance(value, Number):
         kind = "number"
     elif isinstance(value, str):
         kind = "string"
@@ -311,7 +233,7 @@ def _value_writer(field: FieldDescriptor) -> Callable[[Any], str]:
     if kind == FieldDescriptor.TYPE_MESSAGE:
         return encode
     if kind == FieldDescriptor.TYPE_BYTES:
-        return lambda value: f'"{b64encode(value).decode("ascii")}"'
+        return lambda value: f'"{binascii.b2a_base64(value, newline=False).decode("ascii")}"'
     if kind == FieldDescriptor.TYPE_STRING:
         return string
     if kind == FieldDescriptor.TYPE_BOOL:

@@ -6,7 +6,7 @@ The rules are those of core/apply/validation.py.  Values of other types are left
 from __future__ import annotations
 
 from actcd.core.errors import TXN_LEVELS_MAX, NestedTooDeeply, TooManyOps
-from actcd.services.gateway.json_codec import JsonFault
+from actcd.services.gateway.json_values import JsonFault
 
 
 def check_txn_limits(txn: object, ops_max: int, levels_max: int = TXN_LEVELS_MAX) -> None:

@@ -26,8 +26,9 @@ from actcd.proto.rpc_pb2 import (
     WatchRequest,
     WatchResponse,
 )
-from actcd.services.gateway.json_codec import JsonFault, encode, fill, values
+from actcd.services.gateway.json_codec import encode, fill
 from actcd.services.gateway.json_errors import STEPS_MAX
+from actcd.services.gateway.json_values import JsonFault, values
 
 if TYPE_CHECKING:
     from google.protobuf.message import Message

@@ -17,7 +17,7 @@ from actcd.core.mvcc.varint import field
 from actcd.proto.auth_pb2 import User
 from actcd.proto.rpc_pb2 import TxnRequest
 from actcd.services.gateway.handler import decoded
-from actcd.services.gateway.json_codec import JsonFault
+from actcd.services.gateway.json_values import JsonFault
 from tests.entries import Log
 from tests.fuzz.mutations import nested
 

@@ -1,0 +1,91 @@
+"""Parses JSON text into values, which keep what Go's parser sees: the text of numbers, and repeated names."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import Counter
+from typing import TYPE_CHECKING, Any, Final, NoReturn
+
+from actcd.services.gateway.json_errors import explain
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+_SPACE: Final = re.compile(r"[ \t\r\n]*")
+
+
+class JsonFault(Exception):
+    """The client's JSON is invalid or does not match the message; the text is for the client."""
+
+
+class Number(str):
+    """A JSON number as text, exactly as the client wrote it."""
+
+    __slots__ = ()
+
+
+def _refuse_constant(name: str) -> NoReturn:
+    raise ValueError(name)
+
+
+class Repeating(dict[str, Any]):
+    """A JSON object with repeated names, which are in *names*."""
+
+    def __init__(self, pairs: Sequence[tuple[str, Any]]) -> None:
+        super().__init__(pairs)
+        self.names = {name for name, times in Counter(name for name, _ in pairs).items() if times > 1}
+
+
+def _object(pairs: Sequence[tuple[str, Any]]) -> dict[str, Any]:
+    found = dict(pairs)
+    return found if len(found) == len(pairs) else Repeating(pairs)
+
+
+_ESCAPED_BYTE: Final = re.compile("[\udc80-\udcff]")
+_DECODER: Final = json.JSONDecoder(
+    object_pairs_hook=_object, parse_float=Number, parse_int=Number, parse_constant=_refuse_constant
+)
+
+
+def values(body: bytes) -> Iterator[Any]:
+    """Yield the JSON values in *body*, which follow each other.  Raises JsonFault at an invalid one."""
+    try:
+        text = lossless = body.decode()
+    except UnicodeDecodeError:
+        # In strings, Go replaces each byte that is not valid UTF-8 by U+FFFD.
+        lossless = body.decode("utf-8", "surrogateescape")
+        text = _ESCAPED_BYTE.sub("\N{REPLACEMENT CHARACTER}", lossless)
+    position = _skip_space(text, 0)
+    while position < len(text):
+        try:
+            value, position = _DECODER.raw_decode(text, position)
+        except (ValueError, RecursionError):
+            # Go's parser works on bytes, and its error messages name single bytes.
+            rest = lossless[position:].encode("utf-8", "surrogateescape").decode("latin-1")
+            raise JsonFault(explain(rest, 0, "unexpected EOF")) from None
+        yield value
+        position = _skip_space(text, position)
+
+
+def unquoted(text: str) -> object:
+    """Return the value in the string *text*, where a number is expected. Raises JsonFault."""
+    if text.isascii() and text.isdigit() and (text == "0" or text[0] != "0"):
+        return Number(text)
+    try:
+        value, end = _DECODER.raw_decode(text, _skip_space(text, 0))
+    except (ValueError, RecursionError):
+        raise _broken_number(text) from None
+    if _skip_space(text, end) < len(text):
+        raise _broken_number(text)
+    return value
+
+
+def _broken_number(text: str) -> JsonFault:
+    return JsonFault(explain(text, 0, "unexpected end of JSON input"))
+
+
+def _skip_space(text: str, position: int) -> int:
+    match = _SPACE.match(text, position)
+    assert match is not None, position
+    return match.end()
