@@ -15,7 +15,19 @@ from pathlib import Path
 from actcd.daemon.process.compiled import ROOT, library_path
 from tests.e2e import releases
 from tests.e2e.harness import Program, Server, actcd, real_etcd, running
-from tools.bench import archive, floods, h2load, history, random_load, report, scale, upkeep
+from tools.bench import (
+    archive,
+    floods,
+    gateway,
+    go_client,
+    h2load,
+    history,
+    old_revisions,
+    random_load,
+    report,
+    scale,
+    upkeep,
+)
 from tools.bench.clients import python_clients
 from tools.bench.members import three_members
 from tools.bench.rows import Bench, Row, restart_with_a_million_keys, rows
@@ -64,7 +76,7 @@ def main() -> None:
     parser.add_argument("--programs", default="actcd,etcd", help="which programs, comma separated")
     parser.add_argument("--etcd", metavar="PATH", help="another etcd to compare with")
     parser.add_argument("--keys", type=int, default=random_load.KEYS_COUNT, help="keys of the loads in random order")
-    parser.add_argument("--all", action="store_true", help="every row: about half an hour")
+    parser.add_argument("--all", action="store_true", help="every row: about an hour")
     parser.add_argument("--page", type=Path, metavar="FILE", help="write the page of the documentation, too")
     options = parser.parse_args()
     h2load.require()
@@ -83,6 +95,9 @@ def main() -> None:
         three_members(),
         *random_load.rows(options.keys),
         history.row(),
+        old_revisions.row(),
+        *go_client.rows(),
+        gateway.row(),
         upkeep.row(),
         python_clients(),
         *floods.rows(),

@@ -58,21 +58,30 @@ def require() -> str:
 def run(endpoint: str, method: str, request: Message, clients: Clients, seconds: float, directory: Path) -> Run:
     """Send *request* to *method* repeatedly for *seconds*.  Exits if any call fails."""
     message = request.SerializeToString()
+    options = [
+        f"--clients={clients.connections}",
+        f"--max-concurrent-streams={clients.streams}",
+        "--header=content-type: application/grpc",
+        "--header=te: trailers",
+    ]
+    body = b"\x00" + struct.pack(">I", len(message)) + message
+    return post(f"http://{endpoint}/etcdserverpb.{method}", body, options, seconds, directory)
+
+
+def post(url: str, body: bytes, options: list[str], seconds: float, directory: Path) -> Run:
+    """Send *body* to *url* repeatedly for *seconds*, with h2load's *options*.  Exits if any request fails."""
     body_path, log_path = directory / "request.bin", directory / "h2load.log"
-    body_path.write_bytes(b"\x00" + struct.pack(">I", len(message)) + message)
+    body_path.write_bytes(body)
     log_path.unlink(missing_ok=True)
     done = subprocess.run(
         [
             require(),
             f"--duration={seconds * 1000:.0f}ms",
             f"--warm-up-time={WARM_UP_MS}ms",
-            f"--clients={clients.connections}",
-            f"--max-concurrent-streams={clients.streams}",
             f"--data={body_path}",
             f"--log-file={log_path}",
-            "--header=content-type: application/grpc",
-            "--header=te: trailers",
-            f"http://{endpoint}/etcdserverpb.{method}",
+            *options,
+            url,
         ],
         capture_output=True,
         text=True,
@@ -83,13 +92,13 @@ def run(endpoint: str, method: str, request: Message, clients: Clients, seconds:
     counts = re.search(r"requests: .* (\d+) done, (\d+) succeeded, (\d+) failed, (\d+) errored, (\d+) timeout", report)
     data_bytes = re.search(r"\((\d+)\) data", report)
     if done.returncode != 0 or counts is None or data_bytes is None:
-        raise SystemExit(f"h2load failed on {method}:\n{report}\n{done.stderr}")
+        raise SystemExit(f"h2load failed on {url}:\n{report}\n{done.stderr}")
     done_count, succeeded_count, *bad_counts = (int(count) for count in counts.groups())
     if done_count == 0 or any(bad_counts) or succeeded_count != done_count:
-        raise SystemExit(f"{method}: {done_count} done, {succeeded_count} succeeded:\n{report}")
+        raise SystemExit(f"{url}: {done_count} done, {succeeded_count} succeeded:\n{report}")
     # A gRPC error is an answer without data; an OK one carries at least the prefix and a header.
     if int(data_bytes[1]) < done_count * 6:
-        raise SystemExit(f"{method}: {done_count} answers had only {data_bytes[1]} bytes of data:\n{report}")
+        raise SystemExit(f"{url}: {done_count} answers had only {data_bytes[1]} bytes of data:\n{report}")
     latencies_ms = sorted(int(line.split()[2]) / 1000 for line in log_path.read_text().splitlines())
     return Run(
         requests_per_s=done_count / seconds,

@@ -17,6 +17,8 @@ from tests.e2e.client import connect
 from tests.e2e.harness import Server, wait_for
 from tools.bench import fanout, h2load, load
 
+SECONDS_MIN: Final = 2.0
+"""Least duration of a load in the rows that are not among the short ones."""
 RANGE_KEYS_COUNT: Final = 10_000
 WATCH_CONNECTIONS_COUNT: Final = 10
 WATCHERS_PER_CONNECTION: Final = 100

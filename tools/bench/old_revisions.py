@@ -1,0 +1,114 @@
+"""Requests whose cost can depend on the store's history: pages and counts of the past, previous values, deletions.
+
+Keys are like those of Kubernetes' pods, have values of 500 bytes, and are written in random order.
+"""
+
+import os
+import random
+import time
+from collections import deque
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from typing import Any, Final
+
+from actcd.proto import rpc_pb2 as pb
+from tests.e2e.client import Stubs, connect
+from tests.e2e.harness import Server, running
+from tools.bench.rows import SECONDS_MIN, Bench, Row
+
+KEYS_COUNT: Final = 300_000
+FIRST: Final = b"/registry/pods/"
+END: Final = b"/registry/pods0"
+TEAM: Final = FIRST + b"team-007/"
+TIMEOUT_S: Final = 600.0
+
+_PODS: Final = f"{KEYS_COUNT:,} pods"
+UNITS: Final[Mapping[str, str]] = {
+    f"{_PODS}, 60 pages of 500 at the newest revision": "s",
+    f"{_PODS}, 60 pages of 500 one write ago": "s",
+    f"{_PODS}, overwrite all": "s",
+    f"{_PODS}, 10 pages of 500 from before that": "s",
+    f"{_PODS}, 10 counts from before that": "s",
+    f"{_PODS}, watch of the overwrites with previous values": "s",
+    f"{_PODS}, the same watch for a 200th of the keys": "s",
+    f"{_PODS}, compaction": "s",
+    f"{_PODS}, revoke a lease of {KEYS_COUNT // 10:,} keys": "s",
+    f"{_PODS}, delete all": "s",
+}
+
+
+def row() -> Row:
+    return Row("old revisions", UNITS, _measure)
+
+
+def _measure(bench: Bench) -> Mapping[str, float]:
+    numbers = [number * 0x9E3779B97F4A7C15 % 2**64 for number in range(KEYS_COUNT)]
+    keys = [FIRST + b"team-%03d/app-%016x" % (number % 200, number) for number in numbers]
+    team_count = sum(key.startswith(TEAM) for key in keys)
+    server = Server(bench.server.program, bench.directory / "old", {"quota-backend-bytes": 8 << 30})
+    with running(server), connect(server.endpoint) as client:
+        loaded = _write(client, keys)
+        figures = [_mean_s(partial(_list, client, 0, 60))]
+        first_change = _write(client, keys[:1]) + 1
+        figures.append(_mean_s(partial(_list, client, loaded, 60)))
+        random.Random(1).shuffle(keys)
+        count = pb.RangeRequest(key=FIRST, range_end=END, count_only=True, revision=loaded)
+        figures += [
+            _timed_s(partial(_write, client, keys)),
+            _mean_s(partial(_list, client, loaded, 10)),
+            _mean_s(lambda: [client.kv.Range(count, timeout=TIMEOUT_S) for _ in range(10)]),
+            _mean_s(partial(_catch_up, client, first_change, FIRST, KEYS_COUNT)),
+            _mean_s(partial(_catch_up, client, first_change, TEAM, team_count)),
+        ]
+        compaction = pb.CompactionRequest(revision=_write(client, keys[:1]), physical=True)
+        figures.append(_timed_s(partial(client.kv.Compact, compaction, timeout=TIMEOUT_S)))
+        lease = client.lease.LeaseGrant(pb.LeaseGrantRequest(TTL=600), timeout=TIMEOUT_S).ID
+        _write(client, [b"/events" + key for key in keys[: KEYS_COUNT // 10]], lease)
+        deletion = pb.DeleteRangeRequest(key=FIRST, range_end=END)
+        figures += [
+            _timed_s(partial(client.lease.LeaseRevoke, pb.LeaseRevokeRequest(ID=lease), timeout=TIMEOUT_S)),
+            _timed_s(partial(client.kv.DeleteRange, deletion, timeout=TIMEOUT_S)),
+        ]
+    return dict(zip(UNITS, figures, strict=True))
+
+
+def _write(client: Stubs, keys: Sequence[bytes], lease: int = 0) -> int:
+    """Put *keys* in transactions of 100, and return the last revision."""
+    pending: deque[Any] = deque()
+    value = os.urandom(500)
+    for at in range(0, len(keys), 100):
+        puts = [pb.PutRequest(key=key, value=value, lease=lease) for key in keys[at : at + 100]]
+        txn = pb.TxnRequest(success=[pb.RequestOp(request_put=put) for put in puts])
+        pending.append(client.kv.Txn.future(txn, timeout=TIMEOUT_S))
+        if len(pending) > 16:
+            pending.popleft().result()
+    return max(int(each.result().header.revision) for each in pending)
+
+
+def _list(client: Stubs, revision: int, pages_count: int) -> None:
+    start = FIRST
+    for _ in range(pages_count):
+        page = pb.RangeRequest(key=start, range_end=END, limit=500, revision=revision)
+        start = client.kv.Range(page, timeout=TIMEOUT_S).kvs[-1].key + b"\0"
+
+
+def _catch_up(client: Stubs, revision: int, prefix: bytes, events_count: int) -> None:
+    create = pb.WatchCreateRequest(key=prefix, range_end=prefix[:-1] + b"0", start_revision=revision, prev_kv=True)
+    responses = client.watch.Watch(iter([pb.WatchRequest(create_request=create)]), timeout=TIMEOUT_S)
+    while events_count > 0:
+        events_count -= len(next(responses).events)
+    responses.cancel()
+
+
+def _timed_s(work: Callable[[], object]) -> float:
+    began_s = time.monotonic()
+    work()
+    return time.monotonic() - began_s
+
+
+def _mean_s(read: Callable[[], object]) -> float:
+    """Repeat *read* for SECONDS_MIN, and return its mean duration."""
+    took_s = [_timed_s(read)]
+    while sum(took_s) < SECONDS_MIN:
+        took_s.append(_timed_s(read))
+    return sum(took_s) / len(took_s)
