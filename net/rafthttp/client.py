@@ -247,7 +247,10 @@ class PeerClient:
     async def ask(
         self, url: str, method: str, path: str, headers: Sequence[tuple[str, str]], body: bytes, timeout_s: float
     ) -> Answer:
-        """Send one request and return its response.  If a reused connection turns out dead, a new one is tried."""
+        """Send one request and return its response.
+
+        If a reused connection turns out closed, a new one is tried.  A timeout is final, or the wait would double.
+        """
         sized = [*headers, ("Content-Length", str(len(body)))] if body or method == "POST" else headers
         question = request_head(method, path, url, sized, self.proxies) + body
         idle = self._idle.setdefault(url, [])
@@ -256,7 +259,9 @@ class PeerClient:
             if exchange.usable:
                 try:
                     return await self._ask(exchange, url, question, timeout_s)
-                except PeerUnreachable:
+                except PeerUnreachable as error:
+                    if isinstance(error.__cause__, TimeoutError):
+                        raise
                     break
         exchange = await self.dial(url, _Exchange)
         return await self._ask(exchange, url, question, timeout_s)

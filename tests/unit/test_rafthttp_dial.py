@@ -57,6 +57,33 @@ def test_members_found_through_dns_must_prove_their_domain(
             asyncio.run(connect())
 
 
+def test_a_request_that_times_out_on_a_reused_connection_is_not_repeated() -> None:
+    """A member that waits for a peer without a leader would otherwise wait twice."""
+
+    async def ask_twice() -> None:
+        writers: list[asyncio.StreamWriter] = []
+
+        async def answer_once(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+            writers.append(writer)
+            await reader.readuntil(b"\r\n\r\n")
+            writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+
+        async with await asyncio.start_server(answer_once, "127.0.0.1", 0) as server:
+            url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+            client = PeerClient(None, 60.0)
+            try:
+                await client.ask(url, "GET", "/members", (), b"", 60.0)
+                with pytest.raises(PeerUnreachable, match="no response"):
+                    await client.ask(url, "GET", "/members", (), b"", 0.05)
+                assert len(writers) == 1
+            finally:
+                client.close()
+                for writer in writers:
+                    writer.close()
+
+    asyncio.run(ask_twice())
+
+
 def test_connections_come_from_the_configured_address() -> None:
     """Firewalls and certificates may know only one of a machine's addresses."""
     seen: list[str] = []
