@@ -1,8 +1,9 @@
 """Turn the data of one member into a cluster of one: choose the entries to keep, and remove the other members.
 
-Uncommitted entries are dropped, because the other members can no longer confirm them. Entries written while this member
-was the only voter are committed. This is a pure function of the log and of the applied members. Behaviour: etcd's
-``--force-new-cluster``, except that it also works for learners.
+Entries beyond the known commit index are kept: that index is written late, so they may be acknowledged writes. The log
+is cut before an uncommitted change of members, unless this member was the only voter. This is a pure function of the
+log and of the applied members. Behaviour: etcd's ``--force-new-cluster``, except that etcd drops all entries beyond
+the commit index, and does not work for learners.
 """
 
 from __future__ import annotations
@@ -54,13 +55,13 @@ def force_new_cluster(
     *entries* is the log, starting before *applied*. *commit* is the last known commit index. *peer_urls* are for a
     member that the store does not contain yet.
     """
-    last = Index(max(commit, applied.up_to))
+    last = committed = Index(max(commit, applied.up_to))
     conf_state = applied.conf_state
     cluster = Cluster(applied.cluster.members, applied.cluster.removed)
     for entry in entries:
         if entry.index <= applied.up_to:
             continue
-        if entry.index > last and not _alone(conf_state, local):
+        if entry.index > committed and entry.type is not EntryType.NORMAL and not _alone(conf_state, local):
             break
         last = Index(max(last, entry.index))
         if entry.type is not EntryType.NORMAL:

@@ -76,8 +76,8 @@ def test_a_forced_member_starts_alone_and_its_log_says_so(tmp_path: Path) -> Non
     for force in (True, True, False):
         start = booted(tmp_path, configured(force=force))
         raft, applier = start[0].raft, start[0].applier
-        assert (raft.commit, raft.log.last) == (5, 5)  # three members were added, and two of them removed
-        applier.apply(raft.log.entries(1, 6), Term(1))
+        assert (raft.commit, raft.log.last) == (6, 6)  # three additions, the entry, and two removals
+        applier.apply(raft.log.entries(1, 7), Term(1))
         assert applier.conf_state == ConfState((id_of("a", "http://m1:1"),))
         assert [member.name for member in applier.cluster.members] == ["a"]
         stopped(start)

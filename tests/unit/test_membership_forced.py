@@ -54,22 +54,27 @@ def force(state: Applied, entries: list[Entry], commit: int, local: MemberId = O
     return force_new_cluster(local, ("http://own:1",), state, entries, Index(commit), decode_change)
 
 
-def test_uncommitted_entries_are_dropped_and_the_others_removed() -> None:
-    """The others may have agreed on other entries since then. Entries committed with this member must stay."""
+def test_writes_beyond_the_commit_index_are_kept_and_the_others_removed() -> None:
+    """The commit index is stored only with later entries, so the last write before a kill may be acknowledged."""
     found = force(applied(4, (ONE, TWO, THREE)), [normal(5), normal(6), normal(7)], commit=6)
-    assert found == ForcedCluster(Index(6), (remove_member_change(TWO), remove_member_change(THREE)))
+    assert found == ForcedCluster(Index(7), (remove_member_change(TWO), remove_member_change(THREE)))
+
+
+def test_the_log_is_cut_before_an_uncommitted_change() -> None:
+    entries = [normal(5), change(6, remove_member_change(ONE)), normal(7)]
+    assert force(applied(4, (ONE, TWO)), entries, commit=4) == ForcedCluster(Index(5), (remove_member_change(TWO),))
 
 
 def test_applied_entries_count_as_committed() -> None:
     """The commit index is stored only with later entries, so it may lag behind acknowledged ones."""
-    assert force(applied(6, (ONE, TWO)), [normal(5), normal(6), normal(7)], commit=4).last == 6
+    assert force(applied(6, (ONE, TWO)), [normal(5), normal(6), change(7, remove_member_change(TWO))], 4).last == 6
 
 
 def test_changes_between_the_store_and_the_commit_count() -> None:
     """Members that they add must be removed, too. Members that they remove must not be removed twice."""
     entries = [change(5, remove_member_change(THREE)), change(6, add_member_change(member(FOUR))), normal(7)]
     assert force(applied(4, (ONE, TWO, THREE)), entries, commit=6) == ForcedCluster(
-        Index(6), (remove_member_change(TWO), remove_member_change(FOUR))
+        Index(7), (remove_member_change(TWO), remove_member_change(FOUR))
     )
 
 
@@ -85,9 +90,9 @@ def test_a_single_voter_keeps_its_whole_log() -> None:
     assert found == ForcedCluster(Index(6), (remove_member_change(TWO),))
 
 
-def test_a_single_voter_keeps_its_log_up_to_the_second_voter() -> None:
-    """After that change, an entry needed the other voter's acknowledgement, which is not known."""
-    entries = [normal(5), change(6, add_member_change(member(TWO))), normal(7)]
+def test_a_single_voter_keeps_its_changes_up_to_the_second_voter() -> None:
+    """After that, a change needed the other voter's acknowledgement, which is not known."""
+    entries = [normal(5), change(6, add_member_change(member(TWO))), change(7, add_member_change(member(THREE)))]
     assert force(applied(4, (ONE,)), entries, commit=4) == ForcedCluster(Index(6), (remove_member_change(TWO),))
 
 
@@ -118,7 +123,7 @@ def test_changes_of_several_members_count_too() -> None:
     entered = Entry(Term(2), Index(5), EntryType.CONF_CHANGE_V2, joint)
     left = Entry(Term(2), Index(6), EntryType.CONF_CHANGE_V2, b"")
     state = applied(4, (ONE, TWO, THREE, FOUR))
-    assert force(state, [entered, left, normal(7)], commit=6) == ForcedCluster(Index(6), (remove_member_change(FOUR),))
+    assert force(state, [entered, left, normal(7)], commit=6) == ForcedCluster(Index(7), (remove_member_change(FOUR),))
     state = applied(4, (ONE, TWO, THREE))
     with pytest.raises(ForceNewClusterError, match="a change of several members has not finished"):
         force(state, [entered, left, normal(7)], commit=5)
