@@ -8,6 +8,9 @@ Each peer is asked for its list of members (see core/membership/lost_data.py):
 
 A new member accepts no peer without an answer. An established one does, because waiting could cost a majority.
 The check runs from the start until there is a leader, and again after a long time without one.
+
+The sole founder of a cluster that has grown since has no peer to ask. It stops when a leader that it has never added
+contacts it.
 """
 
 from __future__ import annotations
@@ -18,10 +21,11 @@ from http import HTTPStatus
 from typing import TYPE_CHECKING, Final
 
 from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse
-from actcd.core.membership.lost_data import emptied, outlived, publications_in
+from actcd.core.membership.lost_data import emptied, founded_again, outlived, publications_in
 from actcd.core.raft.bootstrap import BOOTSTRAP_TERM
 from actcd.core.raft.confchange import members
-from actcd.core.raft.messages import MessageType
+from actcd.core.raft.messages import EntryType, MessageType
+from actcd.core.raft.role import Role
 from actcd.services.http.peer_requests import CONFIRMED_MEMBERS_PATH, MEMBERS_PATH
 
 if TYPE_CHECKING:
@@ -45,6 +49,24 @@ HELD_MAX: Final = 16
 
 LEADERLESS_TIMEOUTS: Final = 3
 """After this many election timeouts without a leader, the peers may have been replaced."""
+
+_FROM_LEADERS: Final = frozenset({MessageType.APPEND, MessageType.HEARTBEAT, MessageType.SNAPSHOT})
+
+
+def expect_no_other_leader(node: RaftNode, messages: Sequence[Message]) -> None:
+    """Raise DataLost if *node* is the only voter, and one of *messages* is from a leader that it cannot have elected.
+
+    Both logs have the same terms and indexes, so raft would append that leader's entries to different data.
+    """
+    conf_state = node.conf_state
+    if conf_state.voters != (node.id,):
+        return
+    term_min = node.term if node.role is Role.LEADER else node.term + 1  # its own leader may just have been removed
+    for message in messages:
+        if message.type in _FROM_LEADERS and message.term >= term_min and message.sender not in members(conf_state):
+            unapplied = node.log.entries(max(node.applied + 1, node.log.first), node.log.last + 1)
+            if all(entry.type is EntryType.NORMAL for entry in unapplied):
+                raise founded_again(node.id, message.sender)
 
 
 class HistoryCheck:

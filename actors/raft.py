@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING, final
 
-from actcd.actors.history_check import HistoryCheck
+from actcd.actors.history_check import HistoryCheck, expect_no_other_leader
 from actcd.actors.messages.apply import ApplyEntries, InstallSnapshot, LocalQuery
 from actcd.actors.messages.common import Tick
 from actcd.actors.messages.metrics import Collect, Collected
@@ -175,6 +175,8 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
                 return
             case Step():
                 history = self._history
+                if history is not None:
+                    expect_no_other_leader(self._node, message.messages)
                 if history is not None and history.is_active:
                     history.step(message.messages)
                 else:

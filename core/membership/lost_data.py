@@ -23,7 +23,17 @@ class DataLost(Exception):
 def emptied(local: MemberId, peer: MemberId) -> DataLost:
     return DataLost(
         f"member {local:x} has already been bootstrapped, but its data is not here: member {peer:x} knows it from an "
-        f"earlier start, and its log has only the founding entries. {_replacing(local)}"
+        f"earlier start, and its log has only the founding entries. {_replacing(local)}. If the whole cluster is being "
+        "restored from a snapshot, stop all members with the earlier data instead, and start this one again"
+    )
+
+
+def founded_again(local: MemberId, leader: MemberId) -> DataLost:
+    return DataLost(
+        f"member {local:x} has already been bootstrapped, but its data is not here: it is the only voter of its "
+        f"cluster, but member {leader:x}, which it has never added, leads a cluster with the same id. It was emptied "
+        "or restored after that cluster had grown, and writes that it has accepted since are only here. "
+        f"{_replacing(local)}. To keep this member's data instead, stop the others"
     )
 
 

@@ -39,9 +39,9 @@ def page(*published, cluster_id="c1"):
 class Checked(Raft):
     """Member 1 of three, with only a founding log or with an entry of its own publication."""
 
-    def __init__(self, *, is_new):
-        log = RaftLog([Entry(1 if is_new else 2, 1, EntryType.NORMAL, b"")])
-        self.node = RaftNode(RaftConfig(1), log, HardState(2, 0, 1), ConfState(voters=(1, 2, 3)), 1, Random(1))
+    def __init__(self, *, is_new, voters=(1, 2, 3), unapplied=()):
+        log = RaftLog([Entry(1 if is_new else 2, 1, EntryType.NORMAL, b""), *unapplied])
+        self.node = RaftNode(RaftConfig(1), log, HardState(2, 0, 1), ConfState(voters), 1, Random(1))
         self.cluster = Cluster(members() if is_new else members(1, 2))
         self.dispatcher = TestDispatcher()
         self.wal, self.apply, self.carrier, self.asker = Told(), Told(), Told(), Told()
@@ -138,6 +138,26 @@ def test_a_commit_index_beyond_the_log_stops_the_member_before_it_responds():
     with pytest.raises(DataLost, match="committed them up to 7, but its log ends at 1"):
         raft.answer(page(1))
     assert raft.sent() == []
+
+
+def test_a_sole_voter_stops_when_a_leader_that_it_never_added_contacts_it():
+    """It founded the cluster alone, and was emptied after the cluster had grown."""
+    raft = Checked(is_new=False, voters=(1,))
+    with pytest.raises(DataLost, match="member 2, which it has never added, leads"):
+        raft.receive(HEARTBEAT)
+
+
+@pytest.mark.parametrize(
+    ("message", "unapplied"),
+    [
+        (PRE_VOTE, ()),
+        (HEARTBEAT._replace(term=1), ()),
+        (HEARTBEAT, [Entry(2, 2, EntryType.CONF_CHANGE, b"")]),
+    ],
+    ids=["no leader", "an earlier leader", "its addition may be unapplied"],
+)
+def test_a_sole_voter_outlives_other_messages_of_unknown_members(message, unapplied):
+    Checked(is_new=False, voters=(1,), unapplied=unapplied).receive(message)
 
 
 @pytest.mark.parametrize(
