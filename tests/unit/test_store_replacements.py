@@ -228,7 +228,7 @@ def restore(member: Path, scratch: Path, *more: str) -> Case:
     urls = [f"--initial-cluster={CLUSTER}", f"--initial-advertise-peer-urls={URLS}"]
 
     def start(left: Path) -> Found:
-        if (left / "data/member/db").exists() and not (left / "data/member/wal").exists():
+        if (left / "data/member/db").exists() and not any(left.glob("data/member/wal/*.wal")):
             with pytest.raises(BootstrapError, match="a restore was interrupted"):
                 found(left / "data")
             return EMPTY
