@@ -94,7 +94,7 @@ class StoreMaintenance:
         if measures:
             self._measure_due_s = now_s + MEASURE_S
             self._check_old_views(now_s)
-            self._applier.store.key_index.past_keys.age()
+            self._applier.store.key_index.age()
         job = partial(purge_files, self._applier.store.backend, measures=measures)
         self._replies.run_in_worker(self._janitor, job, self._end_purge)
         if not self._collecting:  # may take seconds, for which new files must not stay without a second name

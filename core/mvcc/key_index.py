@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.churn import Churn
-from actcd.core.mvcc.past_keys import PastKeys
+from actcd.core.mvcc.past_keys import IDLE_AGES_MAX, PastKeys
 from actcd.core.mvcc.predecessors import Predecessors
 from actcd.core.mvcc.sorted_keys import SortedKeys
 
@@ -24,7 +24,7 @@ repeatedly."""
 class KeyIndex:
     """The live keys up to *frontier*. The index is complete when *frontier* is None."""
 
-    __slots__ = ("_keys", "churn", "frontier", "past_keys", "predecessors", "records")
+    __slots__ = ("_idle_count", "_keys", "_records", "churn", "frontier", "past_keys", "predecessors")
 
     def __init__(self, revision: int = 0) -> None:
         """*revision* is that of the store at the start."""
@@ -32,14 +32,27 @@ class KeyIndex:
         self.churn = Churn(revision)
         self.past_keys = PastKeys()
         self.predecessors = Predecessors()
-        self.records: dict[bytes, bytes] = {}
-        """Records without values of live keys for which they were requested. At most KEY_RECORDS_MAX."""
+        self._records: dict[bytes, bytes] = {}
+        self._idle_count = 0
+        """Number of calls of age() since the records were used."""
         self.frontier: bytes | None = b""
 
     @property
     def live_keys(self) -> SortedKeys | None:
         """All live keys, or None until the index is complete."""
         return self._keys if self.frontier is None else None
+
+    def records(self) -> dict[bytes, bytes]:
+        """Return the records without values of live keys for which they were requested. At most KEY_RECORDS_MAX."""
+        self._idle_count = 0
+        return self._records
+
+    def age(self) -> None:
+        """Drop what earlier reads have left, unless it is still used. Call it about once a second."""
+        self.past_keys.age()
+        self._idle_count += 1
+        if self._idle_count == IDLE_AGES_MAX:
+            self._records = {}
 
     def extend(self, keys: Sequence[bytes], *, last: bool) -> None:
         """Add the next live keys in ascending order from the frontier. *last*: there are no more."""
@@ -60,8 +73,8 @@ class KeyIndex:
 
     def changed(self, key: bytes) -> None:
         """Record that a live key has a new record."""
-        if self.records:
-            self.records.pop(key, None)
+        if self._records:
+            self._records.pop(key, None)
 
     def deleted(self, key: bytes) -> None:
         """Remove a key that was deleted."""

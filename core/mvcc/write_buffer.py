@@ -69,7 +69,7 @@ class LayeredReader:
     def key_records(self, revision: int) -> dict[bytes, bytes] | None:
         """Return the cache of records without values, if the store is still at *revision*."""
         store = self if self._origin is None else self._origin
-        return self.key_index.records if store.revision == revision else None
+        return self.key_index.records() if store.revision == revision else None
 
     @property
     def log_start(self) -> int:

@@ -235,7 +235,7 @@ def test_the_keys_of_an_old_revision_are_found_once_for_all_pages(monkeypatch):
     answers, paused = zip(*[read(node, page) for page in pages], strict=True)
     assert ([RangeResponse.FromString(answer).count for answer in answers], paused) == ([40, 30], (True, False))
     for _ in range(IDLE_AGES_MAX):
-        node.store.key_index.past_keys.age()
+        node.store.key_index.age()
     assert read(node, pages[1]) == (answers[1], True)
 
 
