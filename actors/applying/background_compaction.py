@@ -87,6 +87,7 @@ class BackgroundCompaction:
         if scheduled.asked is not None:
             self._waited_for.append(scheduled.asked)
             self._subscribers.defer(scheduled.asked)
+        self._subscribers.replace_watched_view()  # a batch of an earlier compaction may continue with this one
         # Members compare this hash. Its view must be created before the first step removes anything.
         self._unhashed.append((self._applier.store.view().pin(), scheduled, self._applier.compaction_hashes))
         self._hash_next()

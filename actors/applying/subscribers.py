@@ -174,9 +174,17 @@ class Subscribers:
         """Give all observers a pinned view, and keep it as the store's own until that is reset or replaced."""
         store = self._applier.store
         store.frozen = store.view().pin()
-        frozen = RevisionsApplied((), self.publish(), self.term)
-        for observer in self._changes:  # immediately, because earlier messages contain views of the store itself
-            (self._dispatcher.inline_ref(observer) or observer).tell(frozen)
+        self.publish()
+        self.replace_watched_view()
+
+    def replace_watched_view(self) -> None:
+        """Give the observers of changes the current view immediately, because the earlier ones become unreadable.
+
+        Their jobs may otherwise run before their next messages.
+        """
+        current = RevisionsApplied((), self._applier.store.view(), self.term)
+        for observer in self._changes:
+            (self._dispatcher.inline_ref(observer) or observer).tell(current)
 
     def tell_restored(self, leases_before: set[LeaseId]) -> None:
         """Notify all observers that the store was replaced, including its leases."""

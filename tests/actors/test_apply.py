@@ -588,6 +588,16 @@ def test_compaction_runs_in_steps_with_pauses(machine: Machine) -> None:
     assert len(left) > 2
 
 
+def test_watchers_know_of_a_compaction_before_it_removes_anything(machine, monkeypatch):
+    """They catch up in a job, which may run before their next message. With their old view, they would miss events."""
+    machine.tell(ObserveChanges(machine.listener))
+    machine.apply(*[machine.log.put(b"a") for _ in range(3)])
+    immediately = Told()
+    monkeypatch.setattr(machine.dispatcher, "inline_ref", lambda _address: immediately)
+    machine.apply(machine.log.request(compaction=CompactionRequest(revision=4))[0])
+    assert [told.view.compact_revision for told in immediately.messages] == [4]
+
+
 def test_an_interrupted_compaction_is_finished_after_a_restart(machine: Machine) -> None:
     """The log has etcd's lines for its continuation and its end."""
     machine.apply(*[machine.log.put(b"a") for _ in range(5)])
