@@ -73,7 +73,7 @@ class ServerQueries:
         self._refs.lease.tell(TimeToLive(self._replies.expect(then), lease, self._listener))
 
     def lease_keys(self, lease: LeaseId, then: Callable[[SortedKeys], None]) -> None:
-        self._replies.query(lambda applier: applier.leases.copy_keys(lease), then)
+        self._replies.query(lambda applier: applier.lease_keys(lease), then)
 
     def leased_keys(self, then: Callable[[Iterable[bytes]], None]) -> None:
         self._replies.query(lambda applier: applier.leases.all_keys(), then)

@@ -21,6 +21,7 @@ from actcd.core.apply.effects import Effects, ScheduledCompaction
 from actcd.core.apply.fast_path import FastPathGrant, FastPathTxn, parse_entry
 from actcd.core.apply.foreign_entry import decode_like_go, flatten
 from actcd.core.apply.kv import KvExecutor
+from actcd.core.apply.lease_moves import LeaseMoves
 from actcd.core.apply.membership import MembershipApplier
 from actcd.core.apply.v2_request import v2_request
 from actcd.core.errors import EtcdError, LeaseExists, NoSpace, without_traceback
@@ -57,6 +58,7 @@ if TYPE_CHECKING:
     from actcd.core.membership.member import Member
     from actcd.core.mvcc.event import RevisionEvents
     from actcd.core.mvcc.hashing import HashKv
+    from actcd.core.mvcc.sorted_keys import SortedKeys
     from actcd.core.mvcc.view import View
     from actcd.core.raft.messages import ConfState, Entry
     from actcd.core.steps import Steps
@@ -151,7 +153,8 @@ class Applier:
         self._membership = MembershipApplier(store, self._header, lambda: self._effects, self._learners_max)
         self.cluster = self._membership.cluster
         store.flush()  # so that views include it before the next entry is applied
-        self._kv = KvExecutor(store, self.leases, self.headers)
+        self._moves = LeaseMoves(self.leases)
+        self._kv = KvExecutor(store, self.leases, self.headers, self._moves)
         self.auth = AuthApplier(store, self._header, self.leases.first_key)
         self._auth_book = self.auth.book
         self.compaction_hashes = CompactionHashes()
@@ -233,6 +236,10 @@ class Applier:
         """Return (id, time to live, remaining time) of each lease in seconds. Without a checkpoint, the latter is 0."""
         stored = (Lease.FromString(value) for _, value in self.store.bucket_items(Bucket.LEASE))
         return [(LeaseId(lease.ID), lease.TTL, lease.RemainingTTL) for lease in stored]
+
+    def lease_keys(self, lease: LeaseId) -> SortedKeys:
+        """Return the keys of a lease, without the changes of an unfinished entry; none if it does not exist."""
+        return self._moves.keys_before(lease)
 
     def encoded_members(self) -> list[bytes]:
         """Return each member as an encoded field of MemberListResponse, in ascending order of ids."""
@@ -326,6 +333,7 @@ class Applier:
             outcome = without_traceback(error)
         self._effects.outcomes.append((request_id, outcome))
         self.store.advance(entry.index, entry.term)
+        self._moves.forget()
         self.unfinished = None
 
     def _kind(self, request: InternalRaftRequest) -> str:
@@ -394,7 +402,7 @@ class Applier:
     def _revoke(self, request: InternalRaftRequest) -> Steps[bytes]:
         self.alarms.check_write()
         lease = LeaseId(request.lease_revoke.ID)
-        yield from self._kv.delete_keys(self.leases.revoke(lease))
+        yield from self._kv.delete_keys(self._moves.revoke(lease))
         self.store.bucket_delete(Bucket.LEASE, lease.to_bytes(8, signed=True))
         self._effects.leases.append(Revoked([lease]))
         return self._header()

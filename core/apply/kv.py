@@ -23,7 +23,7 @@ from actcd.core.steps import finish, joined
 if TYPE_CHECKING:
     from actcd.core.mvcc.event import RevisionEvents
     from actcd.core.mvcc.sorted_keys import SortedKeys
-    from actcd.core.mvcc.store import Store
+    from actcd.core.mvcc.store import LeaseAttachments, Store
     from actcd.core.mvcc.write_txn import WriteTxn
     from actcd.core.steps import Steps
     from actcd.proto.rpc_pb2 import DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest
@@ -49,9 +49,13 @@ class Leases(Protocol):
 class KvExecutor:
     """Applies key-value requests to a store. The checks in core/apply/validation.py must have accepted them."""
 
-    def __init__(self, store: Store, leases: Leases, headers: ResponseHeaders) -> None:
+    def __init__(
+        self, store: Store, leases: Leases, headers: ResponseHeaders, moves: LeaseAttachments | None = None
+    ) -> None:
+        """Give *moves* to receive the attachments of deletions and transactions, which may pause, for *leases*."""
         self._store = store
         self._leases = leases
+        self._moves: LeaseAttachments = leases if moves is None else moves
         self._headers = headers
         self._changes: list[RevisionEvents] = []
         self.counts = OperationCounts()
@@ -92,7 +96,7 @@ class KvExecutor:
     def delete_range(self, key: bytes, range_end: bytes = b"", prev_kv: bool = False) -> Steps[bytes]:
         """Apply a deletion and return its response."""
         self.counts.add(ranges=int(prev_kv), deletes=1)
-        transaction = self._store.transaction(self._leases)
+        transaction = self._store.transaction(self._moves)
         fields = yield from _deletion_fields(transaction, key, range_end, prev_kv)
         return (yield from self._respond(transaction, fields))
 
@@ -112,7 +116,7 @@ class KvExecutor:
 
         Raises the error of an invalid operation; then nothing has changed.
         """
-        transaction = self._store.transaction(self._leases)
+        transaction = self._store.transaction(self._moves)
         if isinstance(request, FastPathTxn):
             plan = yield from plan_fast_txn(transaction, request)
         else:

@@ -214,6 +214,27 @@ def test_a_large_deletion_is_invisible_until_its_last_step(machine, monkeypatch,
     assert (Store.open(machine.backend).applied_index, machine.of(Published)[-1].view.count(b"a", b"z")) == (11, 1)
 
 
+@pytest.mark.parametrize(
+    "request_fields",
+    [
+        {"delete_range": DELETE_ALL},
+        {"txn": {"success": [{"request_put": {"key": b"a%d" % number, "lease": 8}} for number in range(9)]}},
+        {"lease_revoke": {"ID": 7}},
+    ],
+)
+def test_the_keys_of_leases_change_with_the_last_step_of_an_entry(machine, monkeypatch, request_fields):
+    make_steps_small(monkeypatch, 3)
+    log, applier, keys = machine.log, machine.applier, [b"a%d" % number for number in range(9)]
+    machine.apply(*[log.request(lease_grant={"ID": lease, "TTL": 60})[0] for lease in (7, 8)])
+    machine.apply(*[log.put(key, lease=8 if key == b"a0" else 7) for key in keys])
+    machine.begin(log.request(**request_fields)[0])
+    assert applier.unfinished is not None
+    while applier.unfinished is not None:
+        assert [applier.lease_keys(lease).to_list() for lease in (8, 7)] == [keys[:1], keys[1:]]
+        machine.dispatcher.deliver_one()
+    assert len(applier.lease_keys(7)) == 0
+
+
 def test_a_large_deletion_keeps_no_values(machine):
     """Watchers read them from the store, also if a compaction follows at once."""
     log, value = machine.log, bytes(1 << 20)
