@@ -240,7 +240,18 @@ class WriteTxn:
         self._kept_bytes += len(before)
         if len(events) > limits.EVENTS_AT_A_TIME or self._kept_bytes > limits.EVENT_BYTES_AT_A_TIME:
             self._large = LargeDeletion(self._main, self.compact_revision, [event.key for event in events])
+            self._keep_earlier_keys()
             self._events = []
+
+    def _keep_earlier_keys(self) -> None:
+        """Index the keys before this transaction now, so that each read during it need not undo all of its changes."""
+        live = self._staging.live_keys
+        if live is not None:
+            keys = live.copy()
+            for event in self._events:
+                if (event.type is _DELETE or succession(event.kv, event.key)[1] == 1) and not keys.add(event.key):
+                    keys.remove(event.key)
+            self._store.key_index.past_keys.add(self._main - 1, b"", None, keys)
 
     def _keep_version(self, key: bytes, row: bytes) -> None:
         """Add the version that a live *row* refers to, and which is being replaced, to the history of *key*."""

@@ -37,8 +37,10 @@ from actcd.core.membership.change import add_member_change
 from actcd.core.membership.member import Member
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.history import History
+from actcd.core.mvcc.range_reader import read_range
 from actcd.core.mvcc.store import Store
 from actcd.core.raft.messages import ConfChange, ConfChangeType
+from actcd.core.steps import Meter
 from actcd.core.types import Index, LeaseId, MemberId, Term
 from actcd.proto.membership_pb2 import ClusterVersionSetRequest
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
@@ -233,6 +235,21 @@ def test_the_keys_of_leases_change_with_the_last_step_of_an_entry(machine, monke
         assert [applier.lease_keys(lease).to_list() for lease in (8, 7)] == [keys[:1], keys[1:]]
         machine.dispatcher.deliver_one()
     assert len(applier.lease_keys(7)) == 0
+
+
+def test_a_count_during_a_large_deletion_takes_one_step(machine, monkeypatch):
+    """It does not undo the deletions so far, which every reader would have to repeat."""
+    make_revisions_large(monkeypatch, events_count=3)
+    log, store = machine.log, machine.applier.store
+    machine.apply(*[log.put(b"a%02d" % number) for number in range(20)], log.put(b"z"))
+    puts = [{"request_put": {"key": key}} for key in (b"0", b"z")]
+    machine.begin(log.request(txn={"success": [*puts, {"request_delete_range": DELETE_ALL}]})[0])
+    while len(store.key_index.live_keys) > 10:
+        machine.dispatcher.deliver_one()
+    with pytest.raises(StopIteration) as stop:
+        next(read_range(store.view(), b"0", b"\0", 0, Meter()))
+    assert stop.value.value.count == 21
+    assert next(stop.value.value.names()) == [b"a00", b"a01", b"a02"]
 
 
 def test_a_large_deletion_keeps_no_values(machine):
