@@ -21,7 +21,6 @@ from threading import Lock
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.key_encoding import CURRENT, DEAD, HISTORY, LAYOUT, RECORDS, after, record_start
-from actcd.core.mvcc.open_snapshots import OpenSnapshots
 from actcd.core.mvcc.record import POINTER_TAG
 from actcd.core.mvcc.revived_rows import needs_check
 from actcd.storage import plyvel
@@ -106,7 +105,6 @@ class LevelDbBackend(LevelDbWriter):
         self._original: OriginalFiles | None = original
         self._files = Listing(directory)
         self._second_names = HardLinks(directory)
-        self.open_snapshots = OpenSnapshots()
         self._log_sizes: deque[int] = deque(maxlen=_SLOW_GROWTH_CALLS + 1)
         """Sizes of LevelDB's log at the last collections of garbage."""
         self._cleaning = Lock()

@@ -108,25 +108,42 @@ class LevelDbReader:
 
     def finder(self) -> Find:
         """Return a function that finds the last key of a range."""
-        # All lookups share one iterator, because creating one takes as long as moving it.
-        iterator = self._source.raw_iterator(verify_checksums=True)
+        return _Finder(self._source.raw_iterator(verify_checksums=True)).last
 
-        def last(start: bytes, stop: bytes) -> tuple[bytes, bytes] | None:
+
+class _Finder:
+    """All lookups share one iterator, because creating one takes as long as moving it.
+
+    It steps over each deleted row between two rows. The last such gap is remembered, because the next keys are often in
+    it, too.
+    """
+
+    def __init__(self, iterator: Any) -> None:
+        self._iterator = iterator
+        self._before: tuple[bytes, bytes] | None = None
+        self._gap_end = b""
+
+    def last(self, start: bytes, stop: bytes) -> tuple[bytes, bytes] | None:
+        found = self._before
+        if stop > self._gap_end or (found is not None and found[0] >= stop):
+            iterator = self._iterator
             iterator.seek(stop)
             if iterator.valid():
+                self._gap_end = iterator.key()
                 iterator.prev()
             else:
+                self._gap_end = stop
                 iterator.seek_to_last()
-            if not iterator.valid():
-                return None
-            found: tuple[bytes, bytes] = iterator.item()
-            return found if start <= found[0] < stop else None
-
-        return last
+            found = self._before = iterator.item() if iterator.valid() else None
+        return found if found is not None and start <= found[0] < stop else None
 
 
 class LevelDbSnapshot:
-    """Rows and records at one point in time. All reads, on any thread, use the same iterator."""
+    """Rows and records at one point in time. All reads, on any thread, use the same iterator.
+
+    The iterator steps over each deleted or newer row between two rows. Such a gap is remembered, because the next keys
+    are often in it, too.
+    """
 
     def __init__(self, rows: Any, log_start: int, records: RecordReader, hold: SnapshotHandle, gate: Gate) -> None:
         self._rows = rows
@@ -135,6 +152,11 @@ class LevelDbSnapshot:
         self.records = records
         self._hold = hold
         self._moving = Lock()
+        self._gaps: dict[bytes, tuple[bytes, bytes]] = {}
+        """For each prefix, the last key that was missing, and the key of the next row."""
+        self._before: tuple[bytes, bytes] | None = None
+        self._gap_end = b""
+        """The last row that was found backwards, and a key before which no other follows it."""
 
     def get(self, key: bytes) -> bytes | None:
         """Return the value of *key*, or None."""
@@ -144,9 +166,18 @@ class LevelDbSnapshot:
 
     def _get_row(self, key: bytes) -> bytes | None:
         with self._gate, self._moving:
-            self._rows.seek(key)
-            found = next(self._rows, None)
+            found = self._first_from(key)
         return found[1] if found is not None and found[0] == key else None
+
+    def _first_from(self, key: bytes) -> tuple[bytes, bytes] | None:
+        """Return the first row from *key* on. The iterator continues after it."""
+        gap = self._gaps.get(key[:1])
+        start = gap[1] if gap is not None and gap[0] <= key < gap[1] else key
+        self._rows.seek(start)
+        found: tuple[bytes, bytes] | None = next(self._rows, None)
+        if found is not None and found[0] != start:
+            self._gaps[key[:1]] = key, found[0]
+        return found
 
     def resolve(self, rows: list[bytes]) -> list[bytes]:
         """Return the records that live *rows* refer to."""
@@ -194,8 +225,11 @@ class LevelDbSnapshot:
         """Return the first rows of a range. It reads only one beyond *stop*, because many deleted ones may follow."""
         some: list[Any] = []
         with self._gate, self._moving:
-            self._rows.seek(start)
-            for item in islice(self._rows, _ROWS_AT_A_TIME):
+            first = self._first_from(start)
+            if first is None or first[0] >= stop:
+                return some
+            some.append(first)
+            for item in islice(self._rows, _ROWS_AT_A_TIME - 1):
                 key: bytes = item[0]
                 if key >= stop:
                     break
@@ -204,8 +238,15 @@ class LevelDbSnapshot:
 
     def _row_before(self, stop: bytes) -> tuple[bytes, bytes] | None:
         with self._gate, self._moving:
+            known = self._before
+            if stop <= self._gap_end and (known is None or known[0] < stop):
+                return known
             self._rows.seek(stop)
-            return next(iter(self._rows.prev, None), None)
+            self._before, self._gap_end = next(iter(self._rows.prev, None), None), stop
+            if self._before == known:
+                self._rows.seek(stop)
+                self._gap_end = next(self._rows, (stop,))[0]
+            return self._before
 
     def scan_keys(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[bytes]:
         """Return the keys in order."""

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from actcd.core.mvcc.backend import JobCancelled
 from actcd.core.mvcc.key_encoding import DEAD
+from actcd.core.mvcc.open_snapshots import OpenSnapshots
 from actcd.storage import plyvel
 from actcd.storage.gate import Gate
 from actcd.storage.leveldb_files import logs_in
@@ -33,6 +34,10 @@ if TYPE_CHECKING:
 
 BEHIND_LAST_KEY: Final = b"\xff" * 8
 
+LARGE_BATCH_BYTES: Final = 4 << 20
+"""LevelDB's memory is written to a table before a batch with more rows. Open iterators would step over each of them."""
+_TABLE_BYTES_MAX: Final = 64 << 20
+"""Free space needed for that, because LevelDB accepts no writes after it has failed to write a table."""
 _COPIES_OF_A_ROW: Final = 2
 """A row is in LevelDB's log and in its first table at the same time."""
 _SLACK_BYTES: Final = 64 << 10
@@ -91,6 +96,7 @@ class LevelDbWriter(LevelDbReader):
     def __init__(self, database: plyvel.DB, directory: Path, make_room: Callable[[], None], *, durable: bool) -> None:
         super().__init__(database)
         self.has_failed = False
+        self.open_snapshots = OpenSnapshots()
         self._durable = durable
         self._directory = directory
         self._make_room = make_room
@@ -126,6 +132,9 @@ class LevelDbWriter(LevelDbReader):
 
     def write_batch(self, batch: LevelDbBatch) -> None:
         """Write the records first, so that after a power loss no row refers to a missing one."""
+        is_large = batch.rows.approximate_size() > LARGE_BATCH_BYTES
+        if is_large and self.open_snapshots.count and self._has_room(_TABLE_BYTES_MAX):
+            self._write_tables()
         with self._gate, self._writing:
             rows = batch.rows
             frames_bytes = sum([len(each.frames) for each in batch.frames])

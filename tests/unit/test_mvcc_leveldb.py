@@ -138,3 +138,47 @@ def test_a_log_that_grows_slowly_is_kept_short(tmp_path, monkeypatch, step_bytes
     assert (max(sizes) <= 2 << 20) == is_shortened
     assert backend.get(b"k0") == bytes(step_bytes)
     backend.close()
+
+
+def test_a_large_batch_is_kept_apart_from_the_rows_that_open_views_read(tmp_path, monkeypatch):
+    """In the same table in memory, each search of such a view could step over all of its rows."""
+    monkeypatch.setattr("actcd.storage.leveldb_writer.LARGE_BATCH_BYTES", 1000)
+    backend = open_leveldb(tmp_path / "db", durable=False)
+    backend.write([(b"ka", bytes(2000))])
+    snapshot = backend.snapshot()
+    backend.write([(b"kb", b"")])
+    assert not list(tmp_path.glob("db/*.ldb"))
+    backend.write([(b"kc", bytes(2000))])
+    assert len(list(tmp_path.glob("db/*.ldb"))) == 1
+    assert list(snapshot.scan_keys(b"k", b"l")) == [b"ka"]
+    backend.close()
+
+
+class NotedSeeks:
+    def __init__(self, rows):
+        self._rows, self.prev, self.keys = rows, rows.prev, []
+
+    def seek(self, key):
+        self.keys.append(key)
+        self._rows.seek(key)
+
+    def __next__(self):
+        return next(self._rows)
+
+
+def test_a_view_does_not_search_the_gap_between_two_rows_for_each_key(tmp_path):
+    """Deleted or newer rows may fill it, and LevelDB would step over all of them each time."""
+    backend = open_leveldb(tmp_path / "db", durable=False)
+    backend.write([(b"k10", b"a"), (b"k50", b"b")])
+    snapshot = backend.snapshot()
+    snapshot._rows = seeks = NotedSeeks(snapshot._rows)
+    finders = snapshot.finder(), backend.finder()
+    for numbers in (range(60), range(59, -1, -1)):
+        for number in numbers:
+            expected = (b"k50", b"b") if number > 50 else (b"k10", b"a") if number > 10 else None
+            assert [find(b"k", b"k%02d" % number) for find in finders] == [expected] * 2
+    assert len(seeks.keys) < 15
+    seeks.keys.clear()
+    assert [number for number in range(60) if snapshot.get(b"k%02d" % number)] == [10, 50]
+    assert set(seeks.keys) == {b"k00", b"k10", b"k11", b"k50", b"k51", b"\xff"}
+    backend.close()
