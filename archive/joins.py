@@ -17,11 +17,17 @@ if TYPE_CHECKING:
 
 def agree(earlier: Segment, later: Segment) -> bool:
     """Return whether *later*, which follows or overlaps *earlier*, has the same history at the end of *earlier*."""
-    if earlier.stamp.chain != later.stamp.chain:
-        return False
     end = earlier.last_revision
     theirs = later.digests(max(end - WINDOW, later.compact_revision) + 1, end)
+    # During an upgrade, a writer of the first release writes and merges the same revisions, without a chain.
+    is_exempt = _is_of_first_release(later) or (_is_of_first_release(earlier) and end in theirs)
+    if earlier.stamp.chain != later.stamp.chain and not is_exempt:
+        return False
     return not theirs or not first_difference(earlier.window(end), theirs)
+
+
+def _is_of_first_release(segment: Segment) -> bool:
+    return not (segment.stamp.chain or segment.stamp.position.log_index)
 
 
 def check(segment: Segment, entry: Entry) -> Segment:

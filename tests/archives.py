@@ -8,7 +8,7 @@ import google_crc32c
 
 from actcd.archive.catalog import BASE, CHANGES, Entry
 from actcd.archive.identity import claim
-from actcd.archive.layout import Checkpoint, Lease
+from actcd.archive.layout import Checkpoint, Lease, Stamp
 from actcd.archive.segment_writer import SegmentWriter
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.hashing import hash_kv
@@ -32,6 +32,7 @@ class Source:
         self.objects = objects
         self.timeline = timeline
         self.archived = 0
+        self.stamp = Stamp()
         self._leases = []
         if objects is not None:
             claim(objects, cluster_id, "2024-12-23T04:26:40+00:00")
@@ -71,6 +72,7 @@ class Source:
             first_revision=first_revision or max(view.compact_revision, 1),
             block_size_bytes=300,
         )
+        writer.stamp = self.stamp
         for at, kv in view.revisions(first_revision):
             main, sub, tombstone = record_revision(b"r" + at)
             writer.add(main, sub, tombstone, kv)

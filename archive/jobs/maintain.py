@@ -177,7 +177,7 @@ class UpkeepActor(Job):
             try:
                 segment = self._segment(entry)
                 last = self._segment(runs[-1][-1]) if runs[-1] else None
-                if last is not None and not (last.encrypted == segment.encrypted and agree(last, segment)):
+                if last is not None and not _may_merge(last, segment):
                     runs.append([])
                 runs[-1].append(entry)
             except DamagedSegment:
@@ -224,3 +224,8 @@ class UpkeepActor(Job):
         open_ = [each for each in timeline.changes if now_ms - each.time_ms < 2 * upkeep.HOUR_MS or each in needed]
         doomed = self._replaced if self._denied_s is None else ()
         self._first_revision = min((each.first_revision for each in (*open_, *doomed)), default=self._first_revision)
+
+
+def _may_merge(earlier: Segment, later: Segment) -> bool:
+    """Return whether both fit in one segment, which has one chain and one set of keys."""
+    return (earlier.stamp.chain, earlier.encrypted) == (later.stamp.chain, later.encrypted) and agree(earlier, later)

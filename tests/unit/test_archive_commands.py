@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 import google_crc32c
 import pytest
 
+from actcd.archive.layout import Position, Stamp
 from actcd.archive.moments import show_moment
 from actcd.archive.objects import Folder
 from actcd.cli.client import program
@@ -219,6 +220,19 @@ def test_pruning_does_not_give_a_time_or_revision_to_the_abandoned_timeline(sour
     assert "--timeline" in capsys.readouterr().err
     run("get", tmp_path / "archive", "a")
     assert capsys.readouterr().out == "a\nlater\n"
+
+
+def test_a_writer_of_the_first_release_may_write_beside_a_later_chain(source, tmp_path, capsys):
+    """Its segments have no stamp. Those of another chain are still rejected."""
+    ours = Stamp(7, Position(100, 8))
+    source.stamp = ours
+    source.save()
+    for stamp, overlap in ((Stamp(), 0), (ours, 1), (Stamp(), 0), (ours._replace(chain=8), 0)):
+        source.stamp = stamp
+        source.save(source.write((b"c", b"1")) - overlap)
+        is_foreign = stamp.chain == 8
+        run("restore", tmp_path / "archive", f"--snapshot-file={tmp_path / str(source.revision)}", code=int(is_foreign))
+        assert ("does not continue" in capsys.readouterr().err) == is_foreign
 
 
 def test_a_damaged_base_replaces_no_segments(source, tmp_path, capsys):
