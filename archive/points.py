@@ -47,16 +47,26 @@ def certain(listing: Listing, line: Line) -> Line:
 
 def last_point(listing: Listing) -> Point:
     """Return the last state of the newest timeline. Raises NotCovered if later ones were archived, and are lost."""
-    line = certain(listing, listing.lines[-1])
+    line, claimed = _with_claimed(listing, certain(listing, listing.lines[-1]))
+    return _point(listing, line.timeline, _last_revision(line.timeline, claimed))
+
+
+def _with_claimed(listing: Listing, line: Line) -> tuple[Line, int]:
+    """Return *line* as listed after its lock was read, and the last archived revision according to that lock."""
     claimed = (line.claim or Claim()).progress.revision
     if claimed > line.timeline.last_revision:  # the lock was read after the listing
         listing.refresh()
         line = listing.line(line.number)
-    timeline, revision = line.timeline, line.timeline.latest()
+    return line, claimed
+
+
+def _last_revision(timeline: Timeline, claimed: int) -> int:
+    """Return the last revision that can be restored. Raises NotCovered if later ones were archived."""
+    revision = timeline.latest()
     if max(claimed, timeline.last_revision) > revision:
         *_, fault = f"revisions {revision + 1} to {claimed} were archived, and are missing", *missing(timeline)
         raise NotCovered(f"{fault}. The last state before them is revision {revision}: use --revision {revision}")
-    return _point(listing, timeline, revision)
+    return revision
 
 
 def point_at_revision(listing: Listing, revision: int) -> Point:
@@ -80,6 +90,10 @@ def point_at_time(listing: Listing, time_ms: int) -> Point:
     """Return the state at a time, in the newest timeline that had begun by then."""
     begun = [each for each in listing.lines if each.began_ms <= time_ms]
     line = certain(listing, begun[-1]) if begun else listing.lines[0]
+    if time_ms > line.complete_ms:  # the end of the timeline may be lost
+        line, claimed = _with_claimed(listing, line)
+        if time_ms > line.complete_ms:
+            _last_revision(line.timeline, claimed)
     timeline = line.timeline
     first_ms = min((each.time_ms for each in timeline.bases), default=line.began_ms)
     if not begun or time_ms < first_ms:

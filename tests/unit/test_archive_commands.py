@@ -12,6 +12,7 @@ import pytest
 from actcd.archive.layout import Position, Stamp
 from actcd.archive.moments import show_moment
 from actcd.archive.objects import Folder
+from actcd.archive.writer_lock import Progress, WriterLock
 from actcd.cli.client import program
 from actcd.core.mvcc.hashing import hash_kv
 from actcd.core.mvcc.key_encoding import Bucket
@@ -189,6 +190,13 @@ def test_a_time_is_printed_as_it_was_read_with_a_note_if_the_archive_ends_before
     notes = capsys.readouterr().err
     assert f'"Mon Dec 23 05:00:00 UTC 2024" is {show_moment(time_of(2000))}' in notes
     assert f"complete only until {show_moment(time_of(8))}" in notes
+
+
+def test_a_time_after_lost_segments_gives_no_earlier_state(source, tmp_path, capsys):
+    WriterLock(source.objects, 1, "writer", "process").release(0, Progress(10, time_of(20)))
+    run("get", tmp_path / "archive", "leased", "--at", show_moment(time_of(15)), code=1)
+    assert "revisions 9 to 10 were archived, and are missing" in capsys.readouterr().err
+    run("get", tmp_path / "archive", "leased", "--at", show_moment(time_of(8)))
 
 
 def test_a_timeline_that_began_empty_has_to_be_chosen(source, tmp_path, capsys):
