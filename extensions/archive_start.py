@@ -25,24 +25,29 @@ def guard_founding(founding: Founding, url: str, *, restores: bool, bump: int) -
         catalog = Catalog.of(open_objects(url).list())
     except ArchiveError as error:
         raise FoundingRefused(
-            f"this member has no data, and cannot see whether its archive has some: {error}. {_ANEW}"
+            f"this member has no data, and cannot see whether its archive has some: {error}. Make the archive "
+            f"readable, and start the member again. {_ANEW}"
         ) from error
     if all(timeline.last_revision <= 1 and not timeline.auth for timeline in catalog.timelines):
         return
     if restores and founding.member_count == 1:
         _restore(founding, url, bump)
         return
-    command = shlex.join(
-        ["actcd", "archive", "restore", url, f"--data-dir={founding.data_dir}", *founding.restore_flags]
-    )
+    folders = {"data-dir": founding.data_dir}
+    if (wal_dir := founding.new_wal_dir.parent) != founding.data_dir / "member" / "wal":
+        folders["wal-dir"] = wal_dir
+    flags = [*(f"--{flag}={path}" for flag, path in folders.items()), *founding.restore_flags]
+    command = shlex.join(["actcd", "archive", "restore", url, *flags])
     how = (
         "or set restore-on-start: true"
         if founding.member_count == 1
-        else "on each member with its own name; restore-on-start is only for a cluster of one"
+        else "on each member with its own name; restore-on-start is only for a cluster of one. If most members still "
+        "have their data, start those instead, and replace this one by `actcd member remove` and `actcd member add`"
     )
+    emptied = " and ".join(map(str, folders.values()))
     raise FoundingRefused(
-        f"this member has no data, but its archive {url} has. To restore it, empty {founding.data_dir} and run "
-        f"`{command}` {how}. {_ANEW}"
+        f"this member has no data, but its archive {url} has. To restore it, empty {emptied} and run `{command}` "
+        f"{how}. {_ANEW}"
     )
 
 
