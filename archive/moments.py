@@ -7,6 +7,7 @@ that minute. A text with two meanings is an error: libraries for dates guess ins
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
 from typing import Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
@@ -92,9 +93,12 @@ def _read(given: str, now: datetime) -> datetime:
     if found := next(filter(None, (form.fullmatch(given) for form in _FORMS)), None):
         fields = {name: value for name, value in found.groupdict().items() if value}
         zone = _zone(fields.get("zone", ""), now)
-        return _in_zone(datetime.combine(_day(fields, now.astimezone(zone).date()), _clock(fields)), zone)
+        clock = datetime.combine(_day(fields, now.astimezone(zone).date()), _clock(fields))
+        is_printed = "weekday" in fields  # by `date`, whose abbreviations are exact
+        return _in_zone(clock, zone if is_printed else _in_summer(fields.get("zone", ""), clock) or zone)
     if found := _SHORT_ISO.fullmatch(given):
-        return _in_zone(datetime.fromisoformat(found["iso"]), _zone(found["zone"] or "", now))
+        clock, name = datetime.fromisoformat(found["iso"]), found["zone"] or ""
+        return _in_zone(clock, _in_summer(name, clock) or _zone(name, now))
     raise ValueError(given)
 
 
@@ -139,6 +143,16 @@ def _zone(name: str, now: datetime) -> tzinfo | None:
         return ZoneInfo(name)
     except (ZoneInfoNotFoundError, OSError, ValueError):
         raise _Unclear(f"the zone {name!r} is unknown or ambiguous. Use an offset such as +01:00") from None
+
+
+def _in_summer(name: str, clock: datetime) -> tzinfo | None:
+    """Return the region that *name* stands for, if it has summer time at *clock*: people write CET all year."""
+    if name.upper() in {"CET", "EET", "WET"}:
+        with suppress(ZoneInfoNotFoundError):
+            region = ZoneInfo(name.upper())
+            if clock.replace(tzinfo=region, fold=1).dst():
+                return region
+    return None
 
 
 def _in_zone(clock: datetime, zone: tzinfo | None) -> datetime:
