@@ -39,6 +39,7 @@ from actcd.core.mvcc.watch_hub import WatchHub
 from actcd.core.mvcc.watch_messages import join_events
 from actcd.core.mvcc.watch_replay import MESSAGE_BYTES_MAX
 from actcd.core.mvcc.watch_streams import StreamId, WatchCreate
+from actcd.core.types import Term
 from actcd.override import override
 from actcd.proto.rpc_pb2 import WatchRequest
 from actcd.services.errors import go_text, status_of
@@ -52,6 +53,7 @@ if TYPE_CHECKING:
     from actcd.core.apply.header import ResponseHeaders
     from actcd.core.clock import Clock
     from actcd.core.mvcc.event import RevisionEvents
+    from actcd.core.mvcc.view import View
     from actcd.core.mvcc.watch_hub import Frame
     from actcd.core.mvcc.watch_streams import Watcher
     from actcd.core.steps import Steps
@@ -103,7 +105,9 @@ class WatchActor(NodeActor[WatchMessage | _BatchDue]):
         self._is_batching = False
         """Whether a _BatchDue is scheduled."""
         self._catching_up = False
-        self._changed: RevisionsApplied | None = None
+        self._view: View | None = None
+        """The latest one. Its message is not kept, because the events of a large deletion hold a pinned view."""
+        self._term = Term(0)
         self._rules = NO_RULES
         self._control_times = Histogram(SYNC_BOUNDS_S)
         self._progress_times = Histogram(SYNC_BOUNDS_S)
@@ -117,14 +121,14 @@ class WatchActor(NodeActor[WatchMessage | _BatchDue]):
 
     @override
     def handle(self, message: WatchMessage | _BatchDue) -> None:
-        if self._changed is None:
+        if self._view is None:
             if isinstance(message, RevisionsApplied):
                 self._begin(message)
             return
         hub = self._hub
         match message:
             case RevisionsApplied():
-                self._changed = message
+                self._view, self._term = message.view, message.term
                 if message.revisions:
                     self._send_events(message.revisions)
             case _BatchDue():
@@ -133,7 +137,7 @@ class WatchActor(NodeActor[WatchMessage | _BatchDue]):
                 self._send_batches()
                 message.after.send()
             case Restored():
-                self._changed = RevisionsApplied((), message.view, message.term)
+                self._view, self._term = message.view, message.term
                 hub.restored(message.view.revision)
             case WatchRequestReceived():
                 started_s = self._clock.monotonic_s()
@@ -170,8 +174,8 @@ class WatchActor(NodeActor[WatchMessage | _BatchDue]):
         self._catching_up = False
 
     def _history(self) -> History:
-        assert self._changed is not None
-        return History(self._changed.view)
+        assert self._view is not None
+        return History(self._view)
 
     def _send_events(self, revisions: Sequence[RevisionEvents]) -> None:
         before, started_s = self._hub.event_count, self._clock.monotonic_s()
@@ -208,14 +212,13 @@ class WatchActor(NodeActor[WatchMessage | _BatchDue]):
 
     def _begin(self, first: RevisionsApplied) -> None:
         assert not first.revisions, first.view.revision
-        self._changed = first
+        self._view, self._term = first.view, first.term
         self._hub = WatchHub(
             header=self._header, fragment_size_bytes=self._fragment_size_bytes, revision=first.view.revision
         )
 
     def _header(self, revision: int) -> bytes:
-        assert self._changed is not None
-        return self._headers.encode(revision, self._changed.term)
+        return self._headers.encode(revision, self._term)
 
     def _request(self, asked: WatchRequestReceived) -> None:
         stream = asked.stream

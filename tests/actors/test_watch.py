@@ -36,6 +36,7 @@ from actcd.proto.rpc_pb2 import (
 from tests.actors.dispatcher import TestDispatcher
 from tests.entries import CLUSTER, MEMBER
 from tests.fakes import Told
+from tests.large_revisions import make_revisions_large
 
 if TYPE_CHECKING:
     from actcd.core.mvcc.event import RevisionEvents
@@ -280,3 +281,16 @@ def test_a_batched_stream_misses_nothing_when_it_is_blocked_restored_or_reopened
     watching.tell(watching.write(b"a"), FlushBatch(Delivery(watching.other, "flushed")))
     assert revisions(watching.sent(stream=TWO)) == [8, 9, 10]
     assert watching.other.take() == ["flushed"]
+
+
+def test_no_view_stays_open_after_a_large_deletion(watching, monkeypatch):
+    """If it is the last write, the view would keep the deleted data on the disk for ever."""
+    make_revisions_large(monkeypatch, events_count=1)
+    store = watching.store
+    watching.tell(watching.write(b"a", b"b", b"c"))
+    watching.create(range_end=b"z")
+    transaction = store.transaction()
+    transaction.delete_range(b"a", b"z")
+    revised, view = transaction.end(), watching.view()
+    watching.tell(RevisionsApplied([revised._replace(events=revised.events.events(view))], view, Term(3)))
+    assert (revisions(watching.sent()), store.backend.open_snapshots.count) == ([5, 5, 5], 0)
