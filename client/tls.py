@@ -98,7 +98,7 @@ def _unreadable(ca: Pem, error: Exception) -> ValueError:
 
 
 def _context(pair: Pair | None, files: TlsFiles) -> ssl.SSLContext:
-    context = SessionContext(ssl.PROTOCOL_TLS_CLIENT)
+    context: ssl.SSLContext = SessionContext(ssl.PROTOCOL_TLS_CLIENT)
     allow_short_keys(context)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.set_alpn_protocols(["h2"])
