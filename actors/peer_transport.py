@@ -354,7 +354,7 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
 
     @override
     def lease_keys(self, lease: LeaseId, then: Callable[[SortedKeys], None]) -> None:
-        self._replies.query(lambda applier: applier.leases.copy_keys(lease), then)
+        self._replies.query(lambda applier: applier.lease_keys(lease), then)
 
     @override
     def run(self, steps: Steps[bytes], then: Callable[[bytes], None]) -> None:

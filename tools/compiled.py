@@ -37,7 +37,7 @@ MODULES: Final = {
     "actors/serving": "authenticator proposal_queue queries reads watch_streams writes",
     "core": "metrics request_id steps tuples types",
     "core/alarms": "alarm_store quota",
-    "core/apply": "applier cost effects fast_path header kv metrics range txn validation",
+    "core/apply": "applier cost effects fast_path header kv lease_moves metrics range txn validation",
     "core/lease": "lease_store",
     "core/mvcc": "churn compaction event hashing history kept_revisions key_block key_encoding key_index key_shelf"
     " large_delivery past_keys predecessors range_reader record record_parts revision_set sorted_keys staged_rows"

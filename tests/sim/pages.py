@@ -138,7 +138,7 @@ class SimPages:
         self._lease.tell(TimeToLive(self._token(then), lease, self, may_forward=False))
 
     def lease_keys(self, lease: LeaseId, then: Callable[..., None]) -> None:
-        self._inspect(then, lambda applier: applier.leases.copy_keys(lease))
+        self._inspect(then, lambda applier: applier.lease_keys(lease))
 
     def run(self, steps, then):
         self._scheduler.run(steps, then, READING)
