@@ -180,8 +180,13 @@ class LevelDbWriter(LevelDbReader):
             raise JobCancelled
 
     def _expect_room(self, size_bytes: int) -> None:
-        if not self._has_room(size_bytes):
-            self._make_room()
+        """Raise OSError unless a batch fits. A start turns the logs into a table, so their size has to stay free."""
+        if not self._has_room(size_bytes + _TABLE_BYTES_MAX):
+            logs_bytes = sum([_size_bytes(log) for log in logs_in(self._directory)])
+            if not self._has_room(size_bytes + logs_bytes):
+                self._make_room()
+            if logs_bytes and not self._has_room(size_bytes + logs_bytes) and self._has_room(logs_bytes):
+                self._write_tables()
         if self.has_failed or not self._has_room(size_bytes):
             raise _disk_full(self._directory)
 
@@ -217,6 +222,13 @@ class LevelDbWriter(LevelDbReader):
 
 def _disk_full(directory: Path) -> OSError:
     return OSError(errno.ENOSPC, os.strerror(errno.ENOSPC), str(directory))
+
+
+def _size_bytes(log: Path) -> int:
+    try:
+        return log.stat().st_size
+    except FileNotFoundError:
+        return 0
 
 
 def _is_empty(log: Path) -> bool:

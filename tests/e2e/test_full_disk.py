@@ -13,6 +13,7 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, closing, contextmanager, suppress
+from functools import partial
 from itertools import count
 from pathlib import Path
 from types import SimpleNamespace
@@ -94,6 +95,11 @@ def fill(directory: Path, step_bytes: int = 1 << 20) -> Path:
         while True:
             os.posix_fallocate(file.fileno(), file.seek(0, os.SEEK_END), step_bytes)
     return ballast
+
+
+def logs_bytes(store: Path) -> int:
+    """The size of LevelDB's logs."""
+    return sum(log.stat().st_size for log in store.glob("*.log"))
 
 
 def put_until_refused(server: Server, value_bytes: int, prefix: bytes) -> dict[bytes, int]:
@@ -285,6 +291,21 @@ def test_a_batch_without_space_is_written_later(tmp_path, monkeypatch, sees_it):
         assert found.resolve([row]) == [tagged(b"record")]
 
 
+def test_batches_leave_the_space_that_a_start_needs(tmp_path):
+    """A start turns LevelDB's log into a table before it deletes the log."""
+    with small_disk(tmp_path / "disk", 64 << 20) as disk:
+        reserve = disk / "reserve"
+        reserve.write_bytes(bytes(8 << 20))
+        with closing(open_leveldb(disk / "db", lambda: reserve.unlink(missing_ok=True))) as backend:
+            backend.write([(b"c", bytes(5 << 20))])
+            fill(disk)
+            for number in count():
+                if not finds_space(partial(backend.write, [(b"c%d" % number, bytes(1 << 20))])):
+                    break
+                assert shutil.disk_usage(disk).free > logs_bytes(disk / "db")
+            assert number >= 5
+
+
 def test_an_expiry_without_space_for_its_tombstones_waits(tmp_path: Path) -> None:
     """Nobody can reject it, like a deletion through another member. The member stays up, also after a kill."""
     with small_disk(tmp_path / "disk") as disk:
@@ -294,6 +315,8 @@ def test_an_expiry_without_space_for_its_tombstones_waits(tmp_path: Path) -> Non
             for _ in range(10):
                 puts = [{"request_put": {"key": b"full/" + os.urandom(5000), "lease": lease}} for _ in range(100)]
                 client.kv.Txn(rpc_pb2.TxnRequest(success=puts), timeout=CALL_TIMEOUT_S)
+            # A pending batch would release the reserve, which the ballast would then take. Each key is in two rows.
+            wait_for(lambda: logs_bytes(server.data_dir / "member" / "db") > 1000 * 2 * 5000, 30.0, "all are written")
             ballast = fill(disk)
             wait_for(lambda: page(server, "/health")[0] == 503, 10.0, "it says that it has no room")
             client.lease.LeaseRevoke(rpc_pb2.LeaseRevokeRequest(ID=lease), timeout=CALL_TIMEOUT_S)
