@@ -12,9 +12,8 @@ from typing import Any
 import grpc
 import pytest
 
-from actcd.core.pieces import in_pieces
+from actcd.core.steps import ROWS_PER_STEP
 from actcd.proto import rpc_pb2
-from actcd.services.lease_lists import INLINE_ITEMS_MAX
 from tests.e2e.client import CALL_TIMEOUT_S, connect
 from tests.e2e.cluster import Cluster, SharedCluster, make_leader, members_of, put_many
 from tests.e2e.harness import actcd, real_etcd, wait_for
@@ -60,10 +59,10 @@ def test_every_member_accepts_writes_reads_and_leases(mixed: Cluster, leading: i
                 assert next(client.lease.LeaseKeepAlive(renewal, timeout=10.0)).TTL == 60
                 times = rpc_pb2.LeaseTimeToLiveRequest(ID=lease, keys=True)
                 assert client.lease.LeaseTimeToLive(times, timeout=CALL_TIMEOUT_S).keys == [b"key"]
-    keys = [b"%04d" % number for number in range(INLINE_ITEMS_MAX + 100)]
+    keys = [b"%04d" % number for number in range(4 * ROWS_PER_STEP)]
     with connect(mixed.leader().endpoint) as client:
-        for some in in_pieces(keys, 100):
-            puts = [{"request_put": {"key": key, "lease": lease}} for key in some]
+        for at in range(0, len(keys), 100):
+            puts = [{"request_put": {"key": key, "lease": lease}} for key in keys[at : at + 100]]
             client.kv.Txn(rpc_pb2.TxnRequest(success=puts), timeout=CALL_TIMEOUT_S)
     for reader in mixed.followers():
         with connect(reader.endpoint) as client:

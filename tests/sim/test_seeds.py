@@ -31,7 +31,7 @@ CAUGHT_BY = {
     "cache-is-durable": 3,
     "checkpoint-before-commit": 8,
     "entries-behind-snapshot": 4,
-    "hang-at-second-snapshot": 11,
+    "hang-at-second-snapshot": 4,
     "header-of-the-newest": 1,
     "keep-received-snapshots": 1,
     "live-keys-last": 21,
