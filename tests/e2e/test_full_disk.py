@@ -317,7 +317,9 @@ def test_an_expiry_without_space_for_its_tombstones_waits(tmp_path: Path) -> Non
                 client.kv.Txn(rpc_pb2.TxnRequest(success=puts), timeout=CALL_TIMEOUT_S)
             # A pending batch would release the reserve, which the ballast would then take. Each key is in two rows.
             wait_for(lambda: logs_bytes(server.data_dir / "member" / "db") > 1000 * 2 * 5000, 30.0, "all are written")
+            os.kill(server.pid, signal.SIGSTOP)  # so would its check of the free space
             ballast = fill(disk)
+            os.kill(server.pid, signal.SIGCONT)
             wait_for(lambda: page(server, "/health")[0] == 503, 10.0, "it says that it has no room")
             client.lease.LeaseRevoke(rpc_pb2.LeaseRevokeRequest(ID=lease), timeout=CALL_TIMEOUT_S)
             wait_for(lambda: "no space for the store's changes" in server.log_tail(), 30.0, "the write fails")
