@@ -219,6 +219,7 @@ class ApplyActor(NodeActor[_Message]):
                 self._writer.write()
                 return
             store.frozen = None
+            self._compaction.resume()
         self._announce()
         install, self._next_install = self._next_install, None
         if install is not None:

@@ -256,7 +256,7 @@ def launch(
         elif discovers(config.clustering):
             logger.warning("discovery token is ignored since cluster already initialized; valid logs are found")
         trace = tracing_of(config, resources)
-        new_token_provider(config.auth, clock, logger)  # invalid keys must prevent the start early
+        new_token_provider(config.auth, clock, SystemRandom(), logger)  # invalid keys must prevent the start early
         transport = load_member_tls(config, logger)
         fetch = partial(
             fetch_remote_cluster, tls=transport.dialling, local_address=local_address(config), proxies=proxies

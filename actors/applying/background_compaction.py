@@ -117,8 +117,7 @@ class BackgroundCompaction:
     def _end_batch(self, took_s: float) -> None:
         store, self._scheduled = self._applier.store, False
         if store.frozen is not None:
-            self._schedule()
-            return
+            return  # resume() is called when that ends
         self._changed()
         is_done = not store.compaction.running
         if self._numbers.compaction_began_s is not None:

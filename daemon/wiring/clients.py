@@ -52,7 +52,7 @@ def spawn_listeners(
     passwords = Passwords(
         cost if is_bcrypt_cost(cost) else BCRYPT_COST_DEFAULT,
         config.own.auth_password_characters_min,
-        os.urandom,
+        env.random.randbytes,
         logger,
     )
 
@@ -96,7 +96,7 @@ def spawn_listeners(
         spawn(
             listener.serves,
             partial(make_client_engine, config, listener, fatal=env.host.crashed, logger=logger),
-            new_token_provider(config.auth, env.clock, logger),
+            new_token_provider(config.auth, env.clock, env.random, logger),
             additions,
             env.trace,
             listener.urls,

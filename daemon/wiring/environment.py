@@ -76,7 +76,7 @@ class Environment(NamedTuple):
     disk: DiskEnv
     log: structlog.stdlib.BoundLogger
     random: Random
-    """Generates numbers that no earlier run of the member has used."""
+    """Generates tokens, and numbers that no earlier run of the member has used. Nobody may be able to predict them."""
     samples: Callable[[], Sequence[Sample]] = tuple
     """Returns the metrics that belong to no actor.  Called on any thread."""
     report: Callable[[], Sequence[ActorReport]] = tuple

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from pathlib import Path
-from random import SystemRandom
 from typing import TYPE_CHECKING
 
 from actcd.config.auth import SIMPLE_TTL_S, parse_token_options
@@ -11,6 +10,8 @@ from actcd.core.auth.tokens import SimpleTokens
 from actcd.services.tokens.provider import JwtKeyError, NopTokenProvider, SimpleTokenProvider
 
 if TYPE_CHECKING:
+    from random import Random
+
     import structlog
 
     from actcd.config.auth import TokenOptions
@@ -20,7 +21,7 @@ if TYPE_CHECKING:
     from actcd.services.tokens.provider import TokenProvider
 
 
-def new_token_provider(auth: Auth, clock: Clock, logger: structlog.stdlib.BoundLogger) -> TokenProvider:
+def new_token_provider(auth: Auth, clock: Clock, random: Random, logger: structlog.stdlib.BoundLogger) -> TokenProvider:
     """Return the token provider of one listener.  Raises JwtKeyError."""
     options = parse_token_options(auth.auth_token)
     match options.kind:
@@ -30,7 +31,7 @@ def new_token_provider(auth: Auth, clock: Clock, logger: structlog.stdlib.BoundL
             files = KeyFiles(options, logger)
             return JwtTokenProvider(files.load(), options.ttl_s, clock.wall_s, files.load_changed)
         case "simple":
-            return SimpleTokenProvider(SimpleTokens(auth.auth_token_ttl_s or SIMPLE_TTL_S), SystemRandom())
+            return SimpleTokenProvider(SimpleTokens(auth.auth_token_ttl_s or SIMPLE_TTL_S), random)
         case _:
             return NopTokenProvider()
 

@@ -626,6 +626,21 @@ def test_compaction_runs_in_steps_with_pauses(machine: Machine) -> None:
     assert len(left) > 2
 
 
+def test_a_compaction_waits_for_a_large_deletion_without_polling(machine, monkeypatch):
+    make_revisions_large(monkeypatch, events_count=3)
+    log, store, later = machine.log, machine.applier.store, machine.dispatcher.later
+    machine.apply(*[log.put(b"a%02d" % (number % 20)) for number in range(40)])
+    machine.apply(log.request(compaction=CompactionRequest(revision=41))[0], log.request(delete_range=DELETE_ALL)[0])
+    for _ in range(3):
+        later.advance(GATHER_S + PAUSE_S)
+        machine.dispatcher.run()
+    assert store.frozen is not None
+    assert not later
+    for _ in range(100):
+        machine.write()
+    assert not store.compaction.running
+
+
 def test_watchers_know_of_a_compaction_before_it_removes_anything(machine, monkeypatch):
     """They catch up in a job, which may run before their next message. With their old view, they would miss events."""
     machine.tell(ObserveChanges(machine.listener))

@@ -39,6 +39,9 @@ if TYPE_CHECKING:
 ANSWERS_AFTER_FAULTS = 3
 """Responses that each client must get after the faults have ended."""
 
+SALT = b"$2a$04$simulatedsimulatedsime"
+"""A random salt would change the checksums of the log, their lengths, and thus the place where a crash tears it."""
+
 LEADERLESS_S = 5.0
 """Time after which all members have noticed that the leader is gone."""
 
@@ -220,6 +223,7 @@ def run(seed: int, *, lines_max: int | None = 200, plant: str = "") -> Result:
     cluster = Cluster(seed, trace, plant)
     try:
         with pytest.MonkeyPatch.context() as limits:
+            limits.setattr("bcrypt.gensalt", lambda *_, **__: SALT)
             if cluster.settings.rows_per_step:
                 make_revisions_large(limits, cluster.settings.rows_per_step)
             cluster.run()

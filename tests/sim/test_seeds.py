@@ -40,7 +40,8 @@ CAUGHT_BY = {
 }
 """The seed that is tried first, for bugs that not every seed detects.  Changes of the code change the effect of a seed;
 the test then warns with the new one."""
-REPLAYED_SEED = 5
+REPLAYED_SEED = 20122
+"""A seed with authentication, whose salts and tokens are further sources of randomness."""
 REGRESSIONS = [
     int(line.split()[0])
     for line in (ROOT / "tests" / "sim" / "regressions.txt").read_text().splitlines()

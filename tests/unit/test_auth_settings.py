@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+from random import SystemRandom
 from typing import TYPE_CHECKING
 
 import pytest
@@ -66,7 +67,7 @@ def test_costs_that_bcrypt_knows() -> None:
 
 def make(auth: Auth) -> TokenProvider:
     """Return the token provider for these settings."""
-    return new_token_provider(auth, FakeClock(), LOGGER)
+    return new_token_provider(auth, FakeClock(), SystemRandom(), LOGGER)
 
 
 def test_simple_tokens_live_as_long_as_is_set() -> None:
