@@ -26,6 +26,11 @@ def message_line(text: str) -> str:
 class BadValue(ValueError):
     """A value that cannot be parsed; the message is the violated rule."""
 
+    def __init__(self, rule: str, inside: tuple[str | int, ...] = ()) -> None:
+        """*inside* leads to the wrong part of a list or an object, by keys and by positions from 0."""
+        super().__init__(rule)
+        self.inside = inside
+
 
 class Fault(NamedTuple):
     """One fault of a configuration."""
@@ -36,13 +41,18 @@ class Fault(NamedTuple):
     """The value as the user wrote it; None if there is none to show."""
     rule: str
     exit_code: int = EXIT_REFUSED
+    inside: tuple[str | int, ...] = ()
+    """Keys and positions that lead to the wrong part of the value."""
+    line: int = 0
+    """The line in the file; 0 if there is none."""
 
     def __str__(self) -> str:
         """Return one line for the user: the rule alone if it contains the key, as many of etcd's do, else both."""
+        place = f" (line {self.line})" if self.line else ""
         if self.key.lstrip("-") in self.rule:
-            return message_line(self.rule)
+            return message_line(self.rule) + place
         given = "" if self.value is None else f"={self.value}"
-        return message_line(f"{self.key}{given}: {self.rule}")
+        return message_line(f"{self.key}{given}: {self.rule}") + place
 
 
 class ConfigError(Exception):

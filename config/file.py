@@ -14,7 +14,7 @@ import yaml
 from actcd.config.config_warnings import ConfigWarning, nearest
 from actcd.config.deprecated import RETIRED_FILE_KEYS
 from actcd.config.errors import BadValue, Fault
-from actcd.config.go_yaml import number, parse_yaml
+from actcd.config.go_yaml import first_node, line_of, number, parse_yaml
 from actcd.config.schema import BY_NAME, DECLARED
 
 if TYPE_CHECKING:
@@ -54,6 +54,14 @@ def read_file(text: str) -> FileValues:
     faults: list[Fault] = []
     _walk(root, (), by_name, faults, notes)
     return FileValues(by_name, tuple(faults), tuple(notes))
+
+
+def with_lines(faults: tuple[Fault, ...], text: str) -> tuple[Fault, ...]:
+    """Return *faults* with the lines of their keys in *text*, as far as it has them."""
+    if not all(fault.key for fault in faults):
+        return faults  # the text cannot be parsed, and the parser's message has the line
+    root = first_node(text)
+    return tuple(fault._replace(line=line_of(root, (*fault.key.split("."), *fault.inside))) for fault in faults)
 
 
 def _hint(text: str) -> str:

@@ -50,6 +50,30 @@ def parse_yaml(text: str) -> Document:
         loader.dispose()
 
 
+def first_node(text: str) -> yaml.Node | None:
+    """Return the tree of the first document, which has the places of its values; None if *text* is not YAML."""
+    with suppress(yaml.YAMLError, ValueError, RecursionError):
+        _check_size(text)
+        return next(yaml.compose_all(text, _Loader), None)
+    return None
+
+
+def line_of(node: yaml.Node | None, path: tuple[str | int, ...]) -> int:
+    """Return the line of the last key or position of *path* that exists below *node*; 0 if none does."""
+    line = 0
+    for step in path:
+        if isinstance(node, yaml.MappingNode):
+            found = [pair for pair in node.value if isinstance(pair[0].value, str) and pair[0].value.lower() == step]
+        else:
+            items = node.value if isinstance(node, yaml.SequenceNode) else ()
+            found = [(item, item) for position, item in enumerate(items) if position == step]
+        if not found:
+            break
+        start, node = found[-1]
+        line = start.start_mark.line + 1
+    return line
+
+
 def number(text: str) -> float:
     """Return the number *text*.  A whole one is an int, however it is written, as in Go's JSON."""
     value = float(text.lower().replace(".inf", "inf").replace(".nan", "nan"))

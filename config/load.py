@@ -14,7 +14,7 @@ from actcd.config.config_warnings import ConfigWarning
 from actcd.config.deprecated import RETIRED, RETIRED_FILE_KEYS, RETIRED_FLAGS
 from actcd.config.durations import format_duration
 from actcd.config.errors import EXIT_REFUSED, EXIT_SYNTAX, BadValue, ConfigError, Fault
-from actcd.config.file import read_file
+from actcd.config.file import read_file, with_lines
 from actcd.config.flags import CONFIG_FILE_FLAG, VERSION_FLAG, FlagValues, read_variables, variable_of
 from actcd.config.schema import (
     BY_NAME,
@@ -74,9 +74,14 @@ class SettingValue(NamedTuple):
     value: object
 
 
+def file_path(flags: FlagValues, environ: Mapping[str, str]) -> str:
+    """Return the path of the configuration file; empty without one."""
+    return flags.by_name.get(CONFIG_FILE_FLAG) or environ.get(variable_of(CONFIG_FILE_FLAG), "")
+
+
 def load(flags: FlagValues, environ: Mapping[str, str], machine: SystemInfo) -> Loaded:
     """Return the configuration; raise ConfigError with the faults of all sources."""
-    path = flags.by_name.get(CONFIG_FILE_FLAG) or environ.get(variable_of(CONFIG_FILE_FLAG), "")
+    path = file_path(flags, environ)
     if path:
         loaded = _file_loaded(path, machine, flags.faults)
         text = "only the configuration file is used; flags and environment variables are ignored"
@@ -110,7 +115,10 @@ def _file_loaded(path: str, machine: SystemInfo, faults: tuple[Fault, ...]) -> L
         )
         for name, value in values.by_name.items()
     }
-    return _finish(given, machine, faults + values.faults, values.notes)
+    try:
+        return _finish(given, machine, faults + values.faults, values.notes)
+    except ConfigError as error:
+        raise ConfigError(with_lines(error.faults, text)) from None
 
 
 def _finish(
@@ -128,7 +136,7 @@ def _finish(
         try:
             values[name] = value = _read(setting, each)
         except BadValue as error:
-            all_faults.append(_unreadable(setting, each, str(error)))
+            all_faults.append(_unreadable(setting, each, str(error))._replace(inside=error.inside))
             unreadable.add(name)
             continue
         all_faults.extend(_value_faults(setting, each, value))

@@ -871,7 +871,7 @@ class ActcdOptions(NamedTuple):
 
 
 class Config(NamedTuple):
-    """All settings of one member, read once at the start and never changed."""
+    """All settings of one member, as an immutable value.  A reload makes a new one."""
 
     member: MemberSettings = MemberSettings()
     clustering: Clustering = Clustering()

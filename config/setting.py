@@ -46,6 +46,8 @@ class Setting(NamedTuple):
     """Warning that is logged if the value differs from the default."""
     deprecated: bool
     """Whether etcd will remove the flag, so that the warning is logged whenever the flag is given."""
+    reloads: bool = False
+    """Whether a running member follows changes in the file."""
 
     @property
     def variable(self) -> str:
@@ -77,6 +79,7 @@ def setting(
     shown_default: str | None = None,
     note: str | None = None,
     deprecated: bool = False,
+    reloads: bool = False,
 ) -> T:
     """Declare a setting for a field; return the field's default.
 
@@ -97,6 +100,7 @@ def setting(
             shown_default=shown_default,
             note=note,
             deprecated=deprecated,
+            reloads=reloads,
         )
     )
     return default

@@ -38,6 +38,7 @@ from actcd.daemon.process import compiled
 from actcd.daemon.process.metrics import process_samples
 from actcd.daemon.process.ticker import Ticker
 from actcd.daemon.process.tracing import NoTracing, start_tracing
+from actcd.daemon.reload import ReloadNow
 from actcd.daemon.tls.load import load_member_tls
 from actcd.daemon.tls.self_signed import SelfSignedError
 from actcd.daemon.wiring.environment import DiskEnv, Environment, Listeners
@@ -67,6 +68,7 @@ if TYPE_CHECKING:
     from actcd.daemon.bootstrap.datadir import DataDirectory
     from actcd.daemon.bootstrap.storage import BootstrappedServer
     from actcd.daemon.process.actor_system import ActorSystem, ThreadActorSystem
+    from actcd.daemon.reload import ConfigFile
     from actcd.daemon.tls.load import MemberTls
     from actcd.daemon.wiring.extension_loader import Extension
     from actcd.daemon.wiring.member import MemberActors
@@ -161,6 +163,11 @@ class RunningMember:
         self._log_client_addresses()
         return True
 
+    def reload(self) -> None:
+        """Read the configuration file again now, if there is one.  Can be called in signal handlers."""
+        if self._node.reloader is not None:
+            self._node.reloader.tell(ReloadNow())
+
     def _log_client_addresses(self) -> None:
         logger = self._logger
         for url, serves in ((url, serves) for urls, serves in client_places(self._config) for url in urls):
@@ -215,6 +222,7 @@ def launch(
     given_up: Callable[[], bool] = lambda: False,
     injector: FaultInjector | None = None,
     extensions: Sequence[Extension] | None = None,
+    config_file: ConfigFile | None = None,
 ) -> RunningMember:
     """Start a member's actors on *host*.  Raises one of REFUSALS, after releasing all resources.
 
@@ -286,6 +294,7 @@ def launch(
             partial(process_samples, config, MemberId(booted.metadata.node_id), host),
             host.report,
             trace=trace,
+            config_file=config_file,
         )
         try:
             node = assemble(config, booted, outside, extensions)

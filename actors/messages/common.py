@@ -9,6 +9,7 @@ from actcd.core.membership.downgrade import Downgrade
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
+    from actcd.config.schema import Config
     from actcd.core.membership.member import Member
     from actcd.core.types import MemberId
 
@@ -26,6 +27,12 @@ class Tick(NamedTuple):
     """Monotonic seconds."""
     taken: Callable[[], None] | None = None
     """Called when this tick is about to be handled, after which the next one may be sent."""
+
+
+class ConfigUpdate(NamedTuple):
+    """From ReloadActor: a setting that can be reloaded has changed. All others have their values from the start."""
+
+    config: Config
 
 
 class MembershipUpdate(NamedTuple):

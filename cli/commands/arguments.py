@@ -13,7 +13,7 @@ from actcd.config.errors import EXIT_REFUSED, EXIT_SYNTAX, ConfigError
 from actcd.config.file import NOT_FOR_FILES, UNKNOWN_KEY
 from actcd.config.flags import VERSION_FLAG, read_flags
 from actcd.config.help import USAGE, help_text
-from actcd.config.load import SystemInfo, load, load_file
+from actcd.config.load import SystemInfo, file_path, load, load_file
 from actcd.config.validation import validate_bootstrap
 from actcd.config.value_types import SWITCH
 from actcd.daemon.bootstrap.datadir import Content, DataDirectoryError, identify
@@ -34,6 +34,8 @@ class RunServer(NamedTuple):
 
     config: Config
     notes: tuple[ConfigWarning, ...]
+    path: str = ""
+    """The configuration file, if there is one."""
 
 
 class ShowHelp(NamedTuple):
@@ -115,7 +117,7 @@ def parse(arguments: Sequence[str], environ: Mapping[str, str], machine: SystemI
         return Refused(refused.exit_code, lines)
     if loaded.config.own.proxy != "off":
         return RunOldProxy(loaded.config, loaded.notes)
-    return RunServer(loaded.config, loaded.notes)
+    return RunServer(loaded.config, loaded.notes, file_path(flags, environ))
 
 
 def check_config(command: CheckConfig, machine: SystemInfo = THIS_MACHINE) -> Report:

@@ -55,7 +55,7 @@ def action(command: Command) -> Callable[[], int]:
         case RunServer():
             from actcd.daemon.process.run import run as run_member  # import only what this command needs
 
-            return partial(run_member, command.config, command.notes)
+            return partial(run_member, command.config, command.notes, command.path)
         case ShowHelp():
             return partial(_print, command.text)
         case ShowVersion():

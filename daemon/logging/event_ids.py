@@ -52,12 +52,14 @@ MESSAGES: Final = {
     "config-compaction-mode": ("mode revision needs a number of revisions; a duration compacts nothing"),
     "config-default-data-dir": "data-dir was empty, so the default is used",
     "config-default-name": ("the member has the default name; members of one cluster need different names"),
+    "config-file-refused": "the configuration file is refused; the old values stay",
     "config-flag-only-key": "ignored a key that only flags and environment variables can set",
     "config-gateway-certificate": (
         "the gateway calls the server within the process and shows no certificate, so it has no effect"
     ),
     "config-interval-raised": "the interval is raised to the shortest one that is allowed",
     "config-large-quota": "the quota exceeds what is recommended",
+    "config-needs-restart": "changed settings take effect at the next start",
     "config-large-requests": "the largest request exceeds what is recommended",
     "config-max-snapshots": ("--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8."),
     "config-no-fsync": ("a power failure can lose acknowledged writes, and the member may then have to be replaced"),

@@ -13,15 +13,18 @@ import signal
 import sys
 import traceback
 from contextlib import suppress
+from pathlib import Path
 from typing import TYPE_CHECKING
 
+from actcd.config.load import Loaded
 from actcd.daemon.discovery.cancellation import Cancelled
 from actcd.daemon.logging.logger import make_logger, route_standard_library, write_notes
 from actcd.daemon.process.actor_system import ThreadActorSystem
 from actcd.daemon.process.merge_priority import lower_merge_priority
 from actcd.daemon.process.rlimit import raise_limit
-from actcd.daemon.process.system import lock_memory
+from actcd.daemon.process.system import THIS_MACHINE, lock_memory
 from actcd.daemon.process.systemd import notify_ready, notify_stopping
+from actcd.daemon.reload import ConfigFile
 from actcd.daemon.server import REFUSALS, StartError, launch
 
 if TYPE_CHECKING:
@@ -31,7 +34,7 @@ if TYPE_CHECKING:
 
     from actcd.config.config_warnings import ConfigWarning
     from actcd.config.schema import Config
-    from actcd.daemon.server import FaultInjector
+    from actcd.daemon.server import FaultInjector, RunningMember
 
 EXIT_REFUSED = 1
 
@@ -41,8 +44,8 @@ interpreter with few threads, and a thread that waits for the log must not wait 
 default."""
 
 
-def run(config: Config, notes: Sequence[ConfigWarning]) -> int:
-    """Run a member until it is stopped, and return the exit code.
+def run(config: Config, notes: Sequence[ConfigWarning], path: str = "") -> int:
+    """Run a member until it is stopped, and return the exit code.  It follows the configuration file at *path*.
 
     After a signal or a crash, the process ends in here.
     """
@@ -58,8 +61,10 @@ def run(config: Config, notes: Sequence[ConfigWarning]) -> int:
     sys.setswitchinterval(SWITCH_INTERVAL_S)
     with suppress(RuntimeError, ValueError):  # standard error may be closed
         faulthandler.enable()  # a crash in compiled code would otherwise leave no trace
+    # A pipe can be read only once.
+    file = ConfigFile(path, Loaded(config, tuple(notes)), THIS_MACHINE) if Path(path).is_file() else None
     try:
-        serve(config, logger, stop)
+        serve(config, logger, stop, file)
     except REFUSALS as refused:
         logger.critical("cannot start", error=str(refused))
         return EXIT_REFUSED
@@ -109,8 +114,12 @@ class StopSignal:
             self.host.wake()
 
 
-def serve(config: Config, logger: structlog.stdlib.BoundLogger, stop: StopSignal) -> None:
+def serve(
+    config: Config, logger: structlog.stdlib.BoundLogger, stop: StopSignal, file: ConfigFile | None = None
+) -> None:
     """Start, serve until *stop*, and stop.  Raises an exception if the start fails; a crash ends the process."""
+    if file is not None:
+        reload_on_hangup(None)
     raise_limit(logger)
     lower_merge_priority()
     if config.member.memory_mlock:
@@ -123,9 +132,11 @@ def serve(config: Config, logger: structlog.stdlib.BoundLogger, stop: StopSignal
             ) from error
     host = ThreadActorSystem(logger)
     try:
-        member = launch(config, logger, host, stop.came, load_failpoints(logger))
+        member = launch(config, logger, host, stop.came, load_failpoints(logger), config_file=file)
     except Cancelled:
         return
+    if file is not None:
+        reload_on_hangup(member)
     stop.wakes(host)
     tune_gc()
     try:
@@ -136,6 +147,19 @@ def serve(config: Config, logger: structlog.stdlib.BoundLogger, stop: StopSignal
         host.exit_if_crashed()
         notify_stopping(logger)
         member.stop(signal=stop.name)
+
+
+def reload_on_hangup(member: RunningMember | None) -> None:
+    """Let SIGHUP reload the file of *member*, which is None while it starts.  A closed terminal still ends it."""
+    had_terminal = os.isatty(2)
+
+    def catch(_number: int, _frame: object) -> None:
+        if had_terminal and not os.isatty(2):
+            signal.raise_signal(signal.SIGTERM)
+        elif member is not None:
+            member.reload()
+
+    signal.signal(signal.SIGHUP, catch)
 
 
 def load_failpoints(logger: structlog.stdlib.BoundLogger) -> FaultInjector | None:

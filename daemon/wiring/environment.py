@@ -9,12 +9,13 @@ from __future__ import annotations
 from itertools import count
 from typing import TYPE_CHECKING, Any, Concatenate, NamedTuple, ParamSpec, TypeVar, get_args
 
-from actcd.actors.messages.common import Tick
+from actcd.actors.messages.common import ConfigUpdate, Tick
 from actcd.actors.messages.metrics import Collect, RegisterCollector
 from actcd.actors.runtime.worker import WorkerActor
 from actcd.core.apply.header import ResponseHeaders
 from actcd.core.request_id import COUNTER_BITS, OWNERS_MAX, RequestIds
 from actcd.core.types import MemberId
+from actcd.daemon.reload import ReloadActor
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -34,6 +35,7 @@ if TYPE_CHECKING:
     from actcd.daemon.listeners.engines import ClientListener, PeerListener
     from actcd.daemon.process.actor_system import ActorSystem
     from actcd.daemon.process.ticker import Ticks
+    from actcd.daemon.reload import ConfigFile, ReloadNow
     from actcd.net.tls.context import ClientTls
     from actcd.services.interceptors.tracing import StartSpan
     from actcd.services.server import Export
@@ -84,6 +86,7 @@ class Environment(NamedTuple):
     lease_checkpoint_s: float = LEASE_CHECKPOINT_S
     trace: StartSpan | None = None
     """Starts the spans of calls; None without tracing."""
+    config_file: ConfigFile | None = None
 
     def log_of(self, actor: str) -> structlog.stdlib.BoundLogger:
         """Return the logger of one actor."""
@@ -133,6 +136,20 @@ class Wiring(Spawner):
         self.request_timeout_s = 5.0 + 2.0 * self.election_timeout_s
         """Time limit of the server for its own requests, as in etcd."""
         self._owners = count()
+
+    def follow_file(self) -> Address[ReloadNow] | None:
+        """Send changes of the configuration file to the actors spawned so far, if they handle ConfigUpdate."""
+        env = self.env
+        if env.config_file is None:
+            return None
+        return env.host.spawn(
+            env.host.own_thread(),
+            ReloadActor,
+            file=env.config_file,
+            observers=[address for address, taken in self._spawned if ConfigUpdate in taken],
+            later=env.ticker.after,
+            logger=env.log_of("reload"),
+        )
 
     def request_ids(self) -> RequestIds:
         """Return the request ids of one more actor that proposes entries."""

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address
     from actcd.config.schema import Config
     from actcd.daemon.bootstrap.storage import BootstrappedServer
+    from actcd.daemon.reload import ReloadNow
     from actcd.daemon.wiring.extension_loader import Extension
 
 
@@ -42,6 +43,7 @@ class MemberActors(NamedTuple):
     extensions: Address[StartExtensions | StopExtensions] | None
     """Supervisor of the extensions; None without any."""
     watch: Address[WatchMessage]
+    reloader: Address[ReloadNow] | None = None
 
 
 def assemble(
@@ -75,6 +77,7 @@ def assemble(
     )
     clients, inside = spawn_listeners(wiring, storage, refs, supervisor, additions)
     wiring.connect(metrics)
+    reloader = wiring.follow_file()
     return MemberActors(
-        clients, inside, cluster.peers, cluster.membership, published, may_serve, supervisor, cluster.watch
+        clients, inside, cluster.peers, cluster.membership, published, may_serve, supervisor, cluster.watch, reloader
     )

@@ -175,8 +175,8 @@ def test_check_config_lists_every_fault(tmp_path: Path) -> None:
     assert check(tmp_path, "name: a\ndata-dir: HERE\nheartbeat-interval: 0\nlog-level: loud\n") == (
         1,
         [
-            "error: --heartbeat-interval must be >0 (set to 0ms)",
-            'error: log-level=loud: unrecognized level: "loud"',
+            "error: --heartbeat-interval must be >0 (set to 0ms) (line 3)",
+            'error: log-level=loud: unrecognized level: "loud" (line 4)',
         ],
     )
 

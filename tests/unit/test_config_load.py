@@ -254,7 +254,7 @@ def test_bad_flags_count_even_with_a_file() -> None:
     """Flags are parsed before they are ignored. Their faults are reported with those of the file."""
     assert lines(refused(["--nope"], file="name: 3")) == [
         "flag provided but not defined: -nope",
-        "name=3: expected a text (put it into quotes), found the number 3",
+        "name=3: expected a text (put it into quotes), found the number 3 (line 1)",
     ]
 
 
@@ -284,13 +284,16 @@ def test_file_values_in_etcds_forms() -> None:
     [
         ("a: [b", "error converting YAML to JSON: yaml: line 1: did not find expected ',' or ']'"),
         ("foo", "the configuration file must hold keys and values at its top"),
-        ("peer-transport-security: 3", "invalid peer-transport-security: it must hold keys and values"),
+        ("peer-transport-security: 3", "invalid peer-transport-security: it must hold keys and values (line 1)"),
         (
             "listen-client-urls: foo",
-            "unexpected error setting up listen-client-urls: URL scheme must be http, https, unix, or unixs: foo",
+            (
+                "unexpected error setting up listen-client-urls: URL scheme must be http, https, unix, or unixs: foo"
+                " (line 1)"
+            ),
         ),
-        ("initial-cluster-state: foo", 'initial-cluster-state=foo: unexpected clusterState "foo"'),
-        ("heartbeat-interval: x", 'heartbeat-interval=x: expected a whole number, found the text "x"'),
+        ("initial-cluster-state: foo", 'initial-cluster-state=foo: unexpected clusterState "foo" (line 1)'),
+        ("heartbeat-interval: x", 'heartbeat-interval=x: expected a whole number, found the text "x" (line 1)'),
         (
             "client-transport-security: {cert-file: x}",
             "--cert-file=x: KeyFile and CertFile must both be present[key: , cert: x]",

@@ -1,0 +1,30 @@
+"""Compares the configuration of a running member with a newer one from its file."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from actcd.config.schema import DECLARED, Config
+
+
+class Reloaded(NamedTuple):
+    """The effect of a newer file.  Settings are named by their keys in the file."""
+
+    config: Config
+    """The running configuration, with the new values of the settings that can be reloaded."""
+    changed: tuple[str, ...]
+    need_restart: tuple[str, ...]
+    """Settings that keep their values, although the file has others."""
+
+
+def reload(running: Config, newer: Config) -> Reloaded:
+    changed: list[str] = []
+    need_restart: list[str] = []
+    for setting, name, _, attribute in DECLARED:
+        section, value = getattr(running, name), getattr(getattr(newer, name), attribute)
+        if value == getattr(section, attribute):
+            continue
+        if setting.reloads:
+            running = running._replace(**{name: section._replace(**{attribute: value})})
+        (changed if setting.reloads else need_restart).append(setting.file_key)
+    return Reloaded(running, tuple(changed), tuple(need_restart))

@@ -1,0 +1,20 @@
+"""A running member reads its configuration file again."""
+
+import signal
+
+import pytest
+
+from tests.e2e.harness import CONFIG_FILE_NAME, wait_for
+
+pytestmark = pytest.mark.e2e
+
+
+def test_a_member_survives_a_hangup_and_a_bad_file(make_server):
+    server = make_server(settings={"log-level": "info"})
+    server.process.send_signal(signal.SIGHUP)
+    wait_for(lambda: "reloaded the configuration file" in server.log_tail(), 60, "the reload")
+    (server.directory / CONFIG_FILE_NAME).write_text("name: one\nsnapshot-count: many\n")
+    wait_for(lambda: "config-file-refused" in server.log_tail(), 60, "the refusal")
+    assert "(line 2)" in server.log_tail()
+    assert server.is_ready()
+    assert server.stop() == -signal.SIGTERM
