@@ -6,6 +6,7 @@ and receives their results and the requests of clients as messages, whose types 
 
 from actcd.actors.extensions.api import ExtensionActor, NodeApi
 from actcd.actors.extensions.founding import Founding, FoundingRefused
+from actcd.actors.messages.common import SoftState
 from actcd.actors.messages.extension import (
     Actors,
     Caller,
@@ -22,7 +23,6 @@ from actcd.actors.messages.extension import (
     StreamOpened,
     WatchUpdate,
 )
-from actcd.actors.messages.raft import SoftState
 from actcd.core.auth.rules import ANONYMOUS, AuthInfo, AuthRules
 from actcd.core.errors import TooManyRequests
 from actcd.core.metrics import Distribution, Sample

@@ -8,16 +8,37 @@ from importlib.machinery import ModuleSpec
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
     from types import ModuleType
 
-FORMER: Final = tuple(f"actcd.daemon.{folder}" for folder in ("client", "commands", "data", "tools"))
-"""Packages that are now in ``actcd.cli``."""
+FORMER: Final = {
+    **{f"actcd.daemon.{folder}": f"actcd.cli.{folder}" for folder in ("client", "commands", "data", "tools")},
+    "actcd.actors.applying": "actcd.actors.apply",
+    "actcd.actors.checking": "actcd.actors.corruption",
+    "actcd.actors.serving": "actcd.actors.serve",
+}
+"""Former packages, and the packages that now contain their modules."""
+
+_SPLIT: Final = (
+    ("actors", "actors.peer_transport", "incoming_snapshots outgoing_snapshots"),
+    ("actors", "actors.raft", "history_check"),
+    ("core.mvcc", "core.mvcc.index", "churn key_block key_index past_keys predecessors sorted_keys"),
+    ("core.mvcc", "core.mvcc.upkeep", "auto_compaction compaction hashing integrity_check kept_revisions rebuild"),
+    ("core.mvcc", "core.mvcc.upkeep", "revision_set revived_rows"),
+    ("core.mvcc", "core.mvcc.watch", "event history large_delivery watcher_group"),
+    ("core.mvcc", "core.wire", "varint"),
+    ("wal", "files", "btrfs_quota chunked_delete datasync filesystem preallocation"),
+)
+"""Modules that are in another package now: the former package, the present one, and their names."""
 
 MOVED: Final = {
+    **{f"actcd.{old}.{name}": f"actcd.{new}.{name}" for old, new, names in _SPLIT for name in names.split()},
+    **{f"actcd.core.mvcc.watch_{n}": f"actcd.core.mvcc.watch.{n}" for n in ("hub", "messages", "replay", "streams")},
+    "actcd.actors.raft_events": "actcd.actors.raft.events",
+    "actcd.core.mvcc.key_shelf": "actcd.core.mvcc.index.block_list",
     "actcd.cli.client.archive": "actcd.cli.archive",
     "actcd.core.apply.alarm_entry": "actcd.core.apply.applier",
-    "actcd.core.raft.status": "actcd.actors.serving.queries",
+    "actcd.core.raft.status": "actcd.actors.serve.queries",
     "actcd.daemon.moved": "actcd.moved",
     "actcd.extensions.console.archives": "actcd.extensions.console.history",
     "actcd.net.tls.trust": "actcd.net.tls.context",
@@ -25,12 +46,30 @@ MOVED: Final = {
 """Former modules, and the modules that now contain their names."""
 
 
+def _present_name(name: str) -> str | None:
+    package = ".".join(name.split(".", 3)[:3])
+    return FORMER[package] + name.removeprefix(package) if package in FORMER else MOVED.get(name)
+
+
+def names_of_actor(package: str) -> Callable[[str], object]:
+    """Return the ``__getattr__`` of an actor's package, which was a single module: it finds the names of actor.py."""
+
+    def find(name: str) -> object:
+        from importlib.util import find_spec
+
+        if name.startswith("__") or find_spec(f"{package}.{name}"):
+            raise AttributeError(name)
+        return getattr(import_module(f"{package}.actor"), name)
+
+    return find
+
+
 class MovedModules:
     """An import hook that returns the present module instead of a second copy."""
 
     @staticmethod
     def find_spec(name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:  # noqa: ARG004 - Python's interface
-        return ModuleSpec(name, MovedModules) if name in MOVED or name.startswith(FORMER) else None  # type: ignore[arg-type]  # by its methods
+        return ModuleSpec(name, MovedModules) if _present_name(name) else None  # type: ignore[arg-type]  # by its methods
 
     @staticmethod
     def create_module(spec: ModuleSpec) -> None:
@@ -39,4 +78,4 @@ class MovedModules:
     @staticmethod
     def exec_module(module: ModuleType) -> None:
         name = module.__name__
-        sys.modules[name] = import_module(MOVED.get(name) or name.replace("daemon", "cli", 1))
+        sys.modules[name] = import_module(_present_name(name) or name)

@@ -1,7 +1,7 @@
 """CompactorActor: automatic compaction, while this member is the leader.
 
-A schedule (core/mvcc/auto_compaction.py) decides when and at which revision to compact. This actor passes the store's
-revision to it, and proposes the compactions.
+A schedule (core/mvcc/upkeep/auto_compaction.py) decides when and at which revision to compact. This actor passes the
+store's revision to it, and proposes the compactions.
 """
 
 from __future__ import annotations
@@ -9,10 +9,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple, final
 
 from actcd.actors.messages.apply import LocalQuery, ObserveOutcomes
-from actcd.actors.messages.common import Tick
+from actcd.actors.messages.common import Reply, SoftState, Tick
 from actcd.actors.messages.compactor import CompactorMessage
-from actcd.actors.messages.raft import ObserveRole, Propose, SoftState
-from actcd.actors.messages.serve import Completed, ProposalsDropped, Reply
+from actcd.actors.messages.raft import ObserveRole, Propose
+from actcd.actors.messages.serve import Completed, ProposalsDropped
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.core.errors import Compacted, EtcdError, RequestTimeout
 from actcd.core.types import MemberId, Term
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address
     from actcd.core.apply.applier import Applier
     from actcd.core.clock import Clock
-    from actcd.core.mvcc.auto_compaction import Schedule
+    from actcd.core.mvcc.upkeep.auto_compaction import Schedule
     from actcd.core.request_id import RequestIds
     from actcd.core.types import RequestId
 

@@ -13,7 +13,7 @@ from functools import partial
 from typing import TYPE_CHECKING, final
 
 from actcd.actors.messages.apply import LocalQuery
-from actcd.actors.messages.common import Tick
+from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.disk_space import (
     DiskFullUpdate,
     ObserveDiskSpace,
@@ -23,7 +23,7 @@ from actcd.actors.messages.disk_space import (
 )
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.raft import LogSpaceUpdate, QueryRaft
-from actcd.actors.messages.serve import DiskSpaceUpdate, Reply
+from actcd.actors.messages.serve import DiskSpaceUpdate
 from actcd.actors.messages.wal import ObserveDiskFull
 from actcd.actors.messages.worker import Work
 from actcd.actors.runtime.actor import Dispatcher, NodeActor

@@ -9,18 +9,17 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple, final
 
 from actcd.actors.messages.apply import ObserveAuth, ObserveLeases, ObserveOutcomes
-from actcd.actors.messages.common import Tick
+from actcd.actors.messages.common import Reply, SoftState, Tick
 from actcd.actors.messages.lease import AppliedIndex, KeepAlive, LeaseMessage, ListLeases, TimeToLive
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse, SetPeerClient
-from actcd.actors.messages.raft import ObserveRole, Propose, SoftState
+from actcd.actors.messages.raft import ObserveRole, Propose
 from actcd.actors.messages.serve import (
     AuthUpdate,
     Completed,
     KeepAliveResults,
     ProposalsDropped,
     ReadIndexResult,
-    Reply,
     TokensUsed,
 )
 from actcd.actors.read_index import ReadIndexQueue

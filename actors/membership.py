@@ -11,19 +11,12 @@ from collections import Counter
 from typing import TYPE_CHECKING, NamedTuple, final
 
 from actcd.actors.messages.apply import ObserveCluster, ObserveOutcomes
-from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Tick
+from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply, SoftState, Tick
 from actcd.actors.messages.membership import ChangeMembers, MembershipMessage, MoveLeader, PromoteMember, StepDown
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.peer_transport import ObserveActivity, PeerRequest, PeerResponse, SetPromotionHandler
-from actcd.actors.messages.raft import (
-    AdvanceTicks,
-    ObserveRole,
-    Propose,
-    ProposeConfChange,
-    SoftState,
-    TransferLeader,
-)
-from actcd.actors.messages.serve import Completed, ProposalsDropped, Reply
+from actcd.actors.messages.raft import AdvanceTicks, ObserveRole, Propose, ProposeConfChange, TransferLeader
+from actcd.actors.messages.serve import Completed, ProposalsDropped
 from actcd.actors.pending_replies import PendingReplies
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.core.errors import (

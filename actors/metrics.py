@@ -8,9 +8,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, final
 
-from actcd.actors.messages.common import Tick
+from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.metrics import Collect, Collected, Gather, MetricsMessage, RegisterCollector
-from actcd.actors.messages.serve import Reply
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.override import override
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from actcd.actors.messages.apply import LocalQuery
+from actcd.actors.messages.common import Reply
 from actcd.actors.messages.raft import QueryRaft
-from actcd.actors.messages.serve import Reply
 from actcd.actors.messages.worker import Work
 
 if TYPE_CHECKING:

@@ -9,8 +9,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, final
 
 from actcd.actors.messages.apply import ObserveOutcomes
-from actcd.actors.messages.common import Tick
-from actcd.actors.messages.raft import ObserveRole, Propose, SoftState
+from actcd.actors.messages.common import SoftState, Tick
+from actcd.actors.messages.raft import ObserveRole, Propose
 from actcd.actors.messages.serve import Completed, ProposalsDropped
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.core.version import release_of

@@ -20,11 +20,10 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple, final
 
-from actcd.actors.messages.common import Tick
+from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.disk_space import DiskFullUpdate
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.raft import DiskStallUpdate
-from actcd.actors.messages.serve import Reply
 from actcd.actors.messages.wal import Append, ObserveDiskFull, ObserveStalls, SaveSnapshot, WalMessage
 from actcd.actors.messages.worker import Work
 from actcd.actors.runtime.actor import Dispatcher, NodeActor

@@ -1,6 +1,6 @@
 """WatchActor: sends events to watchers.
 
-The hub (core/mvcc/watch_hub.py) decides which watcher receives which events. This actor passes the changes to it, and
+The hub (core/mvcc/watch/hub.py) decides which watcher receives which events. This actor passes the changes to it, and
 sends the resulting frames, one message per listener. Watchers that are behind catch up in rounds, which are the
 steps of a job, so that they do not delay the others.
 
@@ -34,11 +34,11 @@ from actcd.core.auth.permissions import READ
 from actcd.core.auth.rules import NO_RULES, AuthInfo, AuthRules
 from actcd.core.errors import EtcdError
 from actcd.core.metrics import SYNC_BOUNDS_S, Histogram, Sample
-from actcd.core.mvcc.history import History
-from actcd.core.mvcc.watch_hub import WatchHub
-from actcd.core.mvcc.watch_messages import join_events
-from actcd.core.mvcc.watch_replay import MESSAGE_BYTES_MAX
-from actcd.core.mvcc.watch_streams import StreamId, WatchCreate
+from actcd.core.mvcc.watch.history import History
+from actcd.core.mvcc.watch.hub import WatchHub
+from actcd.core.mvcc.watch.messages import join_events
+from actcd.core.mvcc.watch.replay import MESSAGE_BYTES_MAX
+from actcd.core.mvcc.watch.streams import StreamId, WatchCreate
 from actcd.core.types import Term
 from actcd.override import override
 from actcd.proto.rpc_pb2 import WatchRequest
@@ -52,10 +52,10 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.apply.header import ResponseHeaders
     from actcd.core.clock import Clock
-    from actcd.core.mvcc.event import RevisionEvents
     from actcd.core.mvcc.view import View
-    from actcd.core.mvcc.watch_hub import Frame
-    from actcd.core.mvcc.watch_streams import Watcher
+    from actcd.core.mvcc.watch.event import RevisionEvents
+    from actcd.core.mvcc.watch.hub import Frame
+    from actcd.core.mvcc.watch.streams import Watcher
     from actcd.core.steps import Steps
     from actcd.proto.rpc_pb2 import WatchCreateRequest
 

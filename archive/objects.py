@@ -21,8 +21,8 @@ from urllib.parse import unquote, urlsplit
 from actcd.archive.bucket_settings import aws_profile, open_endpoint, private_ca, timeout_of
 from actcd.archive.errors import ArchiveError, Denied, MissingPackages, NoSuchObject, ObjectExists, ObjectsError
 from actcd.archive.segment import Segment
+from actcd.files.datasync import full_sync, sync_path
 from actcd.override import override
-from actcd.wal.datasync import full_sync, sync_path
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping

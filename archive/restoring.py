@@ -19,8 +19,8 @@ from actcd.archive.layout import AUTH_BUCKETS, UNREADABLE_AUTH
 from actcd.archive.moments import show_moment
 from actcd.archive.points import auth_mark
 from actcd.archive.state import Size, State, measure
+from actcd.files.datasync import full_sync
 from actcd.storage.bbolt.writer import write_buckets
-from actcd.wal.datasync import full_sync
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator

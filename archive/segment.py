@@ -33,7 +33,7 @@ from actcd.archive.layout import (
     decode_rows,
 )
 from actcd.core.mvcc.record import key_of
-from actcd.core.mvcc.varint import varint
+from actcd.core.wire.varint import varint
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

@@ -11,10 +11,10 @@ from itertools import chain
 from struct import Struct
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from actcd.core.mvcc.compaction import NEVER
-from actcd.core.mvcc.hashing import HashKv
 from actcd.core.mvcc.record import key_of, succession
-from actcd.core.mvcc.varint import varint
+from actcd.core.mvcc.upkeep.compaction import NEVER
+from actcd.core.mvcc.upkeep.hashing import HashKv
+from actcd.core.wire.varint import varint
 from actcd.proto.kv_pb2 import KeyValue
 
 if TYPE_CHECKING:

@@ -14,8 +14,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from actcd.core.mvcc.varint import field, varint
 from actcd.core.types import MemberId, RequestId
+from actcd.core.wire.varint import field, varint
 
 OWNER_BITS: Final = 4
 OWNERS_MAX: Final = 1 << OWNER_BITS

@@ -14,7 +14,7 @@ from functools import partial
 from random import Random, SystemRandom
 from typing import TYPE_CHECKING, Protocol
 
-from actcd.actors.corruption import CorruptionError
+from actcd.actors.corruption.actor import CorruptionError
 from actcd.actors.messages.membership import StepDown
 from actcd.actors.messages.serve import Barrier, Drain, StartServing
 from actcd.actors.messages.watch import FlushBatch
@@ -45,6 +45,8 @@ from actcd.daemon.wiring.environment import DiskEnv, Environment, Listeners
 from actcd.daemon.wiring.extension_loader import EARLIER_NAMES, ExtensionLoadError, find_extensions
 from actcd.daemon.wiring.member import assemble
 from actcd.daemon.wiring.token_provider import new_token_provider
+from actcd.files.errors import FileLocked
+from actcd.files.filesystem import PosixFileSystem, UnsyncedFileSystem
 from actcd.net.tls.context import TlsConfigurationError
 from actcd.services.http.access_control import ListenerRole
 from actcd.services.tokens.provider import JwtKeyError
@@ -53,7 +55,6 @@ from actcd.storage.leveldb import open_leveldb
 from actcd.storage.schema import StorageError
 from actcd.wal.background_sync import THREAD, BackgroundSync, probe_backend
 from actcd.wal.errors import WalError
-from actcd.wal.filesystem import PosixFileSystem, UnsyncedFileSystem
 from actcd.wal.log import exists
 
 if TYPE_CHECKING:
@@ -98,6 +99,7 @@ REFUSALS = (
     SelfSignedError,
     TlsConfigurationError,
     WalError,
+    FileLocked,
     StorageError,
 )
 """Exceptions that prevent a start.  Each has a text for the operator."""

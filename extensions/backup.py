@@ -18,12 +18,12 @@ from typing import BinaryIO, final
 
 from actcd.extension import OK, ExtensionActor, SoftState, StreamEnded, StreamMessage
 from actcd.extensions.backup_files import PART, Backup, backups_in, due_in_s, expendable, file_name, safe
+from actcd.files.chunked_delete import delete_in_chunks
+from actcd.files.datasync import full_sync, sync_path
 from actcd.override import override
 from actcd.proto.rpc_pb2 import SnapshotResponse
 from actcd.storage.bbolt.pages import BoltError
 from actcd.storage.bbolt.status import read_status
-from actcd.wal.chunked_delete import delete_in_chunks
-from actcd.wal.datasync import full_sync, sync_path
 
 RETRY_S = 60.0
 """Pause after a failed backup, unless the interval is shorter."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING, BinaryIO
 
-from actcd.wal.datasync import full_sync
+from actcd.files.datasync import full_sync
 
 if TYPE_CHECKING:
     from pathlib import Path

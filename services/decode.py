@@ -8,7 +8,7 @@ from google.protobuf.message import DecodeError, Message
 from google.protobuf.message_factory import GetMessageClass
 
 from actcd.core.errors import TXN_LEVELS_MAX, EtcdError, NestedTooDeeply
-from actcd.core.mvcc.varint import field, varint
+from actcd.core.wire.varint import field, varint
 from actcd.proto.descriptor_pool import find
 from actcd.proto.nesting_pb2 import TxnLevel
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest

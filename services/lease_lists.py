@@ -11,7 +11,7 @@ from actcd.core.steps import joined, next_rows, sorted_positions
 from actcd.proto.rpc_pb2 import LeaseLeasesResponse, LeaseStatus, LeaseTimeToLiveResponse
 
 if TYPE_CHECKING:
-    from actcd.core.mvcc.sorted_keys import SortedKeys
+    from actcd.core.mvcc.index.sorted_keys import SortedKeys
     from actcd.core.steps import Steps
     from actcd.core.types import LeaseId
 

@@ -16,10 +16,10 @@ if TYPE_CHECKING:
     from actcd.core.errors import EtcdError
     from actcd.core.membership.downgrade import Downgrade
     from actcd.core.metrics import Sample
-    from actcd.core.mvcc.hashing import HashKv
-    from actcd.core.mvcc.sorted_keys import SortedKeys
+    from actcd.core.mvcc.index.sorted_keys import SortedKeys
+    from actcd.core.mvcc.upkeep.hashing import HashKv
     from actcd.core.mvcc.view import View
-    from actcd.core.mvcc.watch_streams import StreamId
+    from actcd.core.mvcc.watch.streams import StreamId
     from actcd.core.raft.messages import ConfChange
     from actcd.core.steps import Steps
     from actcd.core.types import LeaseId, MemberId, Term

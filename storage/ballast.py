@@ -9,12 +9,12 @@ import threading
 from contextlib import closing, suppress
 from typing import TYPE_CHECKING
 
-from actcd.wal.errors import DISK_FULL_ERRNOS
+from actcd.files.errors import DISK_FULL_ERRNOS
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from actcd.wal.filesystem import File, FileSystem
+    from actcd.files.filesystem import File, FileSystem
 
 
 class BallastFile:

@@ -14,8 +14,8 @@ import shutil
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from actcd.files.chunked_delete import delete_in_chunks
 from actcd.storage.listing import Listing
-from actcd.wal.chunked_delete import delete_in_chunks
 
 if TYPE_CHECKING:
     from pathlib import Path

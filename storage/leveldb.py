@@ -22,7 +22,9 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.key_encoding import CURRENT, DEAD, HISTORY, LAYOUT, RECORDS, after, record_start
 from actcd.core.mvcc.record import POINTER_TAG
-from actcd.core.mvcc.revived_rows import needs_check
+from actcd.core.mvcc.upkeep.revived_rows import needs_check
+from actcd.files.datasync import sync_path
+from actcd.files.filesystem import DISK
 from actcd.storage import plyvel
 from actcd.storage.force_compaction import compaction_markers
 from actcd.storage.hard_links import HardLinks
@@ -47,8 +49,6 @@ from actcd.storage.records.places import place_of_key
 from actcd.storage.records.segment import DamagedRecord
 from actcd.storage.schema import StorageError, check_layout
 from actcd.storage.split_keys import delete_split_keys
-from actcd.wal.datasync import sync_path
-from actcd.wal.filesystem import DISK
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator

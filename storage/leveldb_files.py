@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import google_crc32c
 
-from actcd.core.mvcc.varint import read_varint
+from actcd.core.wire.varint import read_varint
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

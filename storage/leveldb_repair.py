@@ -14,9 +14,9 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING, NamedTuple
 
+from actcd.files.datasync import full_sync
 from actcd.storage.leveldb_files import BATCH_HEADER, LiveFiles, live_files, logs_in, sound_records
 from actcd.storage.schema import StorageError
-from actcd.wal.datasync import full_sync
 
 if TYPE_CHECKING:
     from pathlib import Path

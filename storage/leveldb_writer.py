@@ -16,14 +16,14 @@ from typing import TYPE_CHECKING, Any, Final
 from actcd.core.mvcc.backend import JobCancelled
 from actcd.core.mvcc.key_encoding import DEAD
 from actcd.core.mvcc.open_snapshots import OpenSnapshots
+from actcd.files.datasync import sync_path
+from actcd.files.errors import DISK_FULL_ERRNOS
+from actcd.files.filesystem import DISK
 from actcd.storage import plyvel
 from actcd.storage.gate import Gate
 from actcd.storage.leveldb_files import logs_in
 from actcd.storage.leveldb_reader import RECORDS_PREFIX, LevelDbReader
 from actcd.storage.records.places import place_of_key
-from actcd.wal.datasync import sync_path
-from actcd.wal.errors import DISK_FULL_ERRNOS
-from actcd.wal.filesystem import DISK
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable

@@ -12,9 +12,9 @@ import shutil
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
+from actcd.files.datasync import sync_path
 from actcd.storage.hard_links import FOLDER_NAME
 from actcd.storage.listing import TABLE_SUFFIX
-from actcd.wal.datasync import sync_path
 
 if TYPE_CHECKING:
     from pathlib import Path

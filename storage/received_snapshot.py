@@ -14,11 +14,11 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX, Bucket
-from actcd.core.mvcc.revived_rows import CHECK_MARK
+from actcd.core.mvcc.upkeep.revived_rows import CHECK_MARK
+from actcd.files.filesystem import DISK
 from actcd.storage.bbolt.load import import_into
 from actcd.storage.bbolt.pages import BoltError
 from actcd.storage.bbolt.status import verify
-from actcd.wal.filesystem import DISK
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
     from actcd.core.membership.member import Member
     from actcd.core.mvcc.backend import Backend
-    from actcd.wal.filesystem import FileSystem
+    from actcd.files.filesystem import FileSystem
 
 _CONF_STATE = Bucket.META.prefix + b"confState"
 _RECEIVED = ".snap.db"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX, CURRENT, LAYOUT, RECORDS, after
-from actcd.core.mvcc.revived_rows import mark_for_check
+from actcd.core.mvcc.upkeep.revived_rows import mark_for_check
 
 if TYPE_CHECKING:
     from actcd.core.mvcc.backend import Backend, Reader

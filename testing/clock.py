@@ -15,8 +15,8 @@ from threading import Lock
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from actcd.actors.lease import EXPIRY_CHECK_S
+from actcd.actors.messages.common import Reply
 from actcd.actors.messages.lease import KeepAlive, ListLeases
-from actcd.actors.messages.serve import Reply
 from actcd.actors.messages.worker import Work
 from actcd.actors.runtime.address import Delivery
 from actcd.config.durations import parse_duration_s

@@ -10,13 +10,13 @@ from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, TypeVar
 
-from actcd.actors.apply import ApplyActor
+from actcd.actors.apply.actor import ApplyActor
 from actcd.actors.lease import LeaseActor
 from actcd.actors.messages.apply import ObserveChanges
 from actcd.actors.messages.peer_transport import Send
 from actcd.actors.messages.raft import SetTransport
-from actcd.actors.raft import RaftActor
-from actcd.actors.serve import ServeActor
+from actcd.actors.raft.actor import RaftActor
+from actcd.actors.serve.actor import ServeActor
 from actcd.actors.wal import WalActor
 from actcd.core.raft.messages import MessageType
 from actcd.daemon.failpoints.injection import FailpointActorSystem, FailpointInjector, InterceptingRef

@@ -7,8 +7,8 @@ from os.path import commonprefix
 from typing import TYPE_CHECKING, Literal, Self
 
 from actcd.cli.client.errors import CallError
-from actcd.core.mvcc.event import EventType
 from actcd.core.mvcc.key_encoding import FROM_KEY
+from actcd.core.mvcc.watch.event import EventType
 from actcd.proxy.grpcproxy.namespace import prefix_end
 from actcd.testing.client_address import ClientAddresses, RecordedClient
 from actcd.testing.history.account import Account

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import yaml
 
 from actcd.cli.data.restore import RestoreOptions, restore
-from actcd.wal.filesystem import UnsyncedFileSystem
+from actcd.files.filesystem import UnsyncedFileSystem
 
 if TYPE_CHECKING:
     from actcd.config.schema import Config

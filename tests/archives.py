@@ -11,9 +11,9 @@ from actcd.archive.identity import claim
 from actcd.archive.layout import Checkpoint, Lease, Stamp
 from actcd.archive.segment_writer import SegmentWriter
 from actcd.core.mvcc.backend import MemoryBackend
-from actcd.core.mvcc.hashing import hash_kv
 from actcd.core.mvcc.key_encoding import Bucket, record_revision
 from actcd.core.mvcc.store import Store
+from actcd.core.mvcc.upkeep.hashing import hash_kv
 
 BEGAN_MS = 1_734_928_000_000
 STEP_MS = 1000

@@ -16,7 +16,7 @@ from actcd.core.errors import EtcdError, NoSpace
 from actcd.core.membership.downgrade import Downgrade
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.store import Store
-from actcd.core.mvcc.watch_streams import StreamId
+from actcd.core.mvcc.watch.streams import StreamId
 from actcd.core.steps import finish
 from actcd.core.types import LeaseId, MemberId, Term
 from actcd.core.version import SERVER_VERSION

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from itertools import takewhile
 
-from actcd.core.mvcc.event import Event, EventType, ManyEvents, RevisionEvents
 from actcd.core.mvcc.view import covers
+from actcd.core.mvcc.watch.event import Event, EventType, ManyEvents, RevisionEvents
 from actcd.proto import kv_pb2
 
 

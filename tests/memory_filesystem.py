@@ -6,9 +6,9 @@ import errno
 import os
 from typing import TYPE_CHECKING
 
+from actcd.files.errors import FileLocked
+from actcd.files.filesystem import SECTOR_SIZE_BYTES, File, FileSystem
 from actcd.override import override
-from actcd.wal.errors import WalLocked
-from actcd.wal.filesystem import SECTOR_SIZE_BYTES, File, FileSystem
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -158,7 +158,7 @@ class MemoryFile(File):
     def lock(self) -> None:
         content = self._checked()
         if content.locked_by not in {None, self}:
-            raise WalLocked(str(self._path))
+            raise FileLocked(str(self._path))
         content.locked_by = self
 
     @override

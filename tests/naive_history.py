@@ -9,7 +9,7 @@ from copy import deepcopy
 from typing import NamedTuple
 
 from actcd.core.errors import Compacted, FutureRevision
-from actcd.core.mvcc.event import EventType
+from actcd.core.mvcc.watch.event import EventType
 from actcd.proto.kv_pb2 import KeyValue
 from actcd.proto.rpc_pb2 import Compare, RangeRequest, RangeResponse, RequestOp, ResponseOp, TxnRequest, TxnResponse
 

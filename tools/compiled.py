@@ -31,19 +31,22 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 MODULES: Final = {
-    "actors": "apply pending_replies raft read_index serve wal watch",
-    "actors/applying": "background_compaction snapshot_trigger store_writer subscribers",
+    "actors": "pending_replies read_index wal watch",
+    "actors/apply": "actor background_compaction snapshot_trigger store_writer subscribers",
+    "actors/raft": "actor",
     "actors/runtime": "actor_stats loop_dispatcher scheduler",
-    "actors/serving": "authenticator proposal_queue queries reads watch_streams writes",
+    "actors/serve": "actor authenticator proposal_queue queries reads watch_streams writes",
     "core": "metrics request_id steps tuples types",
     "core/alarms": "alarm_store quota",
     "core/apply": "applier cost effects fast_path header kv lease_moves metrics range txn validation",
     "core/lease": "lease_store",
-    "core/mvcc": "churn compaction event hashing history kept_revisions key_block key_encoding key_index key_shelf"
-    " large_delivery past_keys predecessors range_reader record record_parts revision_set sorted_keys staged_rows"
-    " store varint view watch_hub watch_messages watch_replay watch_streams watcher_group write_buffer write_txn",
+    "core/mvcc": "key_encoding range_reader record record_parts staged_rows store view write_buffer write_txn",
+    "core/mvcc/index": "block_list churn key_block key_index past_keys predecessors sorted_keys",
+    "core/mvcc/upkeep": "compaction hashing kept_revisions revision_set",
+    "core/mvcc/watch": "event history hub large_delivery messages replay streams watcher_group",
     "core/raft": "candidate election follower leader log messages node quorum read_index ready replication role"
     " tracker",
+    "core/wire": "varint",
     "net": "fair_queue rpc_counters server_state timer_wheel",
     "net/http1": "parser response",
     "net/http2": "connection flood_protection frame_handler frames grpc_framing grpc_stream grpc_unary headers"

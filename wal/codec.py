@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from google.protobuf.message import DecodeError, Message
 
-from actcd.core.mvcc.varint import varint
 from actcd.core.raft.messages import (
     ConfChange,
     ConfChangeSingle,
@@ -26,6 +25,7 @@ from actcd.core.raft.messages import (
     SnapshotMetadata,
 )
 from actcd.core.types import Index, MemberId, Term
+from actcd.core.wire.varint import varint
 from actcd.proto import etcdserver_pb2, raft_pb2, snap_pb2, wal_pb2
 
 if TYPE_CHECKING:

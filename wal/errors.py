@@ -1,30 +1,14 @@
 """Errors of the log on disk.
 
-This package raises only these errors for corrupt data, a full disk or a lock held by another process. They never reach
-clients, so they are not EtcdErrors.
+This package raises only these errors for corrupt data or a full disk, and FileLocked. They never reach clients,
+so they are not EtcdErrors.
 """
 
 from __future__ import annotations
 
-import errno
-from typing import TYPE_CHECKING
+from actcd.files.errors import DISK_FULL_ERRNOS, FileLocked
 
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-DISK_FULL_ERRNOS = frozenset({errno.ENOSPC, errno.EDQUOT})
-"""Errors that can be resolved by freeing disk space."""
-
-
-def finds_space(work: Callable[[], object]) -> bool:
-    """Call *work*. Return False if it raises the OSError of a full disk."""
-    try:
-        work()
-    except OSError as error:
-        if error.errno not in DISK_FULL_ERRNOS:
-            raise
-        return False
-    return True
+WalLocked = FileLocked
 
 
 class WalError(Exception):
@@ -40,14 +24,6 @@ class WalCorrupt(WalError):
         self.offset = offset
         self.expected = expected
         self.found = found
-
-
-class WalLocked(WalError):
-    """The file is locked by another process, or by another handle of this one."""
-
-    def __init__(self, file: str) -> None:
-        super().__init__(f"fileutil: file already locked: {file}")
-        self.file = file
 
 
 class SnapshotNotFound(WalError):

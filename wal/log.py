@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, Self
 from actcd.core.raft.messages import HardState  # noqa: TC001 - a compiled NamedTuple wants it when it runs
 from actcd.core.tuples import make_tuple
 from actcd.core.types import Index, Term
+from actcd.files.errors import DISK_FULL_ERRNOS
 from actcd.wal.codec import (
     Metadata,
     SnapshotRecord,
@@ -22,7 +23,7 @@ from actcd.wal.codec import (
     encode_metadata,
     encode_snapshot_record,
 )
-from actcd.wal.errors import DISK_FULL_ERRNOS, DiskFull, WalFailed, failure
+from actcd.wal.errors import DiskFull, WalFailed, failure
 from actcd.wal.record import METADATA, SNAPSHOT, STATE, frame_crc, frame_entries, frame_record, peek_records
 from actcd.wal.replay import NO_HARD_STATE, Replay, Replayer, TornTail, first_needed
 from actcd.wal.segment import (
@@ -42,7 +43,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from actcd.core.raft.messages import Entry, Snapshot
-    from actcd.wal.filesystem import File, FileSystem
+    from actcd.files.filesystem import File, FileSystem
 
 VOLUME_NAMES: Final = frozenset({"lost+found", ".snapshot"})
 """Entries that ext4 and NFS servers put into an empty volume."""
@@ -191,7 +192,7 @@ class WriteAheadLog:
 
         A tail torn by a crash is cut off, saved in ``<file>.broken`` if there is space, and reported in the result.
         Everything that was read is durable afterwards, even if it was only in the page cache. Raises WalCorrupt for any
-        other damage, SnapshotNotFound (with *if_committed* also for a snapshot that is not committed), WalLocked,
+        other damage, SnapshotNotFound (with *if_committed* also for a snapshot that is not committed), FileLocked,
         DiskFull and WalFailed. No file is changed before the first two, or before *check* has returned.
         """
         index, term = from_snapshot

@@ -14,10 +14,10 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from google_crc32c import extend
 
-from actcd.core.mvcc.varint import INNER, varint
+from actcd.core.wire.varint import INNER, varint
+from actcd.files.filesystem import SECTOR_SIZE_BYTES
 from actcd.wal.codec import entry_prefix, read_varint
 from actcd.wal.errors import WalCorrupt
-from actcd.wal.filesystem import SECTOR_SIZE_BYTES
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from actcd.core.raft.messages import Snapshot
-    from actcd.wal.filesystem import FileSystem
+    from actcd.files.filesystem import FileSystem
     from actcd.wal.replay import Replay
     from actcd.wal.snapshots import Snapshotter
 

@@ -13,12 +13,13 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.core.tuples import make_tuple
 from actcd.core.types import Index
-from actcd.wal.errors import DISK_FULL_ERRNOS, DiskFull, WalCorrupt, WalFailed, failure
+from actcd.files.errors import DISK_FULL_ERRNOS
+from actcd.wal.errors import DiskFull, WalCorrupt, WalFailed, failure
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from actcd.wal.filesystem import File, FileSystem
+    from actcd.files.filesystem import File, FileSystem
 
 SEGMENT_SIZE_BYTES = 64_000_000
 """Size at which a new segment is started, as in etcd. The last record may exceed it."""

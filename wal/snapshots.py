@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from actcd.core.raft.messages import Snapshot
-    from actcd.wal.filesystem import FileSystem
+    from actcd.files.filesystem import FileSystem
 
 _NAME = re.compile(r"([0-9a-f]{16})-([0-9a-f]{16})\.snap")
 _UNFINISHED_PREFIX = "tmp"

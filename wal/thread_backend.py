@@ -12,7 +12,7 @@ from queue import SimpleQueue
 from threading import Thread
 from typing import TYPE_CHECKING, Self
 
-from actcd.wal.datasync import datasync
+from actcd.files.datasync import datasync
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -13,6 +13,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar, TypeVar
 
 from actcd.actors.extensions.options import NoOptions
+from actcd.actors.messages.common import SoftState
 from actcd.actors.messages.extension import (
     Actors,
     CallResult,
@@ -31,7 +32,6 @@ from actcd.actors.messages.extension import (
     StreamMessage,
     WatchUpdate,
 )
-from actcd.actors.messages.raft import SoftState
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
 from actcd.core.errors import Compacted, TooManyRequests

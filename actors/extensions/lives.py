@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
     from actcd.actors.extensions.api import ExtensionActor, ExtensionInfo, NodeApi
     from actcd.actors.extensions.dispatcher import ExtensionDispatcher
-    from actcd.actors.messages.raft import SoftState
+    from actcd.actors.messages.common import SoftState
     from actcd.actors.runtime.actor import Dispatcher
     from actcd.core.metrics import Sample
 

@@ -15,6 +15,7 @@ from actcd.actors.extensions.api import NodeApi
 from actcd.actors.extensions.dispatcher import ExtensionDispatcher, Stop, TrackedMessage
 from actcd.actors.extensions.incoming_requests import IncomingRequests, reject
 from actcd.actors.extensions.lives import BACK_OFF_FIRST_S, Extension, ExtensionSpec, Life, end_life, extension_status
+from actcd.actors.messages.common import Reply, SoftState
 from actcd.actors.messages.extension import (
     Ack,
     Actors,
@@ -49,8 +50,7 @@ from actcd.actors.messages.extension import (
     SupervisorMessage,
 )
 from actcd.actors.messages.metrics import Collect, Collected, Gather
-from actcd.actors.messages.raft import ObserveRole, SoftState
-from actcd.actors.messages.serve import Reply
+from actcd.actors.messages.raft import ObserveRole
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
 from actcd.core.metrics import Sample

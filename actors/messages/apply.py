@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.actors.messages.common import MembershipUpdate, Tick
+from actcd.actors.messages.common import MembershipUpdate, Reply, Tick
 from actcd.actors.messages.metrics import Collect
-from actcd.actors.messages.serve import Reply, TokensUsed
+from actcd.actors.messages.serve import TokensUsed
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
     from actcd.config.schema import Config
     from actcd.core.membership.member import Member
-    from actcd.core.types import MemberId
+    from actcd.core.types import MemberId, Term
 
 
 NO_DOWNGRADE = Downgrade()
@@ -33,6 +33,23 @@ class ConfigUpdate(NamedTuple):
     """From ReloadActor: a setting that can be reloaded has changed. All others have their values from the start."""
 
     config: Config
+
+
+class Reply(NamedTuple):
+    """The reply to the request *token*. Its type depends on the request."""
+
+    token: int
+    outcome: object
+    """An EtcdError if the request failed."""
+
+
+class SoftState(NamedTuple):
+    """From RaftActor: the leader known to this member."""
+
+    term: Term
+    leader: MemberId
+    """0 if there is none."""
+    is_leader: bool
 
 
 class MembershipUpdate(NamedTuple):

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from actcd.actors.messages.common import Tick
-from actcd.actors.messages.raft import SoftState
-from actcd.actors.messages.serve import Completed, ProposalsDropped, Reply
+from actcd.actors.messages.common import Reply, SoftState, Tick
+from actcd.actors.messages.serve import Completed, ProposalsDropped
 
 CompactorMessage = SoftState | Reply | Completed | ProposalsDropped | Tick

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.actors.messages.common import Tick
+from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.metrics import Collect
-from actcd.actors.messages.serve import Reply
 
 if TYPE_CHECKING:
     from actcd.actors.messages.serve import DiskSpaceUpdate

@@ -7,9 +7,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from actcd.actors.messages.common import Reply, SoftState
 from actcd.actors.messages.metrics import Collect
-from actcd.actors.messages.raft import SoftState
-from actcd.actors.messages.serve import Reply
 from actcd.core.auth.rules import NO_RULES
 from actcd.services.http.access_control import host_in, is_cross_site
 

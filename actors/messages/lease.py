@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.actors.messages.common import Tick
+from actcd.actors.messages.common import Reply, SoftState, Tick
 from actcd.actors.messages.metrics import Collect
 from actcd.actors.messages.peer_transport import SetPeerClient
-from actcd.actors.messages.raft import SoftState
-from actcd.actors.messages.serve import AuthEvent, Completed, ProposalsDropped, ReadIndexResult, Reply
+from actcd.actors.messages.serve import AuthEvent, Completed, ProposalsDropped, ReadIndexResult
 from actcd.core.lease.lease_events import LeaseEvent
 
 if TYPE_CHECKING:

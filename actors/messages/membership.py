@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Tick
+from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply, SoftState, Tick
 from actcd.actors.messages.metrics import Collect
-from actcd.actors.messages.raft import SoftState
-from actcd.actors.messages.serve import Completed, ProposalsDropped, Reply
+from actcd.actors.messages.serve import Completed, ProposalsDropped
 
 if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address, AnyDelivery

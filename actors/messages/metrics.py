@@ -9,7 +9,7 @@ from actcd.actors.messages.common import Tick
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from actcd.actors.messages.serve import Reply
+    from actcd.actors.messages.common import Reply
     from actcd.actors.runtime.address import Address
     from actcd.core.metrics import Sample
 

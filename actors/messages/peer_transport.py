@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Tick
+from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply, Tick
 from actcd.actors.messages.metrics import Collect
-from actcd.actors.messages.serve import Drain, KeepAliveResults, ReadIndexResult, Reply, StartServing
+from actcd.actors.messages.serve import Drain, KeepAliveResults, ReadIndexResult, StartServing
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

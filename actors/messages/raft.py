@@ -10,6 +10,7 @@ from actcd.actors.messages.metrics import Collect
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
+    from actcd.actors.messages.common import SoftState
     from actcd.actors.messages.peer_transport import PeerRequest, Send
     from actcd.actors.messages.serve import ProposalsDropped, ReadIndexResult
     from actcd.actors.runtime.address import Address, AnyDelivery
@@ -138,15 +139,6 @@ class ObserveRole(NamedTuple):
     """Send the leader, the term and this member's role to *observer*, now and after each change."""
 
     observer: Address[SoftState]
-
-
-class SoftState(NamedTuple):
-    """The leader known to this member."""
-
-    term: Term
-    leader: MemberId
-    """0 if there is none."""
-    is_leader: bool
 
 
 RaftMessage = (

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Tick
+from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply, SoftState, Tick
 from actcd.actors.messages.metrics import Collect
-from actcd.actors.messages.raft import SoftState
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -16,7 +15,7 @@ if TYPE_CHECKING:
     from actcd.core.auth.tokens import TokenEvent
     from actcd.core.errors import EtcdError
     from actcd.core.mvcc.view import View
-    from actcd.core.mvcc.watch_streams import StreamId
+    from actcd.core.mvcc.watch.streams import StreamId
     from actcd.core.types import Index, RequestId, Term
 
 
@@ -112,14 +111,6 @@ class KeepAliveResults(NamedTuple):
 
     answers: Sequence[tuple[int, int | EtcdError]]
     """Pairs of the requester's token and the granted TTL in seconds, 0 if the lease does not exist."""
-
-
-class Reply(NamedTuple):
-    """The reply to the request *token*. Its type depends on the request."""
-
-    token: int
-    outcome: object
-    """An EtcdError if the request failed."""
 
 
 class Drain(NamedTuple):

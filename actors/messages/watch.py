@@ -13,9 +13,9 @@ if TYPE_CHECKING:
 
     from actcd.actors.messages.serve import WatchFrames
     from actcd.actors.runtime.address import Address, AnyDelivery
-    from actcd.core.mvcc.event import RevisionEvents
     from actcd.core.mvcc.view import View
-    from actcd.core.mvcc.watch_streams import StreamId
+    from actcd.core.mvcc.watch.event import RevisionEvents
+    from actcd.core.mvcc.watch.streams import StreamId
     from actcd.core.types import Term
 
 BATCHED: Final = "actcd-batched"

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from actcd.actors.messages.serve import Reply
+    from actcd.actors.messages.common import Reply
     from actcd.actors.runtime.address import Address
 
 

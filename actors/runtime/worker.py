@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import final
 
-from actcd.actors.messages.serve import Reply
+from actcd.actors.messages.common import Reply
 from actcd.actors.messages.worker import Work
 from actcd.actors.runtime.actor import NodeActor
 from actcd.core.errors import EtcdError, without_traceback

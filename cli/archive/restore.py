@@ -37,11 +37,12 @@ from actcd.cli.tools.restoring import (
     put_restored,
     restore_options,
 )
+from actcd.files.datasync import sync_path
+from actcd.files.errors import FileLocked
+from actcd.files.filesystem import PosixFileSystem
 from actcd.storage.bbolt.pages import BoltError
 from actcd.storage.schema import StorageError
-from actcd.wal.datasync import sync_path
 from actcd.wal.errors import WalError
-from actcd.wal.filesystem import PosixFileSystem
 
 if TYPE_CHECKING:
     from actcd.archive.restoring import Plan
@@ -57,7 +58,7 @@ def _restore(given: Given) -> None:
     url, _ = place(given)
     if given[_SNAPSHOT_FILE] and given[DATA_DIR]:
         raise CommandError("--snapshot-file and --data-dir exclude each other", EXIT_BAD_ARGUMENTS)
-    with reported(BoltError, RestoreError, StorageError, WalError), Progress() as progress:
+    with reported(BoltError, FileLocked, RestoreError, StorageError, WalError), Progress() as progress:
         if given[_SNAPSHOT_FILE]:
             _to_file(given, url, Path(given[_SNAPSHOT_FILE]), progress)
         else:

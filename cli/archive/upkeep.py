@@ -23,7 +23,7 @@ from actcd.cli.client.errors import CallError, CommandError
 from actcd.cli.client.options import ENDPOINTS, GLOBAL, client_of
 from actcd.cli.tools.commands import Command
 from actcd.cli.tools.output import Progress, human_size, put_line
-from actcd.core.mvcc.compaction import NEVER
+from actcd.core.mvcc.upkeep.compaction import NEVER
 from actcd.proto.rpc_pb2 import HashKVRequest, HashKVResponse
 
 if TYPE_CHECKING:

@@ -33,12 +33,12 @@ from actcd.core.raft.confchange import members as raft_members
 from actcd.core.raft.messages import ConfState, EntryType
 from actcd.core.version import CLUSTER_VERSION, STORAGE_VERSION
 from actcd.daemon.bootstrap.datadir import DIRECTORY_MODE
+from actcd.files.datasync import sync_path
+from actcd.files.filesystem import PosixFileSystem
 from actcd.storage.bbolt.export import export
 from actcd.storage.bbolt.load import import_into
 from actcd.storage.leveldb import open_leveldb
 from actcd.wal.codec import decode_change
-from actcd.wal.datasync import sync_path
-from actcd.wal.filesystem import PosixFileSystem
 from actcd.wal.log import exists
 from actcd.wal.recovery import recover
 from actcd.wal.snapshots import Snapshotter

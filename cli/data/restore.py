@@ -55,7 +55,7 @@ if TYPE_CHECKING:
     from actcd.config.urls import InitialMember, Url
     from actcd.core.mvcc.backend import Backend
     from actcd.core.raft.bootstrap import Bootstrap
-    from actcd.wal.filesystem import FileSystem
+    from actcd.files.filesystem import FileSystem
 
 REVISION_MAX = (1 << 63) - 1
 ROOM_MIN = 1 << 48

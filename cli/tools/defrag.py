@@ -14,9 +14,9 @@ from actcd.cli.tools.commands import Command, text_option, write_out
 from actcd.cli.tools.offline import LOCK_TIMEOUT, Kind, find_member, lock_store
 from actcd.cli.tools.output import Progress, human_size, put_line
 from actcd.core.mvcc.key_encoding import ATTACHED, CURRENT, HISTORY, RECORDS, Bucket
+from actcd.files.filesystem import PosixFileSystem
 from actcd.storage.ballast import BallastFile
 from actcd.storage.leveldb import open_leveldb
-from actcd.wal.filesystem import PosixFileSystem
 
 if TYPE_CHECKING:
     from actcd.cli.tools.commands import Given

@@ -17,9 +17,9 @@ from actcd.cli.tools.offline import NotUsable
 from actcd.cli.tools.output import Progress, put_line, table
 from actcd.cli.tools.requests import as_json, describe_request, kind_of, request_name
 from actcd.core.raft.messages import NO_NODE
+from actcd.files.filesystem import PosixFileSystem
 from actcd.wal.codec import Metadata, decode_entry, decode_hard_state, decode_metadata, decode_snapshot_record
 from actcd.wal.errors import WalCorrupt
-from actcd.wal.filesystem import PosixFileSystem
 from actcd.wal.record import CRC, ENTRY, METADATA, SNAPSHOT, STATE, RecordReader, TornRecord
 from actcd.wal.replay import NO_HARD_STATE
 from actcd.wal.segment import expect_consecutive, segment_names

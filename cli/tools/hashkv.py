@@ -15,7 +15,7 @@ from actcd.cli.tools.commands import Command, Word, number_option, write_out
 from actcd.cli.tools.offline import LOCK_TIMEOUT, NotUsable, locate_store, lock_store, open_store
 from actcd.cli.tools.output import Progress, put_line, table
 from actcd.core.errors import EtcdError
-from actcd.core.mvcc.hashing import HashKv, hash_kv_steps
+from actcd.core.mvcc.upkeep.hashing import HashKv, hash_kv_steps
 
 if TYPE_CHECKING:
     from actcd.cli.tools.commands import Given

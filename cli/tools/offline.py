@@ -18,8 +18,8 @@ from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.cli.tools.commands import duration_option
-from actcd.core.mvcc.rebuild import needs_rebuild
 from actcd.core.mvcc.store import Store
+from actcd.core.mvcc.upkeep.rebuild import needs_rebuild
 from actcd.storage import plyvel
 from actcd.storage.bbolt.load import import_into
 from actcd.storage.leveldb import RECORDS_FOLDER, open_leveldb

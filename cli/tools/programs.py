@@ -20,6 +20,7 @@ from actcd.cli.tools.offline import NotUsable
 from actcd.cli.tools.output import put_line
 from actcd.cli.tools.snapshot import SNAPSHOT
 from actcd.daemon.bootstrap.datadir import DataDirectoryError
+from actcd.files.errors import FileLocked
 from actcd.storage.bbolt.pages import BoltError
 from actcd.storage.schema import StorageError
 from actcd.wal.errors import WalError
@@ -52,6 +53,7 @@ _REFUSALS = (
     RestoreError,
     StorageError,
     WalError,
+    FileLocked,
 )
 
 

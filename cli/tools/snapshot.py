@@ -23,8 +23,8 @@ from actcd.cli.tools.commands import (
 )
 from actcd.cli.tools.output import Progress, human_size, put_line, table
 from actcd.cli.tools.restoring import BUMP_FLAGS, MEMBER_FLAGS, put_restored, restore_options
+from actcd.files.filesystem import PosixFileSystem
 from actcd.storage.bbolt.status import read_status
-from actcd.wal.filesystem import PosixFileSystem
 
 if TYPE_CHECKING:
     from actcd.cli.tools.commands import Given

@@ -14,7 +14,7 @@ from actcd.core.types import MemberId
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from actcd.core.mvcc.hashing import HashKv
+    from actcd.core.mvcc.upkeep.hashing import HashKv
 
 WHOLE_CLUSTER = MemberId(0)
 """Member id of an alarm that concerns the whole cluster."""

@@ -29,15 +29,15 @@ from actcd.core.lease.lease_events import Checkpointed, Granted, Promote, Revoke
 from actcd.core.lease.lease_store import LeaseStore
 from actcd.core.membership import v2store
 from actcd.core.membership.cluster import LEARNERS_MAX
-from actcd.core.mvcc.hashing import CompactionHashes
 from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.mvcc.store import Store
-from actcd.core.mvcc.varint import field as encode_field
-from actcd.core.mvcc.varint import number_field
+from actcd.core.mvcc.upkeep.hashing import CompactionHashes
 from actcd.core.raft.messages import ConfChange, ConfChangeV2, EntryType, Snapshot, SnapshotMetadata
 from actcd.core.steps import finish
 from actcd.core.types import Index, LeaseId, MemberId, RequestId, Revision, Term
 from actcd.core.version import STORAGE_VERSION, UNNOTED_STORAGE_VERSION, keeps_checkpoints
+from actcd.core.wire.varint import field as encode_field
+from actcd.core.wire.varint import number_field
 from actcd.proto.lease_pb2 import Lease
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest, RequestHeader
 from actcd.proto.rpc_pb2 import (
@@ -56,10 +56,10 @@ if TYPE_CHECKING:
     from actcd.core.apply.header import ResponseHeaders
     from actcd.core.apply.metrics import OperationCounts
     from actcd.core.membership.member import Member
-    from actcd.core.mvcc.event import RevisionEvents
-    from actcd.core.mvcc.hashing import HashKv
-    from actcd.core.mvcc.sorted_keys import SortedKeys
+    from actcd.core.mvcc.index.sorted_keys import SortedKeys
+    from actcd.core.mvcc.upkeep.hashing import HashKv
     from actcd.core.mvcc.view import View
+    from actcd.core.mvcc.watch.event import RevisionEvents
     from actcd.core.raft.messages import ConfState, Entry
     from actcd.core.steps import Steps
 

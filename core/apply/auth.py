@@ -25,7 +25,7 @@ from actcd.core.errors import (
     UserEmpty,
 )
 from actcd.core.mvcc.key_encoding import Bucket
-from actcd.core.mvcc.varint import field
+from actcd.core.wire.varint import field
 from actcd.proto import auth_pb2
 from actcd.proto.rpc_pb2 import (
     AuthenticateResponse,

@@ -12,7 +12,7 @@ from actcd.proto.rpc_pb2 import DeleteRangeRequest
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from actcd.core.mvcc.sorted_keys import SortedKeys
+    from actcd.core.mvcc.index.sorted_keys import SortedKeys
     from actcd.proto.rpc_pb2 import PutRequest, RequestOp, TxnRequest
 
 PUT_OVERHEAD_BYTES: Final = 256

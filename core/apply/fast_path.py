@@ -12,9 +12,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from actcd.core.mvcc.varint import read_varint, signed
 from actcd.core.tuples import make_tuple
 from actcd.core.types import RequestId
+from actcd.core.wire.varint import read_varint, signed
 
 if TYPE_CHECKING:
     from collections.abc import Callable

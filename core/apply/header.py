@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from actcd.core.mvcc.varint import varint
 from actcd.core.types import MemberId
+from actcd.core.wire.varint import varint
 
 HEADER_TAG: Final = b"\x0a"
 

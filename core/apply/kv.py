@@ -16,14 +16,14 @@ from actcd.core.apply.range import range_pieces, range_response
 from actcd.core.apply.txn import plan_fast_txn, plan_txn
 from actcd.core.errors import KeyNotFound, LeaseNotFound
 from actcd.core.mvcc.record import decode_kv, tagged
-from actcd.core.mvcc.varint import field, varint
 from actcd.core.mvcc.write_txn import LargeDeletion
 from actcd.core.steps import finish, joined
+from actcd.core.wire.varint import field, varint
 
 if TYPE_CHECKING:
-    from actcd.core.mvcc.event import RevisionEvents
-    from actcd.core.mvcc.sorted_keys import SortedKeys
+    from actcd.core.mvcc.index.sorted_keys import SortedKeys
     from actcd.core.mvcc.store import LeaseAttachments, Store
+    from actcd.core.mvcc.watch.event import RevisionEvents
     from actcd.core.mvcc.write_txn import WriteTxn
     from actcd.core.steps import Steps
     from actcd.proto.rpc_pb2 import DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest

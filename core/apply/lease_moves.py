@@ -9,7 +9,7 @@ from actcd.core.types import LeaseId
 
 if TYPE_CHECKING:
     from actcd.core.lease.lease_store import LeaseStore
-    from actcd.core.mvcc.sorted_keys import SortedKeys
+    from actcd.core.mvcc.index.sorted_keys import SortedKeys
 
 
 class LeaseMoves:

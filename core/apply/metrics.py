@@ -6,7 +6,7 @@ from collections import Counter
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.metrics import APPLY_BOUNDS_S, COMPACTION_BOUNDS_MS, PAUSE_BOUNDS_MS, SYNC_BOUNDS_S, Histogram, Sample
-from actcd.core.mvcc.varint import read_varint
+from actcd.core.wire.varint import read_varint
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -12,11 +12,11 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from actcd.core import steps
-from actcd.core.mvcc.key_index import KEY_RECORDS_MAX
+from actcd.core.mvcc.index.key_index import KEY_RECORDS_MAX
 from actcd.core.mvcc.range_reader import read_range
 from actcd.core.mvcc.record import key_of, tagged, untagged
-from actcd.core.mvcc.varint import varint
 from actcd.core.steps import Meter, joined, next_rows, size_of, sorted_positions
+from actcd.core.wire.varint import varint
 from actcd.proto.keys_pb2 import Keys
 from actcd.proto.rpc_pb2 import RangeRequest, RangeResponse
 

@@ -15,9 +15,9 @@ from actcd.core.apply.range import range_pieces
 from actcd.core.errors import Compacted, FutureRevision, KeyNotFound, LeaseNotFound
 from actcd.core.mvcc.range_reader import read_range
 from actcd.core.mvcc.record import number_of, untagged, value_of
-from actcd.core.mvcc.varint import field, varint
 from actcd.core.mvcc.view import covers
 from actcd.core.steps import Meter, joined, size_of
+from actcd.core.wire.varint import field, varint
 from actcd.proto.rpc_pb2 import Compare
 
 if TYPE_CHECKING:

@@ -11,8 +11,8 @@ import json
 import re
 from typing import NamedTuple
 
-from actcd.core.mvcc.varint import read_varint
 from actcd.core.types import MemberId, RequestId
+from actcd.core.wire.varint import read_varint
 
 _ID_TAG, _METHOD_TAG, _PATH_TAG, _VALUE_TAG = 0x08, 0x12, 0x1A, 0x22
 _ATTRIBUTES_PATH = re.compile(r"/0/members/([0-9a-f]{1,16})/attributes")

@@ -14,7 +14,7 @@ from itertools import chain
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.errors import LeaseExists, LeaseNotFound, LeaseTtlTooLarge
-from actcd.core.mvcc.sorted_keys import SortedKeys
+from actcd.core.mvcc.index.sorted_keys import SortedKeys
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator

@@ -2,7 +2,7 @@
 
 Ids are computed from the configuration, so a member whose disk was emptied founds its cluster again with the same ids.
 The evidence of an earlier life is a member's publication: the entry with its client URLs, which it proposes at each
-start. actors/history_check.py collects this evidence.
+start. actors/raft/history_check.py collects this evidence.
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""The multi-version store: transactions, compaction and watches."""
+"""The multi-version store: its rows, transactions and views. index/, watch/ and upkeep/ have the other subjects."""

@@ -1,8 +1,8 @@
 """Reads a range of keys at one revision, a step at a time.
 
-An index has the count and the keys (core/mvcc/past_keys.py), so the cost of a page depends on the page alone. Records
-are in the form of responses (core/mvcc/record.py). The iterators here charge the meter for each list that they yield,
-and the caller pauses between two lists.
+An index has the count and the keys (core/mvcc/index/past_keys.py), so the cost of a page depends on the page alone.
+Records are in the form of responses (core/mvcc/record.py). The iterators here charge the meter for each list that they
+yield, and the caller pauses between two lists.
 """
 
 from __future__ import annotations
@@ -11,10 +11,10 @@ from itertools import islice
 from typing import TYPE_CHECKING
 
 from actcd.core import steps
+from actcd.core.mvcc.index.past_keys import keys_at
+from actcd.core.mvcc.index.sorted_keys import SortedKeys
 from actcd.core.mvcc.key_encoding import CURRENT, FROM_KEY, bounds
-from actcd.core.mvcc.past_keys import keys_at
 from actcd.core.mvcc.record import revision_of_row
-from actcd.core.mvcc.sorted_keys import SortedKeys
 from actcd.core.steps import next_rows, size_of
 
 if TYPE_CHECKING:

@@ -13,7 +13,7 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from actcd.core.mvcc.key_encoding import revision_at
-from actcd.core.mvcc.varint import field, read_varint, signed, varint
+from actcd.core.wire.varint import field, read_varint, signed, varint
 
 RECORD_TAG: Final = 0x12
 POINTER_TAG: Final = b"\x00"

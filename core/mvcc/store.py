@@ -16,7 +16,7 @@ from contextlib import suppress
 from itertools import islice
 from typing import TYPE_CHECKING, Final, Protocol
 
-from actcd.core.mvcc.compaction import Compaction
+from actcd.core.mvcc.index.key_index import KeyIndex
 from actcd.core.mvcc.key_encoding import (
     APPLIED_INDEX,
     APPLIED_TERM,
@@ -27,7 +27,7 @@ from actcd.core.mvcc.key_encoding import (
     record_revision,
     record_start,
 )
-from actcd.core.mvcc.key_index import KeyIndex
+from actcd.core.mvcc.upkeep.compaction import Compaction
 from actcd.core.mvcc.view import View
 from actcd.core.mvcc.write_buffer import WriteBuffer
 from actcd.core.mvcc.write_txn import WriteTxn

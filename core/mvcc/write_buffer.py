@@ -21,8 +21,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
     from actcd.core.mvcc.backend import Backend, Batch, Find, Reader
-    from actcd.core.mvcc.key_index import KeyIndex
-    from actcd.core.mvcc.sorted_keys import SortedKeys
+    from actcd.core.mvcc.index.key_index import KeyIndex
+    from actcd.core.mvcc.index.sorted_keys import SortedKeys
 
 RECENT_ROWS_MAX: Final = 50_000
 """Maximum number of recently used live rows that are kept in memory. There are two such sets. A row needs some 100

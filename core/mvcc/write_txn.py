@@ -3,7 +3,7 @@
 This is the hottest code of the store. A put of a new key stages its record and its live row. A put of an existing key
 also stages a history row for the replaced version.
 
-A large deletion keeps no events, and so no values. Watchers read them from the store (core/mvcc/history.py).
+A large deletion keeps no events, and so no values. Watchers read them from the store (core/mvcc/watch/history.py).
 """
 
 from __future__ import annotations
@@ -11,9 +11,6 @@ from __future__ import annotations
 from itertools import islice
 from typing import TYPE_CHECKING, Final
 
-from actcd.core.mvcc import event as limits
-from actcd.core.mvcc.event import Event, EventType, ManyEvents, RevisionEvents
-from actcd.core.mvcc.history import StoredEvents
 from actcd.core.mvcc.key_encoding import (
     CURRENT,
     TOMBSTONE,
@@ -30,10 +27,13 @@ from actcd.core.mvcc.record import (
     revision_of_row,
     succession,
 )
-from actcd.core.mvcc.varint import varint
 from actcd.core.mvcc.view import View
+from actcd.core.mvcc.watch import event as limits
+from actcd.core.mvcc.watch.event import Event, EventType, ManyEvents, RevisionEvents
+from actcd.core.mvcc.watch.history import StoredEvents
 from actcd.core.steps import Meter
 from actcd.core.tuples import make_tuple
+from actcd.core.wire.varint import varint
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator

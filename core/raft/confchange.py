@@ -11,7 +11,6 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from actcd.core.mvcc.varint import read_varint
 from actcd.core.raft.messages import (
     ConfChange,
     ConfChangeSingle,
@@ -20,6 +19,7 @@ from actcd.core.raft.messages import (
     ConfChangeV2,
     ConfState,
 )
+from actcd.core.wire.varint import read_varint
 
 if TYPE_CHECKING:
     from actcd.core.types import MemberId

@@ -19,7 +19,7 @@ from shlex import join
 from typing import NamedTuple, Protocol
 from urllib.parse import urlsplit
 
-from actcd.wal.datasync import sync_path
+from actcd.files.datasync import sync_path
 from actcd.wal.log import VOLUME_NAMES
 
 DIRECTORY_MODE = 0o700

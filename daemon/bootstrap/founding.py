@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from actcd.daemon.bootstrap.storage import BootstrapError
 from actcd.daemon.discovery.cancellation import Cancelled
-from actcd.wal.datasync import sync_path
+from actcd.files.datasync import sync_path
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

@@ -25,9 +25,9 @@ from actcd.core.membership.force_new_cluster import Applied, ForceNewClusterErro
 from actcd.core.membership.member import MalformedMember, Member
 from actcd.core.membership.version import MalformedVersion, Version
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX
-from actcd.core.mvcc.rebuild import needs_rebuild, rebuild_in_place
-from actcd.core.mvcc.revived_rows import needs_check, remove_revived
 from actcd.core.mvcc.store import Store
+from actcd.core.mvcc.upkeep.rebuild import needs_rebuild, rebuild_in_place
+from actcd.core.mvcc.upkeep.revived_rows import needs_check, remove_revived
 from actcd.core.raft.bootstrap import bootstrap
 from actcd.core.raft.log import RaftLog
 from actcd.core.raft.messages import NO_NODE, ConfChange, ConfChangeType, ConfState, HardState
@@ -58,7 +58,7 @@ if TYPE_CHECKING:
     from actcd.core.raft.messages import Entry
     from actcd.daemon.bootstrap.datadir import DataDirectory
     from actcd.daemon.bootstrap.existing_cluster import RemoteCluster
-    from actcd.wal.filesystem import FileSystem
+    from actcd.files.filesystem import FileSystem
 
 
 NO_CONF_STATE = ConfState()

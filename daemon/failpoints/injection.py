@@ -9,15 +9,15 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, TypeVar
 
-from actcd.actors.apply import ApplyActor
+from actcd.actors.apply.actor import ApplyActor
 from actcd.actors.messages.apply import ApplyEntries
 from actcd.actors.messages.peer_transport import Send
 from actcd.actors.messages.raft import SetTransport
 from actcd.actors.messages.wal import Append, ObserveStalls, SaveSnapshot
-from actcd.actors.raft import RaftActor
+from actcd.actors.raft.actor import RaftActor
 from actcd.actors.wal import WalActor
-from actcd.core.mvcc.compaction import FINISHED, SCHEDULED
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX, RECORDS
+from actcd.core.mvcc.upkeep.compaction import FINISHED, SCHEDULED
 from actcd.core.raft.messages import EntryType, MessageType
 
 if TYPE_CHECKING:
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from actcd.daemon.bootstrap.storage import BootstrapEnv
     from actcd.daemon.failpoints.registry import Failpoints
     from actcd.daemon.process.actor_system import ActorSystem
-    from actcd.wal.filesystem import File, FileSystem
+    from actcd.files.filesystem import File, FileSystem
 
     Names = tuple[str, ...]
     Changes = list[tuple[bytes, bytes | None]]

@@ -16,7 +16,7 @@ from datetime import UTC, datetime, timedelta
 from threading import Thread
 from typing import TYPE_CHECKING, BinaryIO
 
-from actcd.wal.chunked_delete import delete_in_chunks
+from actcd.files.chunked_delete import delete_in_chunks
 
 if TYPE_CHECKING:
     from collections.abc import Callable

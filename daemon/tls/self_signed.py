@@ -9,7 +9,7 @@ import datetime as dt
 import os
 from typing import TYPE_CHECKING
 
-from actcd.wal.datasync import full_sync
+from actcd.files.datasync import full_sync
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

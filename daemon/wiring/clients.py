@@ -7,8 +7,8 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from actcd.actors.extensions.inprocess import InternalTokenProvider
-from actcd.actors.serve import ServeActor
-from actcd.actors.serving.options import ActorRefs, ServerOptions, Workers
+from actcd.actors.serve.actor import ServeActor
+from actcd.actors.serve.options import ActorRefs, ServerOptions, Workers
 from actcd.config.auth import BCRYPT_COST_DEFAULT, is_bcrypt_cost
 from actcd.config.feature_gates import is_on
 from actcd.core.alarms.quota import Quota

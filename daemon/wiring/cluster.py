@@ -7,19 +7,19 @@ from random import Random
 from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.actors.compactor import CompactorActor
-from actcd.actors.corruption import CheckSchedule, CorruptionActor
+from actcd.actors.corruption.actor import CheckSchedule, CorruptionActor
 from actcd.actors.disk_space import DiskSpaceActor
 from actcd.actors.lease import LeaseActor
 from actcd.actors.membership import MembershipActor
-from actcd.actors.peer_transport import PeerTransportActor
+from actcd.actors.peer_transport.actor import PeerTransportActor
 from actcd.actors.publisher import PublishActor
-from actcd.actors.raft import RaftActor
+from actcd.actors.raft.actor import RaftActor
 from actcd.actors.runtime.address import Delivery
 from actcd.actors.watch import WatchActor
 from actcd.config.compaction import parse_auto_compaction
 from actcd.config.feature_gates import is_on
 from actcd.core.lease.lessor import Lessor
-from actcd.core.mvcc.auto_compaction import PeriodicSchedule, RevisionSchedule
+from actcd.core.mvcc.upkeep.auto_compaction import PeriodicSchedule, RevisionSchedule
 from actcd.core.raft.bootstrap import BOOTSTRAP_TERM
 from actcd.core.version import MIN_CLUSTER_VERSION, RELEASES
 from actcd.daemon.listeners.engines import GRPC_OVERHEAD_BYTES, make_peer_engine
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address
     from actcd.config.schema import Config
     from actcd.core.clock import Clock
-    from actcd.core.mvcc.auto_compaction import Schedule
+    from actcd.core.mvcc.upkeep.auto_compaction import Schedule
     from actcd.daemon.bootstrap.storage import BootstrappedServer
     from actcd.daemon.process.actor_system import ActorSystem
     from actcd.daemon.wiring.environment import Wiring

@@ -6,7 +6,7 @@ from concurrent.futures import Future
 from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.actors.metrics import MetricsActor
-from actcd.actors.serving.options import ActorRefs
+from actcd.actors.serve.options import ActorRefs
 from actcd.daemon.wiring.clients import spawn_listeners
 from actcd.daemon.wiring.cluster import spawn_cluster, spawn_maintenance
 from actcd.daemon.wiring.environment import Environment, Wiring

@@ -5,9 +5,9 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.actors.apply import ApplyActor
-from actcd.actors.applying.background_compaction import CompactionRate
-from actcd.actors.applying.snapshot_trigger import SnapshotPolicy
+from actcd.actors.apply.actor import ApplyActor
+from actcd.actors.apply.background_compaction import CompactionRate
+from actcd.actors.apply.snapshot_trigger import SnapshotPolicy
 from actcd.actors.wal import WalActor
 from actcd.core.apply.conf_state import encode_conf_state
 from actcd.core.membership import v2store

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING
 
 from google.protobuf.message import DecodeError
 
-from actcd.core.mvcc.varint import varint
 from actcd.core.raft.messages import (
     ConfState,
     Entry,
@@ -23,6 +22,7 @@ from actcd.core.raft.messages import (
 )
 from actcd.core.tuples import make_tuple
 from actcd.core.types import Index, MemberId, Term
+from actcd.core.wire.varint import varint
 from actcd.proto import raft_pb2
 
 if TYPE_CHECKING:

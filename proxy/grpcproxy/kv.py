@@ -9,7 +9,7 @@ from google.protobuf.message import DecodeError, Message
 
 from actcd.core.apply.header import HEADER_TAG
 from actcd.core.errors import EtcdError
-from actcd.core.mvcc.varint import read_varint
+from actcd.core.wire.varint import read_varint
 from actcd.net.rpc import Status
 from actcd.proto.election_pb2 import CampaignRequest, ProclaimRequest, ResignRequest
 from actcd.proto.lock_pb2 import LockRequest, UnlockRequest

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.actors.messages.common import Tick
+from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.metrics import Collect
-from actcd.actors.messages.serve import Drain, Reply, StartServing
+from actcd.actors.messages.serve import Drain, StartServing
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

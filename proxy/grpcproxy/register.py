@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Final, final
 
 from google.protobuf.message import DecodeError
 
-from actcd.actors.messages.common import Tick
-from actcd.actors.messages.serve import Drain, Reply
+from actcd.actors.messages.common import Reply, Tick
+from actcd.actors.messages.serve import Drain
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.net.rpc import Code, Status
 from actcd.override import override

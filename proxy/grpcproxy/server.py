@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, Final, cast, final
 
 from google.protobuf.message import DecodeError
 
-from actcd.actors.messages.common import Tick
+from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.metrics import Collect, Collected, Gather
-from actcd.actors.messages.serve import Drain, Reply, StartServing
+from actcd.actors.messages.serve import Drain, StartServing
 from actcd.actors.messages.worker import Work
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.tasks import Tasks

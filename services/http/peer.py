@@ -14,8 +14,8 @@ from google.protobuf.message import DecodeError
 
 from actcd.core.errors import ClusterIdMismatch, EtcdError
 from actcd.core.membership.member import go_json
-from actcd.core.mvcc.varint import field
 from actcd.core.types import LeaseId, MemberId
+from actcd.core.wire.varint import field
 from actcd.proto.lease_pb2 import LeaseInternalRequest
 from actcd.proto.rpc_pb2 import LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveResponse
 from actcd.services.http.peer_requests import (
@@ -33,8 +33,8 @@ from actcd.services.lease_lists import encode_keys
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from actcd.core.mvcc.hashing import HashKv
-    from actcd.core.mvcc.sorted_keys import SortedKeys
+    from actcd.core.mvcc.index.sorted_keys import SortedKeys
+    from actcd.core.mvcc.upkeep.hashing import HashKv
     from actcd.core.steps import Steps
     from actcd.net.rpc import HttpRequest, HttpResponder
     from actcd.services.server import LeaseTimes

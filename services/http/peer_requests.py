@@ -24,8 +24,8 @@ from actcd.core.errors import (
     RequestTimeout,
 )
 from actcd.core.membership.member import MalformedMember, member_from_fields
-from actcd.core.mvcc.hashing import HashKv
-from actcd.core.mvcc.varint import field
+from actcd.core.mvcc.upkeep.hashing import HashKv
+from actcd.core.wire.varint import field
 from actcd.proto.lease_pb2 import LeaseInternalRequest, LeaseInternalResponse
 from actcd.proto.rpc_pb2 import LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest
 from actcd.services.server import LeaseTimes

@@ -11,7 +11,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from actcd.core.errors import AuthFailed, AuthNotEnabled, EtcdError, NoPasswordUser, UserEmpty
-from actcd.core.mvcc.varint import field, varint
+from actcd.core.wire.varint import field, varint
 from actcd.proto import rpc_pb2 as pb
 from actcd.proto.raft_internal_pb2 import InternalAuthenticateRequest
 from actcd.services.decode import decode, decode_entry, reencode

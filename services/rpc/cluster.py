@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 from actcd.core.errors import EtcdError
 from actcd.core.membership.change import add_member_change, remove_member_change, update_member_change
 from actcd.core.membership.member import Member
-from actcd.core.mvcc.varint import field
 from actcd.core.types import MemberId
+from actcd.core.wire.varint import field
 from actcd.proto.rpc_pb2 import Member as ClientMember
 from actcd.proto.rpc_pb2 import (
     MemberAddRequest,

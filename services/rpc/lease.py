@@ -17,9 +17,9 @@ from actcd.core.apply.fast_path import parse_grant
 from actcd.core.auth.permissions import READ, WRITE
 from actcd.core.errors import EtcdError, LeaseTtlTooLarge
 from actcd.core.lease.lease_store import TTL_S_MAX
-from actcd.core.mvcc.varint import varint
 from actcd.core.steps import next_rows
 from actcd.core.types import LeaseId
+from actcd.core.wire.varint import varint
 from actcd.net.rpc import OK
 from actcd.proto.rpc_pb2 import (
     LeaseGrantRequest,
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from actcd.core.auth.rules import AuthInfo, AuthRules
-    from actcd.core.mvcc.sorted_keys import SortedKeys
+    from actcd.core.mvcc.index.sorted_keys import SortedKeys
     from actcd.core.mvcc.view import View
     from actcd.core.steps import Steps
     from actcd.net.rpc import Call, Status, Stream

@@ -8,8 +8,8 @@ import google_crc32c
 
 from actcd.core.errors import EtcdError, NoLeader, UnknownMethod
 from actcd.core.membership.downgrade import validate_downgrade_target
-from actcd.core.mvcc.hashing import hash_all, hash_kv_steps
 from actcd.core.mvcc.key_encoding import Bucket
+from actcd.core.mvcc.upkeep.hashing import hash_all, hash_kv_steps
 from actcd.proto.membership_pb2 import DowngradeInfoSetRequest
 from actcd.proto.rpc_pb2 import (
     AlarmMember,
@@ -35,7 +35,7 @@ from actcd.services.rpc.health import Health
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from actcd.core.mvcc.hashing import HashKv
+    from actcd.core.mvcc.upkeep.hashing import HashKv
     from actcd.core.mvcc.view import View
     from actcd.core.steps import Steps
     from actcd.core.types import MemberId

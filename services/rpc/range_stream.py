@@ -17,8 +17,8 @@ from actcd.core.apply.validation import check_range
 from actcd.core.auth.permissions import READ
 from actcd.core.auth.rules import ANONYMOUS
 from actcd.core.errors import AuthOldRevision, EtcdError
-from actcd.core.mvcc.varint import varint
 from actcd.core.steps import Meter, joined, size_of
+from actcd.core.wire.varint import varint
 from actcd.net.rpc import Code, Status
 from actcd.override import override
 from actcd.proto.rpc_pb2 import RangeRequest

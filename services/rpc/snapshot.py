@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from google.protobuf.message import DecodeError
 
 from actcd.core.errors import EtcdError, without_traceback
-from actcd.core.mvcc.varint import varint
+from actcd.core.wire.varint import varint
 from actcd.net.rpc import Code, Status
 from actcd.proto.rpc_pb2 import SnapshotRequest, SnapshotResponse
 from actcd.services.errors import status_of, undecodable_message

@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING, Final
 from actcd.core.mvcc.key_encoding import Bucket, after
 from actcd.core.mvcc.record_parts import parts_of, sizes_of
 from actcd.core.version import storage_version
+from actcd.files.datasync import full_sync
 from actcd.storage.bbolt.builder import BoltBuilder, Unwritable
 from actcd.storage.bbolt.writer import write_buckets
-from actcd.wal.datasync import full_sync
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

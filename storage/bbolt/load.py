@@ -14,19 +14,19 @@ import re
 from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX, RECORDS, Bucket
-from actcd.core.mvcc.rebuild import BATCH_SIZE_BYTES, rebuild
-from actcd.core.mvcc.varint import read_varint
+from actcd.core.mvcc.upkeep.rebuild import BATCH_SIZE_BYTES, rebuild
+from actcd.core.wire.varint import read_varint
+from actcd.files.filesystem import DISK
 from actcd.storage.bbolt.export import KEY_BUCKET
 from actcd.storage.bbolt.pages import BoltError
 from actcd.storage.bbolt.reader import BoltFile
-from actcd.wal.filesystem import DISK
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
     from pathlib import Path
 
     from actcd.core.mvcc.backend import Backend
-    from actcd.wal.filesystem import FileSystem
+    from actcd.files.filesystem import FileSystem
 
     Changes = Iterable[tuple[bytes, bytes | None]]
 

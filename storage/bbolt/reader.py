@@ -11,6 +11,7 @@ from __future__ import annotations
 import struct
 from typing import TYPE_CHECKING, NamedTuple, Self
 
+from actcd.files.filesystem import DISK
 from actcd.storage.bbolt.pages import (
     BRANCH_PAGE,
     BUCKET_ELEMENT,
@@ -27,14 +28,13 @@ from actcd.storage.bbolt.pages import (
     Meta,
     has_trailer,
 )
-from actcd.wal.filesystem import DISK
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
     from types import TracebackType
 
-    from actcd.wal.filesystem import File, FileSystem
+    from actcd.files.filesystem import File, FileSystem
 
 
 class BoltCorrupt(BoltError):

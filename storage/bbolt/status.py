@@ -14,17 +14,17 @@ import google_crc32c
 
 from actcd.core.mvcc.record import key_of
 from actcd.core.version import STORAGE_VERSION
+from actcd.files.filesystem import DISK
 from actcd.storage.bbolt.export import KEY_BUCKET
 from actcd.storage.bbolt.load import NotAStore, record_fault
 from actcd.storage.bbolt.pages import SECTOR_SIZE_BYTES, TRAILER_SIZE_BYTES, BoltError, has_trailer
 from actcd.storage.bbolt.reader import BoltFile
-from actcd.wal.filesystem import DISK
 
 if TYPE_CHECKING:
     from collections.abc import Callable
     from pathlib import Path
 
-    from actcd.wal.filesystem import FileSystem
+    from actcd.files.filesystem import FileSystem
 
 _READ_SIZE_BYTES = 1 << 20
 _HASHED_AT_ONCE = 1000

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from actcd.files.datasync import sync_path
 from actcd.storage.records.omitted import Omitted
 from actcd.storage.records.segment import READ_SIZE_BYTES_MAX, SEGMENT_SIZE_BYTES, SPAN_MAX, RecordSegment, segment_path
-from actcd.wal.datasync import sync_path
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Sequence

@@ -14,7 +14,7 @@ from typing import Final
 import google_crc32c
 
 from actcd.core.mvcc.record import RECORD_TAG
-from actcd.core.mvcc.varint import read_varint, varint
+from actcd.core.wire.varint import read_varint, varint
 from actcd.storage.records.places import KEY_SIZE_BYTES
 
 CHECKSUM_SIZE_BYTES: Final = 4

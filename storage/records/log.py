@@ -16,14 +16,14 @@ from array import array
 from threading import Condition
 from typing import TYPE_CHECKING
 
+from actcd.files.chunked_delete import delete_in_chunks
+from actcd.files.datasync import sync_path
 from actcd.storage.records.cache import RecordCache
 from actcd.storage.records.frame import encode_frame
 from actcd.storage.records.index import INDEX_SUFFIX
 from actcd.storage.records.places import BEHIND_ALL, place_of_key
 from actcd.storage.records.reader import RecordReader, hinted_row
 from actcd.storage.records.segment import HEADER_SIZE_BYTES, SEGMENT_SIZE_BYTES, SPAN_MAX, RecordSegment
-from actcd.wal.chunked_delete import delete_in_chunks
-from actcd.wal.datasync import sync_path
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence

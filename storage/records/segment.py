@@ -15,6 +15,7 @@ from contextlib import suppress
 from struct import Struct
 from typing import TYPE_CHECKING, Any, Final
 
+from actcd.files.datasync import datasync
 from actcd.storage.records.frame import (
     CHECKSUM_SIZE_BYTES,
     are_intact,
@@ -26,7 +27,6 @@ from actcd.storage.records.frame import (
 from actcd.storage.records.index import BYTES_PER_FRAME, INDEX_SUFFIX, map_index, write_index
 from actcd.storage.records.manifest import Garbage, ManifestRow
 from actcd.storage.records.places import KEY_SIZE_BYTES, place_of_key
-from actcd.wal.datasync import datasync
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

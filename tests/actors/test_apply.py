@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
-from actcd.actors.apply import ApplyActor, _WriteDue
-from actcd.actors.applying import snapshot_trigger, store_writer
-from actcd.actors.applying.background_compaction import HASHES_WAITING_MAX, CompactionRate
-from actcd.actors.applying.snapshot_trigger import SnapshotPolicy
-from actcd.actors.applying.store_maintenance import MEASURE_S, PURGE_S, READERS_WAIT_S, VIEW_HELD_S
-from actcd.actors.applying.store_writer import GATHER_S
+from actcd.actors.apply import snapshot_trigger, store_writer
+from actcd.actors.apply.actor import ApplyActor, _WriteDue
+from actcd.actors.apply.background_compaction import HASHES_WAITING_MAX, CompactionRate
+from actcd.actors.apply.snapshot_trigger import SnapshotPolicy
+from actcd.actors.apply.store_maintenance import MEASURE_S, PURGE_S, READERS_WAIT_S, VIEW_HELD_S
+from actcd.actors.apply.store_writer import GATHER_S
 from actcd.actors.messages.apply import (
     ApplyEntries,
     Defragment,
@@ -24,9 +24,9 @@ from actcd.actors.messages.apply import (
     ObserveOutcomes,
     ObserveView,
 )
-from actcd.actors.messages.common import Tick
+from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.raft import Applied, ConfChangeApplied, Propose, SnapshotInstalled
-from actcd.actors.messages.serve import AuthUpdate, Completed, CompletionDeferred, Published, Reply
+from actcd.actors.messages.serve import AuthUpdate, Completed, CompletionDeferred, Published
 from actcd.actors.messages.wal import SaveSnapshot
 from actcd.actors.messages.watch import RevisionsApplied
 from actcd.actors.messages.worker import Work
@@ -36,9 +36,9 @@ from actcd.core.lease.lease_events import Checkpointed, Granted, LeaseEvent, Pro
 from actcd.core.membership.change import add_member_change
 from actcd.core.membership.member import Member
 from actcd.core.mvcc.backend import MemoryBackend
-from actcd.core.mvcc.history import History
 from actcd.core.mvcc.range_reader import read_range
 from actcd.core.mvcc.store import Store
+from actcd.core.mvcc.watch.history import History
 from actcd.core.raft.messages import ConfChange, ConfChangeType
 from actcd.core.steps import Meter
 from actcd.core.types import Index, LeaseId, MemberId, Term

@@ -6,11 +6,11 @@ from typing import TYPE_CHECKING
 
 from actcd.actors.compactor import CompactorActor
 from actcd.actors.messages.apply import LocalQuery, ObserveOutcomes
-from actcd.actors.messages.common import Tick
-from actcd.actors.messages.raft import Propose, SoftState
+from actcd.actors.messages.common import SoftState, Tick
+from actcd.actors.messages.raft import Propose
 from actcd.actors.messages.serve import Completed, ProposalsDropped
 from actcd.core.errors import Compacted, ProposalDropped
-from actcd.core.mvcc.auto_compaction import RevisionSchedule
+from actcd.core.mvcc.upkeep.auto_compaction import RevisionSchedule
 from actcd.core.request_id import RequestIds
 from actcd.core.types import MemberId, RequestId, Term
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest

@@ -8,26 +8,20 @@ from typing import Any
 import google_crc32c
 import pytest
 
-from actcd.actors.corruption import (
-    OWN,
-    OWN_S,
-    CheckSchedule,
-    CorruptionActor,
-    CorruptionError,
-)
+from actcd.actors.corruption.actor import OWN, OWN_S, CheckSchedule, CorruptionActor, CorruptionError
 from actcd.actors.messages.apply import LocalQuery
-from actcd.actors.messages.common import MembershipUpdate, Tick
+from actcd.actors.messages.common import MembershipUpdate, Reply, SoftState, Tick
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse
-from actcd.actors.messages.raft import Propose, ReadIndex, SoftState
-from actcd.actors.messages.serve import ReadIndexResult, Reply
+from actcd.actors.messages.raft import Propose, ReadIndex
+from actcd.actors.messages.serve import ReadIndexResult
 from actcd.core.alarms.alarm_store import Alarm
 from actcd.core.membership.cluster import Cluster
 from actcd.core.membership.member import Member
-from actcd.core.mvcc.hashing import HashKv, hash_kv
-from actcd.core.mvcc.integrity_check import check_integrity_steps
 from actcd.core.mvcc.key_encoding import CURRENT
-from actcd.core.mvcc.rebuild import needs_rebuild
+from actcd.core.mvcc.upkeep.hashing import HashKv, hash_kv
+from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
+from actcd.core.mvcc.upkeep.rebuild import needs_rebuild
 from actcd.core.types import Index, MemberId, Term
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.proto.rpc_pb2 import AlarmRequest, AlarmType

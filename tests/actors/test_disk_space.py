@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 
 from actcd.actors.disk_space import DiskSpaceActor
-from actcd.actors.messages.common import Tick
+from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.disk_space import DiskFullUpdate, ObserveDiskSpace
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.raft import LogSpaceUpdate, QueryRaft
-from actcd.actors.messages.serve import DiskSpaceUpdate, Reply
+from actcd.actors.messages.serve import DiskSpaceUpdate
 from actcd.actors.messages.wal import ObserveDiskFull
 from actcd.actors.messages.worker import Work
 from actcd.core.alarms.disk_space import BOUNDLESS_BYTES, DiskSpaceMonitor

@@ -18,6 +18,7 @@ from actcd.actors.extensions.supervisor import (
     ExtensionSpec,
     ExtensionSupervisor,
 )
+from actcd.actors.messages.common import Reply, SoftState
 from actcd.actors.messages.extension import (
     Actors,
     CallEnded,
@@ -45,8 +46,7 @@ from actcd.actors.messages.extension import (
     WatchUpdate,
 )
 from actcd.actors.messages.metrics import Collect, Collected, Gather
-from actcd.actors.messages.raft import ObserveRole, SoftState
-from actcd.actors.messages.serve import Reply
+from actcd.actors.messages.raft import ObserveRole
 from actcd.actors.runtime.actor_report import ActorReport
 from actcd.actors.runtime.address import Delivery
 from actcd.core.auth.rules import ANONYMOUS, NO_RULES, AuthInfo
@@ -68,7 +68,7 @@ if TYPE_CHECKING:
     from actcd.net.rpc import Call, Stream
 
 SEEN = AuditEvent(1.0, 0.1, "/etcdserverpb.KV/Put", "192.0.2.1:1", False, "", "", b"request", b"", OK, False)
-REPORT = ActorReport("RaftActor", "actcd.actors.raft", 0, 7, 0.5, {}, {})
+REPORT = ActorReport("RaftActor", "actcd.actors.raft.actor", 0, 7, 0.5, {}, {})
 
 
 class Probe(ExtensionActor):

@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from actcd.actors.messages.common import Tick
+from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.metrics import Collect, Collected
-from actcd.actors.messages.serve import Drain, Reply
+from actcd.actors.messages.serve import Drain
 from actcd.actors.runtime.address import Delivery
 from actcd.net.rpc import OK, Code, Status
 from actcd.proto.kv_pb2 import Event, KeyValue

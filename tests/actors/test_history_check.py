@@ -5,12 +5,11 @@ from random import Random
 
 import pytest
 
-from actcd.actors.history_check import LEADERLESS_TIMEOUTS
-from actcd.actors.messages.common import Tick
+from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse, Send
 from actcd.actors.messages.raft import Propose, SetTransport, Step
-from actcd.actors.messages.serve import Reply
-from actcd.actors.raft import RaftActor
+from actcd.actors.raft.actor import RaftActor
+from actcd.actors.raft.history_check import LEADERLESS_TIMEOUTS
 from actcd.core.membership.cluster import Cluster
 from actcd.core.membership.force_new_cluster import is_removal_credible
 from actcd.core.membership.lost_data import DataLost

@@ -8,11 +8,11 @@ import pytest
 
 from actcd.actors.lease import EXPIRY_CHECK_S, REVOKES_PER_CHECK_MAX, LeaseActor
 from actcd.actors.messages.apply import LocalQuery, ObserveAuth, ObserveLeases, ObserveOutcomes
-from actcd.actors.messages.common import Tick
+from actcd.actors.messages.common import Reply, SoftState, Tick
 from actcd.actors.messages.lease import AppliedIndex, KeepAlive, ListLeases, TimeToLive
 from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse, SetPeerClient
-from actcd.actors.messages.raft import ObserveRole, Propose, ReadIndex, SoftState
-from actcd.actors.messages.serve import Completed, KeepAliveResults, ProposalsDropped, ReadIndexResult, Reply
+from actcd.actors.messages.raft import ObserveRole, Propose, ReadIndex
+from actcd.actors.messages.serve import Completed, KeepAliveResults, ProposalsDropped, ReadIndexResult
 from actcd.actors.read_index import ROUND_RETRY_S
 from actcd.core.errors import NoLeader, NotPrimaryLessor, ProposalDropped
 from actcd.core.lease.lease_events import Checkpointed, Granted, Promote, Revoked

@@ -10,11 +10,11 @@ import pytest
 
 from actcd.actors.membership import MembershipActor
 from actcd.actors.messages.apply import LocalQuery
-from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Tick
+from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply, SoftState, Tick
 from actcd.actors.messages.membership import ChangeMembers, MoveLeader, PromoteMember, StepDown
 from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse
-from actcd.actors.messages.raft import AdvanceTicks, Propose, ProposeConfChange, QueryRaft, SoftState, TransferLeader
-from actcd.actors.messages.serve import Completed, ProposalsDropped, Reply
+from actcd.actors.messages.raft import AdvanceTicks, Propose, ProposeConfChange, QueryRaft, TransferLeader
+from actcd.actors.messages.serve import Completed, ProposalsDropped
 from actcd.actors.runtime.address import Delivery
 from actcd.core.errors import (
     BadLeaderTransferee,

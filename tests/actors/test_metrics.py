@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from actcd.actors.messages.common import Tick
+from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.metrics import Collect, Collected, Gather, RegisterCollector
-from actcd.actors.messages.serve import Reply
 from actcd.actors.metrics import ROUND_MAX_S, MetricsActor
 from actcd.core.metrics import Sample
 from tests.actors.dispatcher import TestDispatcher

@@ -9,27 +9,27 @@ from typing import TYPE_CHECKING, Any, cast
 import pytest
 
 from actcd.actors.messages.apply import LocalQuery, ObserveCluster
-from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate
+from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply
 from actcd.actors.messages.lease import KeepAlive
 from actcd.actors.messages.metrics import Collect
 from actcd.actors.messages.peer_transport import ObserveActivity, Send, StepAck
 from actcd.actors.messages.raft import QueryRaft, SetTransport, Step, Unreachable
-from actcd.actors.messages.serve import Drain, KeepAliveResults, Reply, StartServing
-from actcd.actors.peer_transport import UNTAKEN_BATCHES_MAX, PeerTransportActor
+from actcd.actors.messages.serve import Drain, KeepAliveResults, StartServing
+from actcd.actors.peer_transport.actor import UNTAKEN_BATCHES_MAX, PeerTransportActor
 from actcd.actors.runtime.address import Delivery
 from actcd.core.membership import v2store
 from actcd.core.membership.member import Member
 from actcd.core.raft.messages import ConfState, Message, MessageType, Snapshot, SnapshotMetadata
 from actcd.core.types import Index, MemberId, Term
+from actcd.files.filesystem import DISK
 from actcd.net.rafthttp.headers import Identity
 from actcd.net.rpc import HttpRequest
 from actcd.storage.bbolt.export import export
-from actcd.wal.filesystem import DISK
 from tests.actors.dispatcher import TestDispatcher
 from tests.entries import CLUSTER, MEMBER, make_applier
 from tests.fakes import Told
-from tests.unit.raft_nodes import make_node
-from tests.unit.test_services_pages import FakeResponder
+from tests.unit.core.raft.nodes import make_node
+from tests.unit.services.http.test_pages import FakeResponder
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

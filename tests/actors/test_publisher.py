@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from concurrent.futures import Future
 
-from actcd.actors.messages.common import Tick
-from actcd.actors.messages.raft import Propose, SoftState
+from actcd.actors.messages.common import SoftState, Tick
+from actcd.actors.messages.raft import Propose
 from actcd.actors.messages.serve import Completed, ProposalsDropped
 from actcd.actors.publisher import PublishActor
 from actcd.core.errors import ProposalDropped

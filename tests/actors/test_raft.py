@@ -5,9 +5,8 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING, Any
 
-from actcd.actors import raft as raft_module
 from actcd.actors.messages.apply import ApplyEntries
-from actcd.actors.messages.common import Tick
+from actcd.actors.messages.common import SoftState, Tick
 from actcd.actors.messages.peer_transport import Send
 from actcd.actors.messages.raft import (
     Applied,
@@ -21,15 +20,15 @@ from actcd.actors.messages.raft import (
     ReadIndex,
     SetTransport,
     SnapshotStatus,
-    SoftState,
     Stable,
     Step,
     Unreachable,
 )
 from actcd.actors.messages.serve import ProposalsDropped, ReadIndexResult
 from actcd.actors.messages.wal import Append, ObserveStalls
-from actcd.actors.raft import RaftActor, only_last_acknowledgement
-from actcd.actors.raft_events import shown
+from actcd.actors.raft import actor as raft_module
+from actcd.actors.raft.actor import RaftActor, only_last_acknowledgement
+from actcd.actors.raft.events import shown
 from actcd.actors.runtime.address import Delivery
 from actcd.core.errors import NoSpace, ProposalDropped
 from actcd.core.raft.messages import (
@@ -47,7 +46,7 @@ from actcd.core.raft.role import Role
 from actcd.core.types import Index, MemberId, RequestId, Term
 from tests.actors.dispatcher import TestDispatcher
 from tests.fakes import Told
-from tests.unit.raft_nodes import make_leader, make_node, message
+from tests.unit.core.raft.nodes import make_leader, make_node, message
 
 if TYPE_CHECKING:
     import pytest

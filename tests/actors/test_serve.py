@@ -11,10 +11,10 @@ import pytest
 import structlog
 
 from actcd.actors.messages.apply import Defragment, LocalQuery, ObserveOutcomes, ObserveView
-from actcd.actors.messages.common import Tick
+from actcd.actors.messages.common import Reply, SoftState, Tick
 from actcd.actors.messages.disk_space import ObserveDiskSpace
 from actcd.actors.messages.lease import KeepAlive, ListLeases, TimeToLive
-from actcd.actors.messages.raft import ObserveRole, Propose, ReadIndex, SoftState
+from actcd.actors.messages.raft import ObserveRole, Propose, ReadIndex
 from actcd.actors.messages.serve import (
     Completed,
     CompletionDeferred,
@@ -24,7 +24,6 @@ from actcd.actors.messages.serve import (
     ProposalsDropped,
     Published,
     ReadIndexResult,
-    Reply,
     StartServing,
     WatchFrames,
 )
@@ -32,12 +31,12 @@ from actcd.actors.messages.watch import StreamBlocked, StreamClosed, StreamDrain
 from actcd.actors.messages.worker import Work
 from actcd.actors.read_index import ROUND_RETRY_S
 from actcd.actors.runtime.address import Delivery
-from actcd.actors.serve import ServeActor
-from actcd.actors.serving import proposal_queue
-from actcd.actors.serving.options import ActorRefs, ServerOptions, Workers
-from actcd.actors.serving.proposal_queue import PAUSE_S_MAX, SLOWED_FROM_BYTES, SLOWED_MOST_BYTES
-from actcd.actors.serving.watch_streams import UNSENT_BYTES_MAX
-from actcd.actors.serving.writes import COMMIT_APPLY_GAP_MAX
+from actcd.actors.serve import proposal_queue
+from actcd.actors.serve.actor import ServeActor
+from actcd.actors.serve.options import ActorRefs, ServerOptions, Workers
+from actcd.actors.serve.proposal_queue import PAUSE_S_MAX, SLOWED_FROM_BYTES, SLOWED_MOST_BYTES
+from actcd.actors.serve.watch_streams import UNSENT_BYTES_MAX
+from actcd.actors.serve.writes import COMMIT_APPLY_GAP_MAX
 from actcd.core.alarms.alarm_store import Alarm
 from actcd.core.alarms.quota import NO_QUOTA, Quota
 from actcd.core.apply.header import ResponseHeaders
@@ -668,7 +667,7 @@ def test_renewals_of_one_turn_share_a_message(listener: Listener) -> None:
 
 def test_a_read_that_pauses_keeps_its_view_and_too_many_are_refused(listener: Listener, monkeypatch) -> None:
     """A read that ends in its first step is never refused, and pins nothing."""
-    monkeypatch.setattr("actcd.actors.serving.reads.JOBS_WAITING_MAX", 1)
+    monkeypatch.setattr("actcd.actors.serve.reads.JOBS_WAITING_MAX", 1)
     listener.dispatcher.pause_after_each_step()
 
     def read(steps_count, view):
@@ -718,7 +717,7 @@ def test_jobs_of_disconnected_clients_are_skipped(listener: Listener) -> None:
 
 def test_slow_and_short_jobs_have_separate_bounded_queues(listener: Listener, monkeypatch: pytest.MonkeyPatch) -> None:
     """A hash of the whole store must not delay ranges behind it. Jobs that cannot run soon are rejected."""
-    monkeypatch.setattr("actcd.actors.serving.reads.JOBS_WAITING_MAX", 2)
+    monkeypatch.setattr("actcd.actors.serve.reads.JOBS_WAITING_MAX", 2)
     calls = [FakeCall() for _ in range(4)]
     listener.turn(
         lambda: listener.actor.reads.run_in_worker(calls[0], lambda: b"hash"),

@@ -9,10 +9,9 @@ from typing import TYPE_CHECKING, Any, cast
 import pytest
 
 from actcd.actors import wal as wal_module
-from actcd.actors.messages.common import Tick
+from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.disk_space import DiskFullUpdate
 from actcd.actors.messages.raft import DiskStallUpdate
-from actcd.actors.messages.serve import Reply
 from actcd.actors.messages.wal import Append, ObserveDiskFull, ObserveStalls, SaveSnapshot
 from actcd.actors.runtime.address import Delivery
 from actcd.actors.wal import LONE_BYTES_MAX, LONE_SYNC_WAIT_S, WalActor

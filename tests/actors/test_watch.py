@@ -24,7 +24,7 @@ from actcd.actors.watch import WatchActor
 from actcd.core.apply.header import ResponseHeaders
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.store import Store
-from actcd.core.mvcc.watch_streams import StreamId
+from actcd.core.mvcc.watch.streams import StreamId
 from actcd.core.types import Term
 from actcd.proto.rpc_pb2 import (
     WatchCancelRequest,
@@ -39,8 +39,8 @@ from tests.fakes import Told
 from tests.large_revisions import make_revisions_large
 
 if TYPE_CHECKING:
-    from actcd.core.mvcc.event import RevisionEvents
     from actcd.core.mvcc.view import View
+    from actcd.core.mvcc.watch.event import RevisionEvents
 
 PROGRESS_S = 600.0
 ONE, TWO = StreamId(1), StreamId(2)

@@ -12,9 +12,9 @@ from random import Random
 
 import pytest
 
-from actcd.wal import datasync, filesystem, preallocation
-from actcd.wal.errors import DISK_FULL_ERRNOS, WalLocked
-from actcd.wal.filesystem import SECTOR_SIZE_BYTES, FileSystem, PosixFileSystem, UnsyncedFileSystem
+from actcd.files import datasync, filesystem, preallocation
+from actcd.files.errors import DISK_FULL_ERRNOS, FileLocked
+from actcd.files.filesystem import SECTOR_SIZE_BYTES, FileSystem, PosixFileSystem, UnsyncedFileSystem
 from tests.memory_filesystem import MemoryFileSystem
 
 
@@ -163,7 +163,7 @@ def test_a_file_is_locked_once(fs: FileSystem, folder: Path) -> None:
     first.lock()
     first.lock()
     second = fs.open(folder / "a")
-    with pytest.raises(WalLocked, match="fileutil: file already locked"):
+    with pytest.raises(FileLocked, match="fileutil: file already locked"):
         second.lock()
     first.close()
     second.lock()
@@ -176,7 +176,7 @@ def test_a_lock_survives_a_rename(fs: FileSystem, folder: Path) -> None:
     first.lock()
     fs.rename(folder / "a", folder / "b")
     second = fs.open(folder / "b")
-    with pytest.raises(WalLocked):
+    with pytest.raises(FileLocked):
         second.lock()
     first.close()
     second.close()
@@ -235,13 +235,13 @@ def test_posix_waits_for_a_lock_that_is_about_to_end(tmp_path: Path, monkeypatch
     fs = PosixFileSystem()
     first, second = fs.create(tmp_path / "a"), fs.open(tmp_path / "a")
     first.lock()
-    monkeypatch.setattr("actcd.wal.filesystem.time.sleep", lambda _seconds: first.close())
+    monkeypatch.setattr("actcd.files.filesystem.time.sleep", lambda _seconds: first.close())
     second.lock()
     second.close()
 
 
 def test_posix_locking_tells_other_errors_apart(tmp_path: Path) -> None:
-    """WalLocked means that another process holds the lock."""
+    """FileLocked means that another process holds the lock."""
     file = PosixFileSystem().create(tmp_path / "a")
     file.close()
     with pytest.raises(OSError, match=os.strerror(errno.EBADF)):

@@ -6,10 +6,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from actcd.core.mvcc.backend import MemoryBackend
-from actcd.core.mvcc.history import History
 from actcd.core.mvcc.store import Store
-from actcd.core.mvcc.watch_hub import WatchHub
-from actcd.core.mvcc.watch_streams import StreamId, WatchCreate
+from actcd.core.mvcc.watch.history import History
+from actcd.core.mvcc.watch.hub import WatchHub
+from actcd.core.mvcc.watch.streams import StreamId, WatchCreate
 from actcd.proto import rpc_pb2
 
 LIVE, RESUMED = StreamId(1), StreamId(2)

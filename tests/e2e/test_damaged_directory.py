@@ -12,13 +12,13 @@ import pytest
 import structlog
 
 from actcd.config.schema import Config
-from actcd.core.mvcc.integrity_check import check_integrity
+from actcd.core.mvcc.upkeep.integrity_check import check_integrity
 from actcd.daemon.bootstrap.datadir import take
 from actcd.daemon.bootstrap.storage import BootstrapEnv, bootstrap_storage
 from actcd.daemon.server import REFUSALS
+from actcd.files.filesystem import UnsyncedFileSystem
 from actcd.proto import rpc_pb2 as pb
 from actcd.storage.leveldb import open_leveldb
-from actcd.wal.filesystem import UnsyncedFileSystem
 from tests.e2e.client import connect
 from tests.e2e.harness import Server, actcd, running, wait_for
 

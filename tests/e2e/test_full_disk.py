@@ -23,9 +23,9 @@ import pytest
 
 from actcd.core.mvcc.key_encoding import record_key
 from actcd.core.mvcc.record import tagged
+from actcd.files.errors import finds_space
 from actcd.proto import rpc_pb2
 from actcd.storage.leveldb import open_leveldb
-from actcd.wal.errors import finds_space
 from tests.e2e.client import CALL_TIMEOUT_S, Stubs, connect
 from tests.e2e.cluster import Cluster
 from tests.e2e.differential import Failure, outcome

@@ -7,8 +7,8 @@ import google_crc32c
 import pytest
 
 from actcd.core.mvcc.backend import MemoryBackend
-from actcd.core.mvcc.hashing import hash_kv
 from actcd.core.mvcc.store import Store
+from actcd.core.mvcc.upkeep.hashing import hash_kv
 from actcd.proto.rpc_pb2 import CompactionRequest, HashKVRequest, PutRequest, SnapshotRequest
 from actcd.storage.bbolt.load import import_into
 from tests.e2e import layouts

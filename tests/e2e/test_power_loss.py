@@ -13,12 +13,12 @@ from random import Random
 
 import pytest
 
-from actcd.core.mvcc.integrity_check import check_integrity
 from actcd.core.mvcc.record import decode_kv, untagged
 from actcd.core.mvcc.store import Store
+from actcd.core.mvcc.upkeep.integrity_check import check_integrity
+from actcd.files import chunked_delete
 from actcd.storage import leveldb
 from actcd.storage.records import cleaning, log, segment
-from actcd.wal import chunked_delete
 from tests.power_loss import Disk, can_record, record_calls
 
 pytestmark = pytest.mark.e2e

@@ -18,8 +18,8 @@ from actcd.core.apply.range import range_response
 from actcd.core.apply.txn import read_only_txn_response
 from actcd.core.apply.validation import check_delete, check_put, check_range, check_txn, is_read_only
 from actcd.core.errors import EtcdError
-from actcd.core.mvcc.hashing import hash_kv
 from actcd.core.mvcc.store import Store
+from actcd.core.mvcc.upkeep.hashing import hash_kv
 from actcd.core.steps import finish
 from actcd.proto import rpc_pb2
 from actcd.services.errors import status_of

@@ -1,6 +1,6 @@
 """TLS as an operator configures it: access to every listener, user names, rotation, and clusters with members of etcd.
 
-tests/unit/test_net_tls.py covers single handshakes. These tests use whole servers and the real tools.
+tests/unit/net/tls/test_tls.py covers single handshakes. These tests use whole servers and the real tools.
 """
 
 from __future__ import annotations

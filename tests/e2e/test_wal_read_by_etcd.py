@@ -22,10 +22,10 @@ from actcd.core.raft.messages import (
     SnapshotMetadata,
 )
 from actcd.core.types import Index, MemberId, Term
+from actcd.files.errors import FileLocked
+from actcd.files.filesystem import PosixFileSystem
 from actcd.proto import raft_internal_pb2, rpc_pb2
 from actcd.wal.codec import Metadata, decode_conf_change, encode_conf_change
-from actcd.wal.errors import WalLocked
-from actcd.wal.filesystem import PosixFileSystem
 from actcd.wal.log import WriteAheadLog, valid_snapshots
 from actcd.wal.segment import segment_names
 from tests.e2e.harness import Server, real_etcd, run_etcdctl, running
@@ -208,5 +208,5 @@ def test_etcd_reads_a_snapshot_record_of_actcd(tmp_path: Path) -> None:
 
 def test_a_log_in_use_by_etcd_is_locked(tmp_path: Path) -> None:
     """A log that etcd uses is locked, because two servers on one log would destroy it."""
-    with running(Server(real_etcd(), tmp_path)) as server, pytest.raises(WalLocked, match="file already locked"):
+    with running(Server(real_etcd(), tmp_path)) as server, pytest.raises(FileLocked, match="file already locked"):
         WriteAheadLog.open(server.data_dir / "member" / "wal", PosixFileSystem(), FROM_THE_START)

@@ -25,9 +25,9 @@ from actcd.core.apply.foreign_entry import decode_like_go
 from actcd.core.apply.metrics import operation
 from actcd.core.apply.v2_request import decode_v2_request, v2_request
 from actcd.core.mvcc import record
-from actcd.core.mvcc.varint import field, varint
 from actcd.core.raft.confchange import holds_changes
 from actcd.core.raft.messages import Entry, EntryType, HardState, Message, MessageType
+from actcd.core.wire.varint import field, varint
 from actcd.net.rafthttp import stream_codec
 from actcd.net.rafthttp.messages import EntryEncoder
 from actcd.proto import raft_pb2, wal_pb2

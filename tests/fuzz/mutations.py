@@ -1,6 +1,6 @@
 """Seeded changes of encoded messages: damage, and encodings on which protobuf libraries disagree."""
 
-from actcd.core.mvcc.varint import field, read_varint, varint
+from actcd.core.wire.varint import field, read_varint, varint
 from actcd.proto.rpc_pb2 import Compare, PutRequest, RequestOp, TxnRequest
 
 NUMBERS = (

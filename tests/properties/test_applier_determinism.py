@@ -29,7 +29,7 @@ from tests.entries import Log, contents, make_applier
 if TYPE_CHECKING:
     from actcd.core.apply.applier import Applier
     from actcd.core.errors import EtcdError
-    from actcd.core.mvcc.event import RevisionEvents
+    from actcd.core.mvcc.watch.event import RevisionEvents
     from actcd.core.raft.messages import Entry
     from actcd.core.types import RequestId
 

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from actcd.archive.segment import Segment
 from actcd.archive.state import Size, State, measure
-from actcd.core.mvcc.hashing import hash_kv
+from actcd.core.mvcc.upkeep.hashing import hash_kv
 from tests.archives import Source
 
 KEYS = [b"a", b"b", b"c"]

@@ -13,11 +13,11 @@ from hypothesis import strategies as st
 
 from actcd.core.errors import EtcdError
 from actcd.core.mvcc.backend import MemoryBackend
-from actcd.core.mvcc.hashing import hash_all, hash_kv
-from actcd.core.mvcc.history import History
 from actcd.core.mvcc.key_encoding import ATTACHED, CURRENT, HISTORY, Bucket, after, record_key
-from actcd.core.mvcc.rebuild import rebuild
 from actcd.core.mvcc.store import Store
+from actcd.core.mvcc.upkeep.hashing import hash_all, hash_kv
+from actcd.core.mvcc.upkeep.rebuild import rebuild
+from actcd.core.mvcc.watch.history import History
 from actcd.core.steps import finish
 from actcd.storage.bbolt.export import Export, export
 from actcd.storage.bbolt.load import NotAStore, import_into

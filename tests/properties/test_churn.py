@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from actcd.core.mvcc.churn import CHANGES_PER_SPAN, Churn
+from actcd.core.mvcc.index.churn import CHANGES_PER_SPAN, Churn
 
 
 @pytest.mark.parametrize("seed", range(10))

@@ -16,7 +16,7 @@ import pytest
 import structlog
 
 from actcd.core.errors import EtcdError
-from actcd.core.mvcc.event import EventType
+from actcd.core.mvcc.watch.event import EventType
 from actcd.core.types import Term
 from actcd.net.rpc import Code, Status
 from actcd.proto.kv_pb2 import Event, KeyValue

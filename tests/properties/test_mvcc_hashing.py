@@ -10,10 +10,10 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from actcd.cli.data.restore import raise_revision
-from actcd.core.mvcc import hashing, kept_revisions
 from actcd.core.mvcc.backend import MemoryBackend
-from actcd.core.mvcc.hashing import hash_compaction_steps, hash_kv
 from actcd.core.mvcc.store import Store
+from actcd.core.mvcc.upkeep import hashing, kept_revisions
+from actcd.core.mvcc.upkeep.hashing import hash_compaction_steps, hash_kv
 from actcd.core.steps import finish
 from tests.naive_history import NaiveHistory
 

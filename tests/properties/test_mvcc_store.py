@@ -24,10 +24,10 @@ from actcd.core.apply.range import range_response
 from actcd.core.apply.validation import check_txn
 from actcd.core.errors import Compacted, DuplicateKey, EtcdError, FutureRevision
 from actcd.core.mvcc.backend import MemoryBackend
-from actcd.core.mvcc.hashing import hash_kv
-from actcd.core.mvcc.history import History
-from actcd.core.mvcc.integrity_check import check_integrity
 from actcd.core.mvcc.store import Store
+from actcd.core.mvcc.upkeep.hashing import hash_kv
+from actcd.core.mvcc.upkeep.integrity_check import check_integrity
+from actcd.core.mvcc.watch.history import History
 from actcd.core.steps import finish
 from actcd.proto.kv_pb2 import KeyValue
 from actcd.proto.rpc_pb2 import (
@@ -48,7 +48,7 @@ from tests.naive_history import NaiveHistory
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from actcd.core.mvcc.event import RevisionEvents
+    from actcd.core.mvcc.watch.event import RevisionEvents
 
 KEYS = st.sampled_from([b"a", b"a\x00", b"a\x00\xff", b"ab", b"b", b"b\xff", b"\x00", b"\xff\xff", b"k" * 200])
 VALUES = st.sampled_from([b"", b"v", b"w", b"x" * 130, b"y" * 9000])

@@ -16,7 +16,7 @@ from actcd.net.http2.frames import ConnectionFaultError
 from actcd.net.http2.grpc_framing import MessageFaultError, MessageReader, percent_encode
 from actcd.net.http2.headers import HeaderDecoder
 from actcd.net.rpc import HttpRequest, HttpResponder, Limits
-from tests.unit.net_harness import FakeTransport, FrameClient, Recorder, World, data
+from tests.unit.net.harness import FakeTransport, FrameClient, Recorder, World, data
 
 unhurried = settings(deadline=None)
 """Slow machines must not fail these tests. Pytest's own timeout remains."""

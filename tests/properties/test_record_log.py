@@ -12,9 +12,9 @@ import google_crc32c
 import pytest
 
 from actcd.core.mvcc.backend import JobCancelled, MemoryBackend
-from actcd.core.mvcc.hashing import hash_kv
-from actcd.core.mvcc.integrity_check import check_integrity
 from actcd.core.mvcc.store import Store
+from actcd.core.mvcc.upkeep.hashing import hash_kv
+from actcd.core.mvcc.upkeep.integrity_check import check_integrity
 from actcd.core.mvcc.write_buffer import BULK_KEYS_MIN
 from actcd.storage import leveldb
 from actcd.storage.bbolt.export import Export, export
@@ -32,7 +32,7 @@ def small_files(monkeypatch):
     for module in ("segment", "log", "cleaning"):
         monkeypatch.setattr(f"actcd.storage.records.{module}.SEGMENT_SIZE_BYTES", 600)
     monkeypatch.setattr("actcd.storage.records.cleaning.SMALL_SIZE_BYTES", 100)
-    monkeypatch.setattr("actcd.wal.chunked_delete.PIECE_BYTES", 300)
+    monkeypatch.setattr("actcd.files.chunked_delete.PIECE_BYTES", 300)
 
 
 def check_parts(view):

@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from actcd.core.mvcc.revision_set import RevisionSet
+from actcd.core.mvcc.upkeep.revision_set import RevisionSet
 
 
 @pytest.mark.parametrize("first", [0, 250, 10**10, (1 << 63) - 600])

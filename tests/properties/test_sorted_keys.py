@@ -5,8 +5,8 @@ from random import Random
 
 import pytest
 
-from actcd.core.mvcc.key_block import KEYS_MAX, halves, pack, unpack
-from actcd.core.mvcc.sorted_keys import SortedKeys
+from actcd.core.mvcc.index.key_block import KEYS_MAX, halves, pack, unpack
+from actcd.core.mvcc.index.sorted_keys import SortedKeys
 
 SHAPES = {
     "short": lambda random: random.randbytes(2),

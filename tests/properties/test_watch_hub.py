@@ -12,10 +12,10 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, precondition, rule, run_state_machine_as_test
 
-from actcd.core.mvcc import watch_hub
-from actcd.core.mvcc.event import Event, EventType, RevisionEvents
-from actcd.core.mvcc.watch_hub import Frame, WatchHub
-from actcd.core.mvcc.watch_streams import StreamId, WatchCreate
+from actcd.core.mvcc.watch import hub as watch_hub
+from actcd.core.mvcc.watch.event import Event, EventType, RevisionEvents
+from actcd.core.mvcc.watch.hub import Frame, WatchHub
+from actcd.core.mvcc.watch.streams import StreamId, WatchCreate
 from actcd.proto import kv_pb2, rpc_pb2
 from tests.fake_watch_history import FakeHistory, FakeStore, packed
 

@@ -6,8 +6,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from actcd.core.mvcc.key_encoding import FROM_KEY
-from actcd.core.mvcc.watch_streams import StreamId, WatchCreate, Watcher
-from actcd.core.mvcc.watcher_group import WatcherGroup
+from actcd.core.mvcc.watch.streams import StreamId, WatchCreate, Watcher
+from actcd.core.mvcc.watch.watcher_group import WatcherGroup
 
 KEYS = st.binary(min_size=1, max_size=2)
 

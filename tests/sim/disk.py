@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from pathlib import Path
 
-    from actcd.wal.filesystem import File
+    from actcd.files.filesystem import File
     from tests.sim.crash import CrashCountdown
 
 

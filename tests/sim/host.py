@@ -14,13 +14,13 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar
 
 from pykka._envelope import Envelope
 
-from actcd.actors.apply import ApplyActor
+from actcd.actors.apply.actor import ApplyActor
 from actcd.actors.messages.common import Tick
-from actcd.actors.peer_transport import PeerTransportActor
+from actcd.actors.peer_transport.actor import PeerTransportActor
 from actcd.actors.runtime import actor as base
 from actcd.actors.runtime.actor import deliver
 from actcd.actors.runtime.scheduler import Scheduler
-from actcd.actors.serve import ServeActor
+from actcd.actors.serve.actor import ServeActor
 from tests.sim.crash import SimulatedCrash
 from tests.sim.describe import describe
 

@@ -27,7 +27,7 @@ PATIENCE_S = 0.3
 GONE_S = 25.0
 """Longer than any request can wait in the server, including one that waits behind it for a ReadIndex round."""
 
-PARTS = ("actcd.actors.serving.", "actcd.actors.applying.", "actcd.actors.read_index", "actcd.actors.pending_replies")
+PARTS = ("actcd.actors.serve.", "actcd.actors.apply.", "actcd.actors.read_index", "actcd.actors.pending_replies")
 """Modules with the parts of actors.  Each part belongs to one actor."""
 
 GROWTH_MAX = CALLS // 4

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, cast
 import structlog
 
 from actcd.actors.messages.serve import StartServing
-from actcd.actors.raft import RaftActor
+from actcd.actors.raft.actor import RaftActor
 from actcd.config.schema import Auth, Clustering, Config, Features, MemberSettings, Security
 from actcd.config.urls import InitialMember, parse_urls
 from actcd.core.membership.member import Member as StoredMember

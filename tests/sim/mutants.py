@@ -12,8 +12,8 @@ from actcd.actors.messages.common import Tick
 from actcd.actors.messages.raft import Propose, ReadIndex
 from actcd.actors.messages.serve import ReadIndexResult
 from actcd.actors.messages.wal import Append, SaveSnapshot
-from actcd.actors.raft import RaftActor
-from actcd.actors.serve import ServeActor
+from actcd.actors.raft.actor import RaftActor
+from actcd.actors.serve.actor import ServeActor
 from actcd.actors.wal import WalActor
 from actcd.core.lease.lease_events import Checkpointed
 from actcd.core.mvcc.key_encoding import CURRENT

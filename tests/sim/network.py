@@ -8,10 +8,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate
+from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply
 from actcd.actors.messages.peer_transport import ObserveActivity, PeerRequest, Send, SetPromotionHandler
 from actcd.actors.messages.raft import SetTransport, Step, Unreachable
-from actcd.actors.messages.serve import Reply
 from actcd.core.raft.messages import MessageType
 from tests.sim.describe import describe_raft
 from tests.sim.pages import SimPages

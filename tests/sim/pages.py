@@ -5,12 +5,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from actcd.actors.messages.apply import LocalQuery, ObserveCluster
-from actcd.actors.messages.common import MembershipUpdate
+from actcd.actors.messages.common import MembershipUpdate, Reply
 from actcd.actors.messages.lease import AppliedIndex, KeepAlive, TimeToLive
 from actcd.actors.messages.membership import PromoteMember
 from actcd.actors.messages.peer_transport import PeerResponse, SetPeerClient
-from actcd.actors.messages.serve import KeepAliveResults, ReadIndexResult, Reply
-from actcd.actors.peer_transport import hash_at_revision
+from actcd.actors.messages.serve import KeepAliveResults, ReadIndexResult
+from actcd.actors.peer_transport.actor import hash_at_revision
 from actcd.actors.read_index import ReadIndexQueue
 from actcd.actors.runtime.scheduler import READING, UPKEEP
 from actcd.core.errors import EtcdError, NotLeader
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from actcd.actors.messages.peer_transport import PeerRequest
     from actcd.actors.runtime.address import Address
     from actcd.core.apply.applier import Applier
-    from actcd.core.mvcc.hashing import HashKv
+    from actcd.core.mvcc.upkeep.hashing import HashKv
     from actcd.core.mvcc.view import View
     from actcd.core.types import LeaseId, MemberId
     from actcd.services.server import LeaseTimes

@@ -8,17 +8,17 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from actcd.actors.incoming_snapshots import IncomingSnapshots
 from actcd.actors.messages.raft import SnapshotStatus
-from actcd.actors.outgoing_snapshots import SNAPSHOT_RETRY_S
+from actcd.actors.peer_transport.incoming_snapshots import IncomingSnapshots
+from actcd.actors.peer_transport.outgoing_snapshots import SNAPSHOT_RETRY_S
 from actcd.actors.pending_replies import PendingReplies
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from actcd.actors.messages.apply import ApplyMessage
+    from actcd.actors.messages.common import Reply
     from actcd.actors.messages.raft import RaftMessage
-    from actcd.actors.messages.serve import Reply
     from actcd.actors.messages.worker import Work
     from actcd.actors.runtime.address import Address
     from actcd.core.mvcc.view import View

@@ -22,7 +22,7 @@ from tests.sim.model import Model
 from tests.sim.schedule import Schedule, Trace
 from tests.sim.store import APPLIED_INDEX, SimBackend
 from tests.sim.store_model import StoreModel
-from tests.unit.raft_nodes import make_node
+from tests.unit.core.raft.nodes import make_node
 
 if TYPE_CHECKING:
     from actcd.core.raft.node import RaftNode

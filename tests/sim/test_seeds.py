@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from actcd.actors.apply import ApplyActor
-from actcd.actors.applying.store_writer import StoreWriter
-from actcd.actors.serving.reads import ServerReads
+from actcd.actors.apply.actor import ApplyActor
+from actcd.actors.apply.store_writer import StoreWriter
+from actcd.actors.serve.reads import ServerReads
 from actcd.core.mvcc.write_buffer import WriteBuffer
 from tests.sim.cluster import run
 from tests.sim.mutants import PLANTS

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 from functools import cache
+from graphlib import TopologicalSorter
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -19,18 +20,19 @@ if TYPE_CHECKING:
 ROOT = Path(__file__).resolve().parents[2]
 
 MAY_IMPORT = {
-    "archive": {"actors", "client", "config", "core", "net", "proto", "storage"},
+    "archive": {"actors", "client", "config", "core", "files", "net", "proto", "storage"},
     "client": {"core", "net", "proto"},
     "core": set(),
+    "files": set(),
     "proto": set(),
     "config": {"core"},
-    "wal": {"core", "proto"},
-    "storage": {"core"},
+    "wal": {"core", "files", "proto"},
+    "storage": {"core", "files"},
     "net": set(),
     "services": {"core", "net", "proto"},
-    "actors": {"core", "net", "proto", "services", "storage", "wal"},
+    "actors": {"core", "files", "net", "proto", "services", "storage", "wal"},
     "proxy": {"actors", "client", "config", "core", "net", "proto", "services"},
-    "daemon": {"actors", "client", "config", "core", "net", "proto", "services", "storage", "wal"},
+    "daemon": {"actors", "client", "config", "core", "files", "net", "proto", "services", "storage", "wal"},
     "cli": {
         "actors",
         "archive",
@@ -38,6 +40,7 @@ MAY_IMPORT = {
         "config",
         "core",
         "daemon",
+        "files",
         "net",
         "proto",
         "proxy",
@@ -45,8 +48,21 @@ MAY_IMPORT = {
         "storage",
         "wal",
     },
-    "extensions": {"actors", "archive", "client", "core", "net", "proto", "services", "storage"},
-    "testing": {"actors", "cli", "client", "config", "core", "daemon", "net", "proto", "proxy", "services", "wal"},
+    "extensions": {"actors", "archive", "client", "core", "files", "net", "proto", "services", "storage"},
+    "testing": {
+        "actors",
+        "cli",
+        "client",
+        "config",
+        "core",
+        "daemon",
+        "files",
+        "net",
+        "proto",
+        "proxy",
+        "services",
+        "wal",
+    },
 }
 """Permitted imports between layers. An import in the other direction would tie a decision to a thread or a socket."""
 
@@ -54,11 +70,8 @@ EXCEPTIONS = {
     ("core/apply", "proto"): "applying turns entries, which are protobuf messages, into commands",
     ("net/rafthttp", "core"): "its streams carry raft's messages, which are the core's types",
     ("net/rafthttp", "proto"): "on the wire these are raftpb",
-    ("archive", "wal"): "files are made durable in one way, which differs between systems",
-    ("storage", "wal"): "received snapshots lie beside the log's files, and are written and removed in the same way",
     ("daemon/__main__.py", "cli"): "installed programs begin there",
     ("cli/tools", "testing"): "`actcd dev` serves the clusters of test suites, and nothing else here knows of them",
-    ("extensions", "wal"): "large files are removed in one way, for the sake of the log's syncs",
 }
 
 CORE_LIBRARIES = {"sortedcontainers", "google"}
@@ -155,6 +168,20 @@ def test_the_package_has_all_folders() -> None:
     """The links in actcd/ are what gets installed."""
     links = {path.name: path.resolve() for path in (ROOT / "actcd").iterdir() if path.is_symlink()}
     assert links == {name: ROOT / name for name in MAY_IMPORT}
+    assert links.keys() <= {line.removeprefix("!") for line in (ROOT / ".dockerignore").read_text().split()}
+
+
+def test_modules_of_messages_import_each_other_without_circles() -> None:
+    """Imports for type checking count, too. A message that would close a circle belongs in common.py."""
+    graph = {f"actcd.actors.messages.{path.stem}": set(named_imports(path)) for path in modules("actors/messages")}
+    assert set(TopologicalSorter(graph).static_order()) >= graph.keys()
+
+
+def test_unit_tests_mirror_the_source() -> None:
+    """The tests of a module are in the folder of the same path below tests/unit."""
+    unit = ROOT / "tests" / "unit"
+    folders = {path.parent.relative_to(unit) for path in unit.rglob("test_*.py")}
+    assert [folder for folder in folders if not (ROOT / folder / "__init__.py").exists()] == []
 
 
 def test_core_is_pure() -> None:

@@ -7,6 +7,17 @@ import pytest
 from actcd.moved import MOVED
 
 
-@pytest.mark.parametrize(("former", "present"), [*MOVED.items(), ("actcd.daemon.client.kv", "actcd.cli.client.kv")])
+@pytest.mark.parametrize(
+    ("former", "present"),
+    [
+        *MOVED.items(),
+        ("actcd.daemon.client.kv", "actcd.cli.client.kv"),
+        ("actcd.actors.serving.reads", "actcd.actors.serve.reads"),
+    ],
+)
 def test_a_former_name_imports_the_present_module(former, present):
     assert import_module(former) is import_module(present)
+
+
+def test_the_package_of_an_actor_has_the_names_of_its_former_module():
+    assert import_module("actcd.actors.apply").ApplyActor is import_module("actcd.actors.apply.actor").ApplyActor

@@ -14,9 +14,8 @@ from typing import TYPE_CHECKING, Any, Final, final
 
 from google.protobuf.message import DecodeError
 
-from actcd.actors.messages.common import Tick
+from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.metrics import Collect, Collected
-from actcd.actors.messages.serve import Reply
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.client.drivers.aio import now
 from actcd.client.errors import reason_of

@@ -9,9 +9,8 @@ from typing import TYPE_CHECKING, Final, final
 
 from google.protobuf.message import DecodeError
 
-from actcd.actors.messages.common import Tick
+from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.metrics import Collect, Collected
-from actcd.actors.messages.serve import Reply
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.core.errors import Compacted, NoLeader
 from actcd.core.metrics import Sample

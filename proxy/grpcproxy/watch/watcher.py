@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from actcd.core.mvcc.varint import varint
+from actcd.core.wire.varint import varint
 from actcd.proto.kv_pb2 import Event
 from actcd.proto.rpc_pb2 import ResponseHeader, WatchCreateRequest, WatchResponse
 

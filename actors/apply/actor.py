@@ -1,0 +1,389 @@
+"""ApplyActor: the state machine.
+
+Committed entries arrive in batches. Their effects are readable immediately, so responses, events and lease changes are
+sent to the waiting actors before anything is written to disk. Parts of this actor (actors/apply) write the store and
+do its other background work.
+
+Applying is a job of the scheduler. It may pause between two entries, and within a large one. Views ignore an unfinished
+transaction, so reads and queries continue.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+from collections import deque
+from functools import partial
+from typing import TYPE_CHECKING, Protocol, final
+
+from actcd.actors.apply.background_compaction import BackgroundCompaction, CompactionRate
+from actcd.actors.apply.snapshot_trigger import SnapshotPolicy, SnapshotTrigger
+from actcd.actors.apply.store_maintenance import StoreMaintenance
+from actcd.actors.apply.store_writer import RETRY_S, StoreWriter
+from actcd.actors.apply.subscribers import Subscribers
+from actcd.actors.messages.apply import (
+    ApplyEntries,
+    ApplyMessage,
+    Defragment,
+    InstallSnapshot,
+    LocalQuery,
+)
+from actcd.actors.messages.common import Reply, Tick
+from actcd.actors.messages.metrics import Collect, Collected
+from actcd.actors.messages.raft import Applied, ConfChangeApplied, Propose, SnapshotInstalled
+from actcd.actors.messages.serve import TokensUsed
+from actcd.actors.pending_replies import PendingReplies
+from actcd.actors.runtime.actor import Dispatcher, NodeActor
+from actcd.actors.runtime.address import Delivery
+from actcd.actors.runtime.scheduler import APPLYING
+from actcd.core.alarms.alarm_store import ALARM_NAMES
+from actcd.core.apply.metrics import ApplyMetrics
+from actcd.core.auth.tokens import TokensDropped
+from actcd.core.metrics import Sample
+from actcd.core.tuples import make_tuple
+from actcd.core.types import Index, RequestId
+from actcd.files.errors import finds_space
+from actcd.override import override
+from actcd.services.interceptors.request_stringer import entry_to_string
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    import structlog
+
+    from actcd.actors.messages.wal import WalMessage
+    from actcd.actors.messages.worker import Work
+    from actcd.actors.runtime.address import Address, AnyDelivery
+    from actcd.core.apply.applier import Applier
+    from actcd.core.clock import Clock
+    from actcd.core.raft.messages import Entry, Snapshot
+    from actcd.core.steps import Steps
+
+
+class CallLater(Protocol):
+    """Sends a message after a delay. Implemented by the ticker's ``after``."""
+
+    def __call__(self, delay_s: float, delivery: AnyDelivery, /) -> None:
+        """Send *delivery* in *delay_s* seconds."""
+
+
+class _Step:
+    """Sent to the actor itself: run a step of the background work."""
+
+
+class _WriteDue:
+    """Sent to the actor itself: write the accumulated changes."""
+
+
+_Message = ApplyMessage | _Step | _WriteDue
+
+
+@final
+class ApplyActor(NodeActor[_Message]):
+    """Applies committed entries to the store, and sends their results.
+
+    Owns: the store, the applier's state, the observers. Tells: RaftActor, ServeActors, WatchActor, LeaseActor, WalActor
+    (snapshots), WorkerActor. Fails when: an entry cannot be applied, or the store cannot be written.
+    """
+
+    def __init__(
+        self,
+        dispatcher: Dispatcher,
+        *,
+        applier: Applier,
+        wal: Address[WalMessage],
+        worker: Address[Work],
+        defragmenter: Address[Work],
+        janitor: Address[Work],
+        writer: Address[Work],
+        later: CallLater,
+        clock: Clock,
+        replace_store: Callable[[Snapshot], None],
+        discard_received: Callable[[Index], None],
+        snapshot: SnapshotPolicy,
+        slow_apply_s: float,
+        compaction: CompactionRate,
+        logger: structlog.stdlib.BoundLogger,
+    ) -> None:
+        """*replace_store* replaces the store by a received snapshot. It runs on the worker's thread.
+
+        *discard_received* runs there, too, and deletes received snapshots up to an index that the store has durably
+        reached without them. *defragmenter* frees disk space, which may take long.
+        *janitor* maintains the store's files. *writer* only writes batches of changes.
+        """
+        super().__init__(dispatcher)
+        self._applier = applier
+        self._worker = worker
+        self._clock = clock
+        self._later = later
+        self._replace_store = replace_store
+        self._slow_s = slow_apply_s
+        self._logger = logger
+        self._installing = False
+        """Whether the store is being replaced by a snapshot. Incoming messages are queued until then."""
+        self._entries: deque[Entry] = deque()
+        """Committed entries that are not applied yet."""
+        self._latest: ApplyEntries
+        """The message that has brought the last of them."""
+        self._is_applying = False
+        self._unannounced: list[Entry] = []
+        """Applied entries whose effects are not sent yet."""
+        self._began_s = 0.0
+        """When the first of them began."""
+        self._next_install: InstallSnapshot | None = None
+        self._held: list[_Message] = []
+        self._numbers = ApplyMetrics()
+        self._replies = PendingReplies(self.actor_ref, self.actor_ref)
+        self._subscribers = Subscribers(applier, dispatcher, logger)
+        self._writer = StoreWriter(
+            applier,
+            writer,
+            self._replies,
+            self._numbers,
+            lambda pause_s: later(pause_s, Delivery(self.actor_ref, _WriteDue())),
+            dispatcher.scheduler,
+            self._resume,
+            clock,
+            logger,
+        )
+        self._snapshots = SnapshotTrigger(
+            applier, snapshot, wal, worker, self._replies, discard_received, self._writer.sync
+        )
+        self._maintenance = StoreMaintenance(
+            applier, janitor, defragmenter, self._replies, self._subscribers.publish, logger
+        )
+        self._compaction = BackgroundCompaction(
+            applier,
+            compaction,
+            dispatcher.scheduler,
+            self._subscribers,
+            self._numbers,
+            self._writer.applied,
+            lambda pause_s: later(pause_s, Delivery(self.actor_ref, _Step())),
+            clock,
+            logger,
+        )
+
+    def setup(self) -> None:
+        """Continue background work that is not finished."""
+        self._compaction.resume()
+
+    def teardown(self) -> None:
+        """End the workers' long jobs, so that the member stops promptly."""
+        self._applier.store.backend.cancel_jobs()
+
+    @override
+    def handle(self, message: _Message) -> None:
+        if self._installing and not isinstance(message, (Reply, Tick, _WriteDue)):
+            self._held.append(message)
+            return
+        match message:
+            case ApplyEntries():
+                self._entries += message.entries
+                self._latest = message
+                self._resume()
+            case _Step():
+                self._compaction.step()
+            case _WriteDue():
+                self._writer.due()
+            case LocalQuery():
+                message.question(self._applier)
+            case Reply():
+                self._replies.take(message.token, message.outcome)
+            case TokensUsed():
+                self._subscribers.pass_on(message)
+            case Defragment():
+                # Removals free space only once they are written.
+                self._writer.when_written(partial(self._maintenance.defragment, message))
+            case InstallSnapshot():
+                self._entries.clear()  # the snapshot includes them
+                self._next_install = message
+                self._resume()
+            case Tick():
+                self._maintenance.tick(message.now_s)
+            case Collect():
+                message.reply_to.tell(Collected(message.round, self._samples()))
+            case _:
+                self._subscribers.add(message)
+
+    def _resume(self, *, at_once: bool = True) -> None:
+        """Continue with whatever has waited for the end of a job, or of a write."""
+        applier, store = self._applier, self._applier.store
+        if self._installing:
+            self._expect_writable()
+        if self._is_applying or self._installing:
+            return
+        if store.frozen is not None:
+            # A very large deletion is written before it is published, because scans take long in its staged rows.
+            if store.staging.is_divided and not applier.lacks_space:
+                self._writer.write()
+                return
+            store.frozen = None
+            self._compaction.resume()
+        self._announce()
+        install, self._next_install = self._next_install, None
+        if install is not None:
+            self._begin_install(install)
+        elif self._entries and not self._writer.full:
+            self._is_applying = True
+            self._dispatcher.scheduler.run(
+                self._apply(), self._end_job, APPLYING, None, self._announce, at_once=at_once
+            )
+
+    def _apply(self) -> Steps[None]:
+        """Apply the waiting entries. The job ends with an entry that takes several steps, so that it can be written."""
+        entries = self._entries
+        while entries and self._next_install is None and not self._writer.full:
+            entry = entries.popleft()
+            if not self._unannounced:
+                self._began_s = self._clock.monotonic_s()
+            steps = self._applier.begin(entry, self._latest.term)
+            is_large = False
+            if steps is not None:
+                for _ in steps:
+                    self._pause_within_entry(is_first=not is_large)
+                    is_large = True
+                    yield
+            self._unannounced.append(entry)
+            if is_large:
+                return
+            if entries:
+                yield
+
+    def _pause_within_entry(self, *, is_first: bool) -> None:
+        request_id = self._applier.unfinished
+        if is_first and request_id is not None:
+            self._announce()
+            self._began_s = self._clock.monotonic_s()
+            self._subscribers.defer(request_id)  # it is committed, so it must not time out
+        store = self._applier.store
+        if store.frozen is None and store.staging.is_divided:
+            self._subscribers.freeze()
+
+    def _end_job(self, _: None) -> None:
+        self._is_applying = False
+        self._resume(at_once=False)
+
+    def _announce(self) -> None:
+        """Send the effects of the entries that were applied since the last call."""
+        entries = self._unannounced
+        if not entries:
+            return
+        self._unannounced = []
+        message, now, started_s = self._latest, self._clock.monotonic_s, self._began_s
+        applier, store, subscribers, raft = self._applier, self._applier.store, self._subscribers, message.raft
+        subscribers.term, subscribers.commit = message.term, message.commit
+        applied_s = now()
+        effects = applier.take_effects()
+        subscribers.tell_auth()
+        # Listeners on this thread get their results first, because they process no further request of a client before
+        # the changes are published. But a change of members must be reported to its observers before.
+        early, late = subscribers.sort_outcomes(effects.outcomes, early=not effects.cluster_changed)
+        for waiter, completed in early:
+            waiter.tell(completed)
+        self._numbers.applied(entries, effects.outcomes, applied_s - started_s)
+        changes = applier.take_changes()
+        # The view is published before the other results, so that a client can read its own change on any listener.
+        view = subscribers.publish()
+        for waiter, completed in late:
+            waiter.tell(completed)
+        subscribers.tell_changes(changes, view)
+        subscribers.tell_leases(effects.leases)
+        if effects.cluster_changed:
+            subscribers.tell_cluster()
+        for change in effects.conf_changes:
+            raft.tell(ConfChangeApplied(change))
+        for scheduled in effects.compactions:
+            self._compaction.begin(scheduled)
+        if effects.over_quota:
+            raft.tell(Propose([(RequestId(0), applier.nospace_alarm())], IgnoreRef()))
+        # After a snapshot, the store may be ahead of the entries that raft has handed out.
+        raft.tell(make_tuple(Applied, (entries[-1].index,)))
+        took_s = now() - started_s
+        if took_s > self._slow_s:
+            self._numbers.slow_count += 1
+            self._logger.warning(
+                "apply request took too long",
+                took_s=round(took_s, 3),
+                count=len(entries),
+                index=store.applied_index,
+                largest_request=entry_to_string(max([entry.data for entry in entries], key=len)),
+            )
+        self._snapshots.applied(entries, forced=effects.version_fell)
+        self._writer.applied()
+
+    def _begin_install(self, message: InstallSnapshot) -> None:
+        metadata = message.snapshot.metadata
+        self._logger.info("applying a snapshot from the leader", index=metadata.index, term=metadata.term)
+        self._installing = True
+        self._subscribers.freeze()
+        self._writer.sync(partial(self._install, message))  # a batch that is being written has to finish first
+
+    def _install(self, message: InstallSnapshot) -> None:
+        job = partial(finds_space, partial(self._replace_store, message.snapshot))
+        self._replies.run_in_worker(self._worker, job, partial(self._end_install, message))
+
+    def _expect_writable(self) -> None:
+        """Fail if the backend has to be opened again, which is impossible under the frozen view of an installation."""
+        if self._applier.store.backend.has_failed:
+            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+
+    def _end_install(self, message: InstallSnapshot, has_found_space: bool) -> None:
+        self._writer.report_space(lacks=not has_found_space)
+        if not has_found_space:
+            self._expect_writable()
+            token = self._replies.expect(lambda _: self._install(message))
+            self._later(RETRY_S, Delivery(self.actor_ref, Reply(token, None)))
+            return
+        applier, subscribers, index = self._applier, self._subscribers, message.snapshot.metadata.index
+        leases_before = set(applier.leases.ids)
+        applier.store.frozen = None
+        applier.restart()
+        store = applier.store
+        assert store.applied_index >= index, (store.applied_index, index)
+        self._installing = False
+        self._snapshots.last_index = index
+        subscribers.commit = max(subscribers.commit, Index(store.applied_index))
+        self._logger.info("applied a snapshot from the leader", index=index, revision=store.revision)
+        # Entries that the snapshot replaced may have invalidated any token, so all clients have to authenticate again.
+        subscribers.tell_auth(TokensDropped(None))
+        subscribers.tell_restored(leases_before)
+        message.raft.tell(SnapshotInstalled(index))
+        self._compaction.resume()
+        held, self._held = self._held, []
+        for each in held:
+            self.handle(each)
+        self._resume()
+
+    def _samples(self) -> list[Sample]:
+        applier, store = self._applier, self._applier.store
+        allocated, in_use = applier.sizes()
+        views = store.backend.open_snapshots
+        live_keys = store.key_index.live_keys
+        keys = [] if live_keys is None else [Sample("etcd_debugging_mvcc_keys_total", len(live_keys))]
+        return [
+            *self._numbers.samples(applier.operation_counts),
+            *keys,
+            Sample("actcd_store_views", views.count),
+            Sample("actcd_store_oldest_view_age_seconds", views.oldest_s(self._clock.monotonic_s())),
+            Sample("etcd_server_proposals_applied_total", store.applied_index),
+            Sample("etcd_debugging_mvcc_current_revision", store.revision),
+            Sample("etcd_debugging_mvcc_compact_revision", store.compact_revision),
+            Sample("etcd_debugging_mvcc_db_compaction_keys_total", store.compaction.removed_count),
+            Sample("etcd_mvcc_db_total_size_in_bytes", allocated),
+            Sample("etcd_mvcc_db_total_size_in_use_in_bytes", in_use),
+            Sample("etcd_debugging_auth_revision", applier.auth.book.rules.revision),
+            Sample("etcd_server_snapshot_apply_in_progress_total", int(self._installing)),
+            Sample("etcd_cluster_version", 1, (applier.cluster.version.rpartition(".")[0] or "unknown",)),
+            *(
+                Sample("etcd_debugging_server_alarms", 1, (f"{member:x}", ALARM_NAMES.get(alarm, str(alarm))))
+                for member, alarm in applier.active_alarms()
+            ),
+        ]
+
+
+class IgnoreRef:
+    """Drops replies that are not needed."""
+
+    def tell(self, _message: object) -> None:
+        """Drop the message."""

@@ -1,0 +1,161 @@
+"""Upkeep of the store by the scheduler: removing and hashing compacted revisions, and building the key index."""
+
+from __future__ import annotations
+
+from collections import deque
+from functools import partial
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+import google_crc32c
+
+from actcd.actors.runtime.scheduler import UPKEEP
+from actcd.core import steps
+from actcd.core.mvcc.upkeep.hashing import hash_compaction_steps
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    import structlog
+
+    from actcd.actors.apply.subscribers import Subscribers
+    from actcd.actors.runtime.scheduler import Scheduler
+    from actcd.core.apply.applier import Applier
+    from actcd.core.apply.effects import ScheduledCompaction
+    from actcd.core.apply.metrics import ApplyMetrics
+    from actcd.core.clock import Clock
+    from actcd.core.mvcc.upkeep.hashing import CompactionHashes, HashKv
+    from actcd.core.mvcc.view import View
+    from actcd.core.steps import Steps
+    from actcd.core.types import RequestId
+
+HASHES_WAITING_MAX: Final = 3
+"""With more compactions behind the one that is being hashed, the oldest gets no hash. Each keeps a view open."""
+
+
+class CompactionRate(NamedTuple):
+    """The batch size and the pause that limit how fast old revisions are removed."""
+
+    revisions_per_batch: int
+    pause_s: float
+    """Pause after a batch."""
+
+
+class BackgroundCompaction:
+    """Removes the revisions that compactions have made obsolete, and builds the key index. Belongs to ApplyActor."""
+
+    def __init__(
+        self,
+        applier: Applier,
+        rate: CompactionRate,
+        scheduler: Scheduler,
+        subscribers: Subscribers,
+        numbers: ApplyMetrics,
+        changed: Callable[[], None],
+        step_after: Callable[[float], None],
+        clock: Clock,
+        logger: structlog.stdlib.BoundLogger,
+    ) -> None:
+        """Call *changed* after removals. *step_after* schedules a call of step after a delay in seconds."""
+        self._applier = applier
+        self._rate = rate
+        self._scheduler = scheduler
+        self._changed = changed
+        self._subscribers = subscribers
+        self._numbers = numbers
+        self._step_after = step_after
+        self._clock = clock
+        self._logger = logger
+        self._waited_for: list[RequestId] = []
+        """Requests that wait until the revisions are removed."""
+        self._scheduled = False
+        """Whether a batch is running, or waits for its pause to end."""
+        self._unhashed: deque[tuple[View, ScheduledCompaction, CompactionHashes]] = deque(maxlen=HASHES_WAITING_MAX)
+        self._is_hashing = False
+
+    def resume(self) -> None:
+        """Continue with the remaining work, which can be that of a compaction before the start."""
+        store = self._applier.store
+        if self._numbers.compaction_began_s is None and store.compaction.running:
+            self._numbers.compaction_began_s = self._clock.monotonic_s()
+            self._logger.info("resume scheduled compaction", revision=store.compact_revision)
+        self._schedule()
+
+    def begin(self, scheduled: ScheduledCompaction) -> None:
+        """Start to remove the revisions that a compaction has made obsolete."""
+        self._logger.info("compaction began", revision=scheduled.revision)
+        self._numbers.compaction_began_s = self._clock.monotonic_s()
+        if scheduled.asked is not None:
+            self._waited_for.append(scheduled.asked)
+            self._subscribers.defer(scheduled.asked)
+        self._subscribers.replace_watched_view()  # a batch of an earlier compaction may continue with this one
+        # Members compare this hash. Its view must be created before the first step removes anything.
+        self._unhashed.append((self._applier.store.view().pin(), scheduled, self._applier.compaction_hashes))
+        self._hash_next()
+        self.resume()
+
+    def step(self) -> None:
+        """Start the next batch."""
+        self._scheduler.run(self._batch(), self._end_batch, UPKEEP, at_once=False)
+
+    def _batch(self) -> Steps[float]:
+        """Complete the key index, and remove one batch of revisions. Return the time of the removal in seconds.
+
+        A frozen store is left alone, because it is being replaced, or too slow to scan.
+        """
+        left_count, took_s = self._rate.revisions_per_batch, 0.0
+        while left_count > 0 and (store := self._applier.store).frozen is None:
+            if store.build_key_index_step(steps.ROWS_PER_STEP):
+                if not store.compaction.running:
+                    break
+                began_s, began_count = self._clock.monotonic_s(), store.compaction.removed_count
+                store.compaction_step(left_count)
+                left_count -= store.compaction.removed_count - began_count
+                took_s += self._clock.monotonic_s() - began_s
+            yield
+        return took_s
+
+    def _end_batch(self, took_s: float) -> None:
+        store, self._scheduled = self._applier.store, False
+        if store.frozen is not None:
+            return  # resume() is called when that ends
+        self._changed()
+        is_done = not store.compaction.running
+        if self._numbers.compaction_began_s is not None:
+            now_s = self._clock.monotonic_s()
+            if is_done:
+                self._logger.info(
+                    "finished scheduled compaction",
+                    compact_revision=store.compact_revision,
+                    took_s=round(now_s - self._numbers.compaction_began_s, 3),
+                )
+            self._numbers.compaction_step(took_s, now_s, self._clock.wall_s(), finished=is_done)
+        if not is_done:
+            self._schedule()
+        elif self._waited_for:
+            answer = self._applier.headers.encode(store.revision, self._subscribers.term)
+            self._subscribers.complete([(request_id, answer) for request_id in self._waited_for])
+            self._waited_for = []
+
+    def _schedule(self) -> None:
+        if not self._scheduled:
+            self._scheduled = True
+            self._step_after(self._rate.pause_s)
+
+    def _hash_next(self) -> None:
+        if self._unhashed and not self._is_hashing:
+            self._is_hashing = True
+            view, scheduled, hashes = self._unhashed.popleft()
+            job = hash_compaction_steps(view, scheduled.revision, scheduled.previous, google_crc32c.extend)
+            self._scheduler.run(job, partial(self._keep_hash, hashes), UPKEEP)
+
+    def _keep_hash(self, hashes: CompactionHashes, made: HashKv) -> None:
+        # If the store has been replaced in the meantime, this is the list of the previous one, which has no effect.
+        hashes.add(made)
+        self._logger.info(
+            "hashed the revisions that a compaction keeps",
+            revision=made.revision,
+            compact_revision=made.compact_revision,
+            hash=made.hash,
+        )
+        self._is_hashing = False
+        self._hash_next()

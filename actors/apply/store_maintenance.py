@@ -1,0 +1,170 @@
+"""Maintains the store's files: deletes obsolete ones, measures their size, and defragments the store on request."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from actcd.actors.messages.common import Reply
+from actcd.files.errors import finds_space
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    import structlog
+
+    from actcd.actors.messages.apply import Defragment
+    from actcd.actors.messages.worker import Work
+    from actcd.actors.pending_replies import PendingReplies
+    from actcd.actors.runtime.address import Address
+    from actcd.core.apply.applier import Applier
+    from actcd.core.mvcc.backend import Backend
+
+PURGE_S: Final = 0.2
+"""Interval in which obsolete files are deleted. It is short, so that each new file of the store gets a second name
+before the store deletes it (storage/hard_links.py)."""
+
+MEASURE_S: Final = 1.0
+"""Interval in which the size of the files and the age of open views are checked."""
+
+READERS_WAIT_S: Final = 30.0
+"""Maximum time for which a defragmentation waits until old views are closed. Hashes and snapshots read such views, and
+the space of data in an open view cannot be freed."""
+
+VIEW_HELD_S: Final = 60.0
+"""A view that stays open for longer is logged, because its contents use space."""
+
+
+class Defragmented(NamedTuple):
+    """The size of the store's files before and after a defragmentation."""
+
+    before_bytes: int
+    after_bytes: int
+
+
+class StoreMaintenance:
+    """Belongs to ApplyActor. All times are monotonic seconds."""
+
+    def __init__(
+        self,
+        applier: Applier,
+        janitor: Address[Work],
+        defragmenter: Address[Work],
+        replies: PendingReplies,
+        publish: Callable[[], object],
+        logger: structlog.stdlib.BoundLogger,
+    ) -> None:
+        """*publish* reports the new size of the store to the listeners."""
+        self._applier = applier
+        self._janitor = janitor
+        self._defragmenter = defragmenter
+        self._replies = replies
+        self._publish = publish
+        self._logger = logger
+        self._purging = self._collecting = False
+        self._size_is_old = False
+        """Whether the janitor's current measurement may be from before the end of a defragmentation."""
+        self._purge_due_s = self._measure_due_s = 0.0
+        self._view_is_old = False
+        self._wanting_space: list[Defragment] = []
+        self._defragmenting: list[Defragment] = []
+        self._readers_since_s: float | None = None
+        """The time at which a defragmentation started to wait for old views."""
+        self._newest_reader = 0
+        """The newest snapshot at that time."""
+
+    def tick(self, now_s: float) -> None:
+        """Start the maintenance that is due."""
+        if not self._purging and now_s >= self._purge_due_s:
+            self._purge(now_s)
+        if self._wanting_space and not self._defragmenting:
+            self._await_readers(now_s)
+
+    def defragment(self, asked: Defragment) -> None:
+        """Defragment the store, and reply when it is done."""
+        self._wanting_space.append(asked)
+        self._defragment_unless_read()
+
+    def _purge(self, now_s: float) -> None:
+        # Checking all files of a large store takes milliseconds, and deleting some of them may take longer, so this
+        # runs on another thread.
+        self._purging = True
+        self._purge_due_s = now_s + PURGE_S
+        measures = now_s >= self._measure_due_s
+        if measures:
+            self._measure_due_s = now_s + MEASURE_S
+            self._check_old_views(now_s)
+            self._applier.store.key_index.age()
+        job = partial(purge_files, self._applier.store.backend, measures=measures)
+        self._replies.run_in_worker(self._janitor, job, self._end_purge)
+        if not self._collecting:  # may take seconds, for which new files must not stay without a second name
+            self._collecting = True
+            collect = partial(finds_space, self._applier.store.backend.collect_garbage)
+            self._replies.run_in_worker(self._defragmenter, collect, self._end_collection)
+
+    def _end_collection(self, _: bool) -> None:
+        self._collecting = False
+
+    def _end_purge(self, size_bytes: int | None) -> None:
+        self._purging = False
+        if size_bytes is not None and not self._size_is_old:
+            self._applier.allocated_bytes = size_bytes
+        self._size_is_old = False
+
+    def _check_old_views(self, now_s: float) -> None:
+        views = self._applier.store.backend.open_snapshots
+        age_s = views.oldest_s(now_s)
+        if age_s >= VIEW_HELD_S and not self._view_is_old:
+            self._logger.warning(
+                "an old view of the store is still in use, and prevents its space from being freed",
+                age_s=round(age_s),
+                count=views.count,
+            )
+        self._view_is_old = age_s >= VIEW_HELD_S
+
+    def _defragment_unless_read(self) -> None:
+        # Only one defragmentation runs at a time. Requests during this time share the next one, which frees everything
+        # deleted until then.
+        if self._wanting_space and not self._defragmenting and not self._applier.store.backend.open_snapshots.count:
+            self._begin_defragment()
+
+    def _await_readers(self, now_s: float) -> None:
+        """Defragment as soon as the views that were open at the first call are closed. Later ones do not matter."""
+        snapshots = self._applier.store.backend.open_snapshots
+        if self._readers_since_s is None:
+            self._readers_since_s = now_s
+            self._newest_reader = snapshots.newest
+        if snapshots.all_after(self._newest_reader) or now_s - self._readers_since_s >= READERS_WAIT_S:
+            self._begin_defragment()
+
+    def _begin_defragment(self) -> None:
+        self._readers_since_s = None
+        self._defragmenting, self._wanting_space = self._wanting_space, []
+        job = partial(defragment_store, self._applier.store.backend)
+        self._replies.run_in_worker(self._defragmenter, job, self._end_defragment)
+
+    def _end_defragment(self, outcome: Defragmented) -> None:
+        self._logger.info(
+            "finished defragmenting directory", before_bytes=outcome.before_bytes, after_bytes=outcome.after_bytes
+        )
+        # Listeners must know the new size before any client is notified.
+        self._applier.allocated_bytes = outcome.after_bytes
+        self._size_is_old = self._purging
+        self._publish()
+        ended, self._defragmenting = self._defragmenting, []
+        for asked in ended:
+            asked.reply_to.tell(Reply(asked.token, None))
+        self._defragment_unless_read()
+
+
+def purge_files(backend: Backend, *, measures: bool) -> int | None:
+    """Delete obsolete files. Return the size of all others if *measures* is set."""
+    backend.purge_obsolete_files()
+    return backend.size_bytes() if measures else None
+
+
+def defragment_store(backend: Backend) -> Defragmented:
+    """Free the space of everything that was deleted, as far as the disk has room for the rewriting."""
+    before_bytes = backend.size_bytes()
+    finds_space(backend.compact)
+    return Defragmented(before_bytes, backend.size_bytes())

@@ -1,0 +1,187 @@
+"""Writes applied changes to the disk in the background.
+
+Changes are readable as soon as they are applied. The raft log contains them, so a crash loses none. They are collected
+for a tenth of a second, as in etcd, or until there are enough for a batch. A thread writes them, and may wait for the
+disk or for LevelDB's merges. The size of unwritten changes is limited: beyond UNWRITTEN_BYTES_MAX, no further entries
+are applied, and writing clients are slowed down long before that (actors/serve/proposal_queue.py).
+
+A batch for which the disk has no space stays in memory, and is tried again until it is written.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+from actcd.actors.runtime.scheduler import UPKEEP
+from actcd.files.errors import finds_space
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    import structlog
+
+    from actcd.actors.messages.worker import Work
+    from actcd.actors.pending_replies import PendingReplies
+    from actcd.actors.runtime.address import Address
+    from actcd.actors.runtime.scheduler import Scheduler
+    from actcd.core.apply.applier import Applier
+    from actcd.core.apply.metrics import ApplyMetrics
+    from actcd.core.clock import Clock
+    from actcd.core.mvcc.backend import Backend, Batch
+    from actcd.core.mvcc.staged_rows import Generation
+    from actcd.core.steps import Steps
+
+GATHER_S: Final = 0.1
+"""Maximum time between a change and its write."""
+
+RETRY_S: Final = 0.5
+"""Pause after a write that has found the disk full."""
+
+BATCH_BYTES: Final = 4 << 20
+"""A batch of this size is written immediately."""
+
+UNWRITTEN_BYTES_MAX: Final = 192 << 20
+"""Maximum memory for unwritten changes, which a bulk load fills in some seconds."""
+
+
+class StoreWriter:
+    """Belongs to ApplyActor. The batches are written on the thread of *worker*."""
+
+    def __init__(
+        self,
+        applier: Applier,
+        worker: Address[Work],
+        replies: PendingReplies,
+        numbers: ApplyMetrics,
+        write_after: Callable[[float], None],
+        scheduler: Scheduler,
+        written: Callable[[], None],
+        clock: Clock,
+        logger: structlog.stdlib.BoundLogger,
+    ) -> None:
+        """*write_after* schedules a call of due() after a delay in seconds. *written* is called after each write."""
+        self._applier = applier
+        self._worker = worker
+        self._replies = replies
+        self._numbers = numbers
+        self._write_after = write_after
+        self._scheduler = scheduler
+        self._written = written
+        self._clock = clock
+        self._logger = logger
+        self._scheduled = False
+        self._postponed: Callable[[], None] | None = None
+        """The write that is tried again next."""
+        self._is_overdue = False
+        """Whether a write waits for the end of an entry."""
+        self._syncs: list[Callable[[], None]] = []
+        """Called when everything applied so far is durable."""
+        self._syncing: list[Callable[[], None]] = []
+
+    @property
+    def full(self) -> bool:
+        """Whether no further entries may be applied for now."""
+        return self._applier.store.staging.unwritten_bytes >= UNWRITTEN_BYTES_MAX
+
+    def applied(self) -> None:
+        """Schedule a write of the latest changes."""
+        store = self._applier.store
+        staging = store.staging
+        if self._is_overdue:
+            self.write()
+        elif store.unsealed and not staging.writing:
+            if staging.staged_bytes >= BATCH_BYTES:
+                self.write()
+            elif not self._scheduled:
+                self._scheduled = True
+                self._write_after(GATHER_S)
+
+    def due(self) -> None:
+        """Write the accumulated changes."""
+        self._scheduled = False
+        postponed, self._postponed = self._postponed, None
+        if postponed is None:
+            self.write()
+        else:
+            if self._applier.unfinished is None:  # otherwise it may be in the middle of a scan
+                self._applier.store.backend.reopen()
+            self._start(postponed)
+
+    def sync(self, then: Callable[[], None]) -> None:
+        """Make everything applied so far durable, then call *then*."""
+        self._syncs.append(then)
+        self.write()
+
+    def when_written(self, then: Callable[[], None]) -> None:
+        """Call *then* once all applied changes are written: immediately if they are."""
+        store = self._applier.store
+        if store.unsealed or store.staging.writing:
+            self.sync(then)
+        else:
+            then()
+
+    def write(self) -> None:
+        """Write all unwritten changes, unless a batch or an entry is in progress, whose end does it."""
+        store = self._applier.store
+        self._is_overdue = self._applier.unfinished is not None
+        if (store.unsealed or self._syncs) and not store.staging.writing and not self._is_overdue:
+            self._syncing, self._syncs = self._syncs, []
+            emptied, store.emptied = store.emptied, []
+            self._start(partial(_write, store.seal(), store.backend, emptied, sync=bool(self._syncing)))
+
+    def _start(self, write: Callable[[], None]) -> None:
+        job = partial(_timed, write, self._clock.monotonic_s)
+        self._replies.run_in_worker(self._worker, job, partial(self._end, write))
+
+    def _end(self, write: Callable[[], None], took_s: float | None) -> None:
+        self.report_space(lacks=took_s is None)
+        if took_s is None:
+            self._postponed = write
+            self._write_after(RETRY_S)
+            self._written()
+            return
+        self._numbers.commit_times.observe(took_s)
+        generations = self._applier.store.settle()
+        if len(generations) > 1:
+            self._scheduler.run(_free(generations), lambda _: None, UPKEEP, at_once=False)
+        synced, self._syncing = self._syncing, []
+        for then in synced:
+            then()
+        if self._syncs:
+            self.write()
+        elif self._applier.store.unsealed:
+            self.applied()
+        self._written()
+
+    def report_space(self, *, lacks: bool) -> None:
+        """Record whether the store waits for space on the disk."""
+        applier = self._applier
+        if lacks and not applier.lacks_space:
+            self._logger.error(
+                "the disk has no space for the store's changes; they wait in memory",
+                size_bytes=applier.store.staging.unwritten_bytes,
+            )
+        elif applier.lacks_space and not lacks:
+            self._logger.info("the store's changes are written again")
+        applier.lacks_space = lacks
+
+
+def _write(batch: Batch, backend: Backend, emptied: list[tuple[bytes, bytes]], *, sync: bool) -> None:
+    """Write a batch, and remove the marks of its deletions. A scan would take 0.2 s for each million of them."""
+    batch.write(sync=sync)
+    for start, stop in emptied:
+        finds_space(partial(backend.compact, start, stop))
+
+
+def _free(generations: list[Generation]) -> Steps[None]:
+    """Free the rows of a large deletion. Each generation takes about 10 ms."""
+    while generations:
+        generations.pop()
+        yield
+
+
+def _timed(write: Callable[[], None], now_s: Callable[[], float]) -> float | None:
+    """Return the duration of *write* in seconds, or None if the disk is full."""
+    started_s = now_s()
+    return now_s() - started_s if finds_space(write) else None

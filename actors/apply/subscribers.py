@@ -1,0 +1,218 @@
+"""Notifies other actors of changes of the applied state: results, views, events, leases, members and permissions."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from actcd.actors.messages.apply import (
+    ObserveAuth,
+    ObserveChanges,
+    ObserveCluster,
+    ObserveLeases,
+    ObserveOutcomes,
+    ObserveView,
+    Subscription,
+)
+from actcd.actors.messages.common import MembershipUpdate
+from actcd.actors.messages.serve import AuthUpdate, Completed, CompletionDeferred, Published, TokensUsed
+from actcd.actors.messages.watch import Restored, RevisionsApplied
+from actcd.core.lease.lease_events import Checkpointed, Granted, Promote, Revoked
+from actcd.core.request_id import owner_of
+from actcd.core.tuples import make_tuple
+from actcd.core.types import Index, Term
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    import structlog
+
+    from actcd.actors.messages.serve import AuthEvent
+    from actcd.actors.runtime.actor import Dispatcher
+    from actcd.actors.runtime.address import Address
+    from actcd.core.apply.applier import Applier
+    from actcd.core.auth.tokens import TokenEvent
+    from actcd.core.errors import EtcdError
+    from actcd.core.lease.lease_events import LeaseEvent
+    from actcd.core.mvcc.view import View
+    from actcd.core.mvcc.watch.event import RevisionEvents
+    from actcd.core.types import LeaseId, RequestId
+
+    Told = tuple[Address[Completed | CompletionDeferred], Completed]
+    """A waiting actor, and the results of its requests."""
+
+
+class Subscribers:
+    """Belongs to ApplyActor. New observers receive the current state immediately."""
+
+    def __init__(self, applier: Applier, dispatcher: Dispatcher, logger: structlog.stdlib.BoundLogger) -> None:
+        self._applier = applier
+        self._dispatcher = dispatcher
+        self._logger = logger
+        self.term = Term(applier.store.applied_term)
+        self.commit = Index(applier.store.applied_index)
+        self._led_term = Term(0)
+        """The term whose first entry was applied last."""
+        self._rules = applier.auth.book.rules
+        """The rules that the observers received last."""
+        self._waiters: dict[int, Address[Completed | CompletionDeferred]] = {}
+        """By the owner number in their request ids."""
+        self._inline_owners: set[int] = set()
+        """Owners whose actors run on this thread."""
+        self._views: list[Address[Published]] = []
+        self._changes: list[Address[RevisionsApplied | Restored]] = []
+        self._leases: list[Address[LeaseEvent]] = []
+        self._auth: list[Address[AuthEvent]] = []
+        self._cluster: list[Address[MembershipUpdate]] = []
+
+    def add(self, subscription: Subscription) -> None:
+        """Register an observer, and send it the current state."""
+        match subscription:
+            case ObserveOutcomes():
+                inline_ref = self._dispatcher.inline_ref(subscription.waiter)
+                self._waiters[subscription.owner] = inline_ref or subscription.waiter
+                if inline_ref is not None:
+                    self._inline_owners.add(subscription.owner)
+            case ObserveView():
+                self._views.append(self._dispatcher.inline_ref(subscription.observer) or subscription.observer)
+                subscription.observer.tell(self._published(self._applier.store.view()))
+            case ObserveChanges():
+                self._changes.append(subscription.observer)
+                subscription.observer.tell(RevisionsApplied((), self._applier.store.view(), self.term))
+            case ObserveCluster():
+                self._cluster.append(subscription.observer)
+                subscription.observer.tell(self._membership())
+            case ObserveLeases():
+                self._leases.append(subscription.observer)
+                self._introduce_leases(subscription.observer)
+            case ObserveAuth():
+                self._auth.append(subscription.observer)
+                subscription.observer.tell(AuthUpdate(self._rules, ()))
+
+    def publish(self) -> View:
+        """Send the current view to all observers, and return it."""
+        view = self._applier.store.view()
+        published = self._published(view)
+        for observer in self._views:
+            observer.tell(published)
+        return view
+
+    def tell_changes(self, changes: Sequence[RevisionEvents], view: View) -> None:
+        """Send *changes* to the observers, even if there are none, because old views keep obsolete data on the disk."""
+        for observer in self._changes:
+            observer.tell(make_tuple(RevisionsApplied, (changes, view, self.term)))
+
+    def sort_outcomes(
+        self, outcomes: Sequence[tuple[RequestId, bytes | EtcdError]], *, early: bool
+    ) -> tuple[list[Told], list[Told]]:
+        """Group *outcomes* by their receivers.
+
+        The first result contains those that are notified before the changes are published.
+
+        These are receivers on this thread, if *early* is set: they process no further request of a client before the
+        publication.
+        """
+        member = self._applier.headers.member_id
+        by_owner: dict[int, list[tuple[RequestId, bytes | EtcdError]]] = {}
+        for outcome in outcomes:
+            owner = owner_of(outcome[0], member)
+            if owner in self._waiters:
+                by_owner.setdefault(owner, []).append(outcome)
+        first: list[Told] = []
+        later: list[Told] = []
+        for owner, owned in by_owner.items():
+            told = self._waiters[owner], make_tuple(Completed, (owned,))
+            (first if early and owner in self._inline_owners else later).append(told)
+        return first, later
+
+    def complete(self, outcomes: Sequence[tuple[RequestId, bytes | EtcdError]]) -> None:
+        """Send results whose effects are already readable."""
+        for waiter, completed in self.sort_outcomes(outcomes, early=False)[1]:
+            waiter.tell(completed)
+
+    def defer(self, request_id: RequestId) -> None:
+        """Notify the waiting actor that this request takes longer."""
+        owner = owner_of(request_id, self._applier.headers.member_id)
+        if owner in self._waiters:
+            self._waiters[owner].tell(CompletionDeferred([request_id]))
+
+    def tell_auth(self, *more: TokenEvent) -> None:
+        """Send new rules and changes of tokens.
+
+        This happens first, because a new token must be valid as soon as its client receives it, and revoked permissions
+        must end immediately.
+        """
+        auth = self._applier.auth
+        rules, tokens = auth.book.rules, [*auth.take_token_events(), *more]
+        if rules is self._rules and not tokens:
+            return
+        if rules.enabled != self._rules.enabled:
+            self._logger.info("authentication is on" if rules.enabled else "authentication is off")
+        self._rules = rules
+        for observer in self._auth:
+            observer.tell(AuthUpdate(rules, tokens))
+
+    def pass_on(self, used: TokensUsed) -> None:
+        """Forward the tokens that one listener has received to all others."""
+        for observer in self._auth:
+            observer.tell(used)
+
+    def tell_leases(self, events: Sequence[LeaseEvent]) -> None:
+        """Send lease changes in the order of the entries."""
+        for event in events:
+            if isinstance(event, Promote):
+                self._led_term = event.term
+            for observer in self._leases:
+                observer.tell(event)
+
+    def tell_cluster(self) -> None:
+        """Send the current members to the observers."""
+        now = self._membership()
+        for observer in self._cluster:
+            observer.tell(now)
+
+    def freeze(self) -> None:
+        """Give all observers a pinned view, and keep it as the store's own until that is reset or replaced."""
+        store = self._applier.store
+        store.frozen = store.view().pin()
+        self.publish()
+        self.replace_watched_view()
+
+    def replace_watched_view(self) -> None:
+        """Give the observers of changes the current view immediately, because the earlier ones become unreadable.
+
+        Their jobs may otherwise run before their next messages.
+        """
+        current = RevisionsApplied((), self._applier.store.view(), self.term)
+        for observer in self._changes:
+            (self._dispatcher.inline_ref(observer) or observer).tell(current)
+
+    def tell_restored(self, leases_before: set[LeaseId]) -> None:
+        """Notify all observers that the store was replaced, including its leases."""
+        view = self.publish()
+        for watcher in self._changes:
+            watcher.tell(Restored(view, self.term))
+        revoked = sorted(leases_before - {lease for lease, _, _ in self._applier.stored_leases()})
+        for observer in self._leases:
+            observer.tell(Revoked(revoked))
+            self._introduce_leases(observer)
+        self.tell_cluster()
+
+    def _published(self, view: View) -> Published:
+        unwritten_bytes = self._applier.store.staging.unwritten_bytes
+        return make_tuple(Published, (view, self.term, self.commit, self._applier.allocated_bytes, unwritten_bytes))
+
+    def _introduce_leases(self, observer: Address[LeaseEvent]) -> None:
+        stored = self._applier.stored_leases()
+        observer.tell(Granted([(lease, ttl_s) for lease, ttl_s, _ in stored]))
+        observer.tell(Checkpointed([(lease, remaining_s) for lease, _, remaining_s in stored if remaining_s]))
+        observer.tell(Promote(self._led_term))
+
+    def _membership(self) -> MembershipUpdate:
+        cluster = self._applier.cluster
+        return MembershipUpdate(
+            tuple(cluster.members),
+            tuple(cluster.removed),
+            cluster.version,
+            cluster.downgrade,
+            self._applier.storage_version,
+        )

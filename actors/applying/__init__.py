@@ -1,1 +1,0 @@
-"""The parts of ApplyActor, each with its own state."""

@@ -1,0 +1,154 @@
+"""CorruptionActor: compares the data of the members.
+
+It makes the same three checks as etcd: once before this member serves clients; periodically on the leader; and after
+each compaction on the leader. core/alarms/corruption.py evaluates the hashes.
+
+The hashes cover the stored records, but clients read data derived from them. Therefore, if any of these checks is
+enabled, each member also checks periodically that its own store is consistent. If it is not, the next start derives
+this data again, and compares the records with those of the other members before it serves clients.
+
+A member that could not be compared does not count as passed: it is logged, counted, and compared again. The checks are
+in actors/corruption/.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple, final
+
+from actcd.actors.corruption.findings import Findings
+from actcd.actors.corruption.hashes import MemberHashes
+from actcd.actors.corruption.initial import CorruptionError, InitialCheck
+from actcd.actors.corruption.leader import CompactionCheck, PeriodicCheck
+from actcd.actors.corruption.own_store import OWN, OWN_S, OwnStoreCheck
+from actcd.actors.corruption.removed_alarms import RemovedAlarms
+from actcd.actors.messages.apply import ObserveCluster
+from actcd.actors.messages.common import MembershipUpdate, Reply, SoftState, Tick
+from actcd.actors.messages.corruption import CorruptionMessage
+from actcd.actors.messages.lease import AppliedIndex
+from actcd.actors.messages.metrics import Collect, Collected
+from actcd.actors.messages.raft import ObserveRole
+from actcd.actors.messages.serve import ProposalsDropped, ReadIndexResult
+from actcd.actors.pending_replies import PendingReplies
+from actcd.actors.read_index import ReadIndexQueue
+from actcd.actors.runtime.actor import Dispatcher, NodeActor
+from actcd.override import override
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from concurrent.futures import Future
+
+    import structlog
+
+    from actcd.actors.messages.apply import ApplyMessage
+    from actcd.actors.messages.peer_transport import PeerTransportMessage
+    from actcd.actors.messages.raft import RaftMessage
+    from actcd.actors.runtime.address import Address
+    from actcd.core.clock import Clock
+    from actcd.core.types import MemberId
+
+__all__ = ["OWN", "OWN_S", "CheckSchedule", "CorruptionActor", "CorruptionError"]
+
+
+class CheckSchedule(NamedTuple):
+    """The enabled checks and their intervals."""
+
+    initial: bool
+    periodic_s: float
+    """Interval of the periodic check; 0 disables it."""
+    compaction_s: float
+    """Interval of the check after compactions; 0 disables it."""
+
+    @property
+    def own_s(self) -> float:
+        """Interval of the check of this member's own store; 0 disables it."""
+        if self.periodic_s:
+            return min(self.periodic_s, OWN_S)
+        return OWN_S if self.initial or self.compaction_s else 0.0
+
+
+@final
+class CorruptionActor(NodeActor[CorruptionMessage]):
+    """Compares the members' hashes.
+
+    Owns: running checks. Tells: ApplyActor (queries), PeerTransportActor (requests to other
+    members), RaftActor (reads, alarms). Resolves *may_serve* once. Fails when: never by itself.
+    """
+
+    def __init__(
+        self,
+        dispatcher: Dispatcher,
+        *,
+        local: MemberId,
+        checks: CheckSchedule,
+        first_timeout_s: float,
+        may_serve: Future[None],
+        clock: Clock,
+        apply: Address[ApplyMessage],
+        raft: Address[RaftMessage],
+        peers: Address[PeerTransportMessage],
+        logger: structlog.stdlib.BoundLogger,
+    ) -> None:
+        """*first_timeout_s* limits how long clients have to wait if a member does not answer the first request."""
+        super().__init__(dispatcher)
+        self._checks = checks
+        self._may_serve = may_serve
+        self._clock = clock
+        self._apply = apply
+        self._raft = raft
+        self._reads: ReadIndexQueue[Callable[[], None]] = ReadIndexQueue(raft, self.actor_ref, apply)
+        self._replies = replies = PendingReplies(self.actor_ref, apply)
+        self._hashes = hashes = MemberHashes(local, replies, peers, dispatcher.scheduler, self.actor_ref)
+        self._findings = findings = Findings(replies, raft, self.actor_ref, clock, logger)
+        self._initial = InitialCheck(local, first_timeout_s, may_serve, replies, hashes, findings, clock, logger)
+        own_first_s = clock.monotonic_s() + (0.0 if checks.initial else checks.own_s)
+        self._own = OwnStoreCheck(local, checks.own_s, own_first_s, replies, dispatcher.scheduler, findings, clock)
+        self._removed_alarms = RemovedAlarms(replies, raft, self.actor_ref, logger)
+        self._has_leader = False
+        self._leader_checks = (
+            PeriodicCheck(local, checks.periodic_s, hashes, findings, clock, self._reads),
+            CompactionCheck(local, checks.compaction_s, hashes, findings, clock, replies),
+        )
+
+    def setup(self) -> None:
+        """Subscribe to the cluster's members and its leader."""
+        if not self._checks.initial:
+            self._may_serve.set_result(None)
+        self._apply.tell(ObserveCluster(self.actor_ref))
+        self._raft.tell(ObserveRole(self.actor_ref))
+
+    @override
+    def handle(self, message: CorruptionMessage) -> None:
+        match message:
+            case Tick():
+                self._tick(message.now_s)
+            case Reply():
+                self._replies.take(message.token, message.outcome)
+            case ReadIndexResult():
+                self._reads.confirm(message, self._clock.monotonic_s())
+            case AppliedIndex():
+                for then in self._reads.take_applied(message.index):
+                    then()
+            case MembershipUpdate():
+                first, self._hashes.cluster = self._hashes.cluster is None, message
+                if first and self._checks.initial:
+                    self._initial.start()
+            case SoftState():
+                self._has_leader = bool(message.leader)
+                if not message.is_leader:
+                    self._reads.take_all()
+                for check in self._leader_checks:
+                    check.take_role(message)
+            case ProposalsDropped():
+                pass  # alarms are proposed until they are active
+            case Collect():
+                message.reply_to.tell(Collected(message.round, self._findings.samples()))
+
+    def _tick(self, now_s: float) -> None:
+        self._reads.tick(now_s)
+        self._findings.tick()
+        self._initial.tick(now_s)
+        self._own.tick(now_s)
+        if self._has_leader and self._hashes.cluster is not None and self._hashes.cluster.removed:
+            self._removed_alarms.tick(now_s)
+        for check in self._leader_checks:
+            check.tick(now_s)

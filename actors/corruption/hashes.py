@@ -1,0 +1,100 @@
+"""The hashes of the members' data, for the corruption checks."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+import google_crc32c
+
+from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse
+from actcd.actors.runtime.scheduler import UPKEEP
+from actcd.core.alarms.corruption import PeerHashError
+from actcd.core.mvcc.upkeep.hashing import HashKv, hash_kv_steps
+from actcd.services.http.peer_requests import HASH_PATH, decode_hash_response, encode_hash_request
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+
+    from actcd.actors.messages.common import MembershipUpdate, Reply
+    from actcd.actors.messages.peer_transport import PeerTransportMessage
+    from actcd.actors.pending_replies import PendingReplies
+    from actcd.actors.runtime.address import Address
+    from actcd.actors.runtime.scheduler import Scheduler
+    from actcd.core.alarms.corruption import Answer
+    from actcd.core.mvcc.view import View
+    from actcd.core.types import MemberId
+
+HASH_TIMEOUT_S: Final = 300.0
+"""Timeout for the hash of one member. Hashing a large store takes long."""
+
+
+class MemberHashes:
+    """Computes this member's hash, and requests those of the others."""
+
+    def __init__(
+        self,
+        local: MemberId,
+        replies: PendingReplies,
+        peers: Address[PeerTransportMessage],
+        scheduler: Scheduler,
+        requester: Address[Reply],
+    ) -> None:
+        self.cluster: MembershipUpdate | None = None
+        """The members, once they are known."""
+        self._local = local
+        self._replies = replies
+        self._peers = peers
+        self._scheduler = scheduler
+        self._requester = requester
+
+    def others(self) -> list[MemberId]:
+        """Return the ids of the other members."""
+        members = () if self.cluster is None else self.cluster.members
+        return [member.id for member in members if member.id != self._local]
+
+    def own(self, then: Callable[[HashKv], None]) -> None:
+        """Hash this member's current keys."""
+
+        def with_view(view: View) -> None:
+            self._scheduler.run(hash_kv_steps(view, 0, google_crc32c.extend), then, UPKEEP)
+
+        self._replies.query(lambda applier: applier.store.view().pin(), with_view)
+
+    def request(
+        self,
+        members: Iterable[MemberId],
+        revision: int,
+        then: Callable[[dict[MemberId, Answer]], None],
+        timeout_s: float = HASH_TIMEOUT_S,
+    ) -> None:
+        """Request the hashes of *members* at *revision*, and call *then* with all responses."""
+        asked = list(members)
+        answers: dict[MemberId, Answer] = {}
+        if not asked:
+            then(answers)
+
+        def with_answer(member: MemberId, answer: object) -> None:
+            answers[member] = (
+                decode_hash_response(answer.status, answer.body, revision)
+                if isinstance(answer, PeerResponse)
+                else PeerHashError("it does not respond", for_good=False)
+            )
+            if len(answers) == len(asked):
+                then(answers)
+
+        question = encode_hash_request(revision)
+        for member in asked:
+            token = self._replies.expect(partial(with_answer, member))
+            self._peers.tell(
+                PeerRequest(
+                    token,
+                    member,
+                    "GET",
+                    HASH_PATH,
+                    question,
+                    self._requester,
+                    timeout_s,
+                    content_type="application/json",
+                )
+            )

@@ -1,0 +1,443 @@
+"""PeerTransportActor: the connections to the other members.
+
+Connections follow the applied membership, not proposed changes. In addition to raft's messages, they carry requests
+between members. The actor also serves the pages of the peer listeners.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from http import HTTPStatus
+from typing import TYPE_CHECKING, final
+
+import google_crc32c
+
+from actcd.actors.messages.apply import ObserveCluster
+from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply, Tick
+from actcd.actors.messages.lease import AppliedIndex, KeepAlive, TimeToLive
+from actcd.actors.messages.membership import PromoteMember
+from actcd.actors.messages.metrics import Collect, Collected
+from actcd.actors.messages.peer_transport import (
+    ObserveActivity,
+    PeerRequest,
+    PeerResponse,
+    PeerTransportMessage,
+    Send,
+    SetPeerClient,
+    SetPromotionHandler,
+    StepAck,
+)
+from actcd.actors.messages.raft import SetTransport, Step, Unreachable
+from actcd.actors.messages.serve import Drain, KeepAliveResults, ReadIndexResult, StartServing
+from actcd.actors.peer_transport.incoming_snapshots import IncomingSnapshots, Receiving
+from actcd.actors.peer_transport.outgoing_snapshots import OutgoingSnapshots
+from actcd.actors.pending_replies import PendingReplies
+from actcd.actors.read_index import ReadIndexQueue
+from actcd.actors.runtime.actor import Dispatcher, NodeActor
+from actcd.actors.runtime.address import Delivery
+from actcd.actors.runtime.scheduler import READING, UPKEEP
+from actcd.actors.runtime.tasks import Tasks
+from actcd.core.errors import EtcdError, NotLeader
+from actcd.core.membership.force_new_cluster import is_removal_credible
+from actcd.core.metrics import SYNC_BOUNDS_S, TRANSFER_BOUNDS_S, Histogram, Sample, exponential
+from actcd.core.mvcc.upkeep.hashing import hash_at_zero, hash_kv_steps
+from actcd.core.raft.messages import MessageType
+from actcd.core.snapshot_metrics import SnapshotMetrics
+from actcd.net.rafthttp.client import PeerUnreachable
+from actcd.net.rafthttp.transport import RaftTransport, TransportEnv, TransportHandler
+from actcd.override import override
+from actcd.services.http.peer import PeerHandler, PeerNode
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Mapping, Sequence
+    from pathlib import Path
+
+    import structlog
+
+    from actcd.actors.messages.apply import ApplyMessage
+    from actcd.actors.messages.lease import LeaseMessage
+    from actcd.actors.messages.raft import RaftMessage
+    from actcd.actors.messages.worker import Work
+    from actcd.actors.runtime.address import Address
+    from actcd.core.clock import Clock
+    from actcd.core.mvcc.index.sorted_keys import SortedKeys
+    from actcd.core.mvcc.upkeep.hashing import HashKv
+    from actcd.core.mvcc.view import View
+    from actcd.core.raft.messages import Message
+    from actcd.core.steps import Steps
+    from actcd.core.types import LeaseId, MemberId
+    from actcd.files.filesystem import FileSystem
+    from actcd.net.rafthttp.client import PeerClient
+    from actcd.net.rafthttp.headers import Identity
+    from actcd.net.rafthttp.snapshot_handler import Sink, SnapshotHandler
+    from actcd.net.rpc import Engine, HttpHandler, HttpRequest, HttpResponder
+    from actcd.net.server_state import TakeOver
+    from actcd.services.server import Export, LeaseTimes
+
+    MakePeerEngine = Callable[[HttpHandler, TakeOver], Engine]
+
+ROUND_TRIP_BOUNDS_S = exponential(0.0001, 2, 16)
+READS_MAX = 64
+"""Requests of peers that wait for a leader. Older ones get no response."""
+UNTAKEN_BATCHES_MAX = 64
+"""Reading from peers pauses while RaftActor has more than this many unprocessed batches of messages."""
+
+
+@final
+class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], TransportHandler, PeerNode):
+    """Carries messages between members, and serves the peer listeners. Runs on a loop.
+
+    Owns: the connections, the peer listeners' engine, pending requests for pages. Tells: RaftActor, ApplyActor
+    (queries), the senders of requests. Fails when: never by itself.
+    """
+
+    def __init__(
+        self,
+        dispatcher: Dispatcher,
+        *,
+        identity: Identity,
+        known: Mapping[MemberId, Sequence[str]],
+        make_client: Callable[[], PeerClient],
+        make_engine: MakePeerEngine,
+        apply: Address[ApplyMessage],
+        raft: Address[RaftMessage],
+        lease: Address[LeaseMessage],
+        worker: Address[Work],
+        make_export: Callable[[View], Export],
+        fs: FileSystem,
+        snap_folder: Path,
+        timeout_s: float,
+        clock: Clock,
+        removed: Callable[[], None],
+        logger: structlog.stdlib.BoundLogger,
+    ) -> None:
+        """*known* are members that the store may not contain yet.
+
+        *removed* is called if enough peers report that this one was removed.
+
+        *worker* creates snapshots.
+        """
+        super().__init__(dispatcher)
+        self._identity = identity
+        self._known = dict(known)
+        self._make_client = make_client
+        self._make_engine = make_engine
+        self._apply = apply
+        self._raft = raft
+        self._lease = lease
+        self._worker = worker
+        self._make_export = make_export
+        self._timeout_s = timeout_s
+        self._clock = clock
+        self._removed = removed
+        self._logger = logger
+        self._links: RaftTransport
+        self._engine: Engine
+        self._pages: PeerHandler
+        self._cluster = MembershipUpdate((), (), "")
+        self._membership: Address[PromoteMember] | None = None
+        self._observers: list[Address[PeerActivityUpdate]] = []
+        self._round_trips: dict[MemberId, Histogram] = {}
+        self._outgoing: OutgoingSnapshots
+        self._received = SnapshotMetrics("receive")
+        self._keep_times = Histogram(SYNC_BOUNDS_S)
+        self._save_times = Histogram(TRANSFER_BOUNDS_S)
+        self._untaken = 0
+        self._paused = False
+        self._replies = PendingReplies(self.actor_ref, apply)
+        self._reads: ReadIndexQueue[Callable[[], None]] = ReadIndexQueue(raft, self.actor_ref, apply)
+        self._incoming = IncomingSnapshots(self._replies, raft, worker, snap_folder, fs)
+        self._tasks = Tasks(partial(dispatcher.fatal, type(self).__name__))
+
+    def setup(self) -> None:
+        """Create the connections, and subscribe to the cluster's members."""
+        crash = partial(self._dispatcher.fatal, type(self).__name__)
+        surroundings = TransportEnv(self._make_client(), self._logger, self._clock.wall_s, crash)
+        self._links = RaftTransport(self._identity, surroundings, self)
+        self._links.set_members(self._known, ())
+        self._outgoing = OutgoingSnapshots(
+            self._replies,
+            self._raft,
+            self._worker,
+            self._make_export,
+            self._links,
+            self._identity,
+            self._clock,
+            self._logger,
+        )
+        self._engine = self._make_engine(self._handle_http, self._links.take_over)
+        self._pages = PeerHandler(self)
+        self._raft.tell(SetTransport(self.actor_ref))
+        self._lease.tell(SetPeerClient(self.actor_ref, self._timeout_s))
+        self._apply.tell(ObserveCluster(self.actor_ref))
+
+    @override
+    def handle(self, message: PeerTransportMessage | AppliedIndex) -> None:
+        match message:
+            case Send():
+                self._send(message.messages)
+            case StepAck():
+                self._untaken -= 1
+                if self._paused and self._untaken <= UNTAKEN_BATCHES_MAX // 2:
+                    self._set_paused(paused=False)
+            case PeerRequest():
+                self._tasks.run(self._ask(message))
+            case MembershipUpdate():
+                self._follow(message)
+            case ObserveActivity():
+                self._observers.append(message.observer)
+                message.observer.tell(self._activity())
+            case Reply():
+                self._replies.take(message.token, message.outcome)
+            case Tick():
+                self._reads.tick(message.now_s)
+            case ReadIndexResult():
+                self._reads.confirm(message, self._clock.monotonic_s())
+            case AppliedIndex():
+                for then in self._reads.take_applied(message.index):
+                    then()
+            case KeepAliveResults():
+                for token, ttl_s in message.answers:
+                    self._replies.take(token, ttl_s)
+            case SetPromotionHandler():
+                self._membership = message.handler
+            case Collect():
+                message.reply_to.tell(Collected(message.round, self._samples()))
+            case StartServing():
+                self._tasks.run(self._engine.start())
+            case Drain():
+                self._tasks.run(self._drain(message))
+
+    def teardown(self) -> None:
+        """Close all connections."""
+        self._links.close()
+
+    # -- events of connections ----------------------------------------------------------------------------------------
+
+    @override
+    def receive(self, sender: MemberId, messages: Sequence[Message]) -> None:
+        del sender
+        self._untaken += 1
+        if self._untaken > UNTAKEN_BATCHES_MAX and not self._paused:
+            self._set_paused(paused=True)
+        self._dispatcher.run_and_drain(partial(self._raft.tell, Step(messages, Delivery(self.actor_ref, StepAck()))))
+
+    @override
+    def unreachable(self, member: MemberId) -> None:
+        self._raft.tell(Unreachable(member))
+
+    @override
+    def report_removal(self, claimants: Collection[MemberId]) -> None:
+        voters = [member.id for member in self._cluster.members if not member.is_learner]
+        if is_removal_credible(voters, claimants):
+            self._removed()
+
+    @override
+    def activity_changed(self) -> None:
+        activity = self._activity()
+        for observer in self._observers:
+            observer.tell(activity)
+
+    @override
+    def measured(self, member: MemberId, round_trip_s: float) -> None:
+        self._round_trips.setdefault(member, Histogram(ROUND_TRIP_BOUNDS_S)).observe(round_trip_s)
+
+    def _samples(self) -> list[Sample]:
+        local = f"{self._identity.member_id:x}"
+        samples = [
+            *self._outgoing.metrics.samples(),
+            *self._received.samples(),
+            Sample("etcd_snap_db_fsync_duration_seconds", self._keep_times.distribution()),
+            Sample("etcd_snap_db_save_total_duration_seconds", self._save_times.distribution()),
+            *(Sample("etcd_network_known_peers", 1, (local, f"{member.id:x}")) for member in self._cluster.members),
+            *(Sample("etcd_network_known_peers", 0, (local, f"{member:x}")) for member in self._cluster.removed),
+        ]
+        for member, peer in self._links.peers.items():
+            remote = f"{member:x}"
+            samples += [
+                Sample("etcd_network_active_peers", int(peer.active_since_s is not None), (local, remote)),
+                Sample("etcd_network_disconnected_peers_total", peer.disconnect_count, (local, remote)),
+                Sample("etcd_network_peer_sent_bytes_total", peer.sent_bytes, (remote,)),
+                Sample("etcd_network_peer_received_bytes_total", peer.received_bytes, (remote,)),
+                Sample("etcd_network_peer_received_failures_total", peer.received_failure_count, (remote,)),
+                Sample("etcd_network_peer_sent_failures_total", peer.failure_count, (remote,)),
+            ]
+            if member in self._round_trips:
+                times = self._round_trips[member].distribution()
+                samples.append(Sample("etcd_network_peer_round_trip_time_seconds", times, (remote,)))
+        return samples
+
+    @override
+    def open_sink(self, message: Message) -> Sink:
+        file = self._incoming.begin(message)
+        sender, started_s = message.sender, self._clock.monotonic_s()
+        self._received.began(sender)
+
+        def ended(succeeded: bool) -> None:
+            taken_s = self._clock.monotonic_s() - started_s
+            self._received.ended(sender, taken_s, succeeded=succeeded)
+            if succeeded:
+                self._save_times.observe(taken_s)
+
+        return Receiving(self._incoming, file, ended)
+
+    @override
+    def snapshot_arrived(self, message: Message, sink: Sink, upload: SnapshotHandler) -> None:
+        assert message.snapshot is not None, "checked where it was read"
+        assert isinstance(sink, Receiving), "from open_sink"
+        index = message.snapshot.metadata.index
+        came_s = self._clock.monotonic_s()
+
+        def with_verdict(fault: str) -> None:
+            sink.ended(not fault)
+            if fault:
+                self._logger.error("rejected a snapshot", index=index, peer_id=f"{message.sender:x}", reason=fault)
+                upload.answer(HTTPStatus.INTERNAL_SERVER_ERROR, fault)
+                return
+            self._keep_times.observe(self._clock.monotonic_s() - came_s)
+            self._logger.info("received a snapshot", index=index, peer_id=f"{message.sender:x}")
+            upload.answer(HTTPStatus.NO_CONTENT, "")
+
+        self._incoming.end(message, sink.file, with_verdict)
+
+    # -- requests of pages -------------------------------------------------------------------------------------------
+
+    @property
+    @override
+    def cluster_id(self) -> int:
+        return self._identity.cluster_id
+
+    @property
+    @override
+    def server_version(self) -> str:
+        return self._identity.server_version
+
+    @property
+    @override
+    def storage_version(self) -> str:
+        return self._cluster.storage_version
+
+    @property
+    @override
+    def cluster_version(self) -> str:
+        return self._cluster.version
+
+    @property
+    @override
+    def is_downgrading(self) -> bool:
+        return self._cluster.downgrade.enabled
+
+    @override
+    def members_json(self, then: Callable[[bytes], None]) -> None:
+        self._replies.query(lambda applier: applier.cluster.to_json(), then)
+
+    @override
+    def catch_up(self, then: Callable[[], None]) -> None:
+        del self._reads.next[:-READS_MAX]
+        self._reads.add(then, self._clock.monotonic_s())
+
+    @override
+    def promote(self, member: MemberId, then: Callable[[EtcdError | None], None]) -> None:
+        if self._membership is None:
+            then(NotLeader())
+            return
+        token = self._replies.expect(lambda outcome: then(outcome if isinstance(outcome, EtcdError) else None))
+        self._membership.tell(PromoteMember(token, member, self.actor_ref, may_forward=False))
+
+    @override
+    def renew(self, lease: LeaseId, then: Callable[[int | EtcdError], None]) -> None:
+        self._lease.tell(KeepAlive(((self._replies.expect(then), lease),), self.actor_ref, may_forward=False))
+
+    @override
+    def lease_times(self, lease: LeaseId, then: Callable[[LeaseTimes | EtcdError], None]) -> None:
+        self._lease.tell(TimeToLive(self._replies.expect(then), lease, self.actor_ref, may_forward=False))
+
+    @override
+    def lease_keys(self, lease: LeaseId, then: Callable[[SortedKeys], None]) -> None:
+        self._replies.query(lambda applier: applier.lease_keys(lease), then)
+
+    @override
+    def run(self, steps: Steps[bytes], then: Callable[[bytes], None]) -> None:
+        self._dispatcher.scheduler.run(steps, then, READING)
+
+    @override
+    def hash_kv(self, revision: int, then: Callable[[tuple[HashKv, int] | EtcdError], None]) -> None:
+
+        def with_view(found: tuple[View, HashKv | None]) -> None:
+            view, made = found
+            if made is not None:
+                then((made, view.revision))
+            else:
+                self._dispatcher.scheduler.run(hash_at_revision(view, revision), then, UPKEEP)
+
+        self._replies.query(lambda applier: applier.hash_question(revision), with_view)
+
+    # -- messages, snapshots and requests to members -----------------------------------------------------------------
+
+    def _send(self, messages: Sequence[Message]) -> None:
+        snapshots = [message for message in messages if message.type is MessageType.SNAPSHOT]
+        if snapshots:
+            messages = [message for message in messages if message.type is not MessageType.SNAPSHOT]
+            for snapshot in snapshots:
+                self._tasks.run(self._outgoing.send(snapshot))
+        self._links.send(messages)
+
+    def _follow(self, cluster: MembershipUpdate) -> None:
+        self._cluster = cluster
+        members = {member.id: member.peer_urls for member in cluster.members}
+        if self._identity.member_id in members:
+            # The store now contains this member, so it is more up to date than the list from the start.
+            self._known = {}
+        if self._identity.member_id in cluster.removed:
+            self._removed()
+        self._links.set_members({**self._known, **members}, cluster.removed)
+
+    def _activity(self) -> PeerActivityUpdate:
+        peers = self._links.peers.items()
+        return PeerActivityUpdate(
+            {member: peer.active_since_s for member, peer in peers if peer.active_since_s is not None}
+        )
+
+    def _set_paused(self, *, paused: bool) -> None:
+        self._paused = paused
+        for peer in self._links.peers.values():
+            if paused:
+                peer.pause()
+            else:
+                peer.resume()
+
+    async def _ask(self, asked: PeerRequest) -> None:
+        peer = self._links.peer(asked.member)
+        answer: PeerResponse | None = None
+        if peer is not None:
+            headers = self._identity.request_headers()
+            if asked.body:
+                headers.append(("Content-Type", asked.content_type))
+            try:
+                got = await peer.ask(asked.method, asked.path, headers, asked.body, asked.timeout_s)
+            except PeerUnreachable:
+                pass  # the response is None, and the connection has logged the reason
+            else:
+                answer = PeerResponse(got.status, got.body, got.headers.get("x-etcd-cluster-id", ""))
+        asked.reply_to.tell(Reply(asked.token, answer))
+
+    def _handle_http(self, request: HttpRequest, responder: HttpResponder) -> None:
+        if not self._links.handle(request, responder):
+            self._pages.handle(request, responder)
+
+    async def _drain(self, message: Drain) -> None:
+        await self._engine.drain(message.timeout_s)
+        await self._engine.close()
+        message.after.send()
+
+
+def hash_at_revision(view: View, revision: int) -> Steps[tuple[HashKv, int]]:
+    """Return the hash of *view* at *revision* for another member, and the view's revision.
+
+    Members request the latest hash by its revision number. A request for 0 comes from a leader running etcd that still
+    has the hash of a compaction at revision 0. It compares that hash with the response, and would mistake the latest
+    hash for corruption.
+    """
+    crc32c = google_crc32c.extend
+    made = (yield from hash_kv_steps(view, revision, crc32c)) if revision else hash_at_zero(crc32c)
+    return made, view.revision

@@ -1,0 +1,472 @@
+"""RaftActor: runs the raft core and connects it to the other actors.
+
+The loop processes all queued messages, then takes one Ready and sends each part to its receiver. Log entries go to
+WalActor, together with the messages that must wait for their sync. Committed entries go to ApplyActor.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, final
+
+from actcd.actors.messages.apply import ApplyEntries, InstallSnapshot, LocalQuery
+from actcd.actors.messages.common import Reply, SoftState, Tick
+from actcd.actors.messages.metrics import Collect, Collected
+from actcd.actors.messages.peer_transport import Send
+from actcd.actors.messages.raft import (
+    AdvanceTicks,
+    Applied,
+    ConfChangeApplied,
+    DiskStallUpdate,
+    LogSpaceUpdate,
+    ObserveRole,
+    Propose,
+    ProposeConfChange,
+    QueryRaft,
+    RaftMessage,
+    ReadIndex,
+    SetTransport,
+    SnapshotInstalled,
+    SnapshotStatus,
+    Stable,
+    Step,
+    TransferLeader,
+    Unreachable,
+)
+from actcd.actors.messages.serve import ProposalsDropped, ReadIndexResult
+from actcd.actors.messages.wal import Append, ObserveStalls, SaveSnapshot
+from actcd.actors.pending_replies import PendingReplies
+from actcd.actors.raft.events import log_event
+from actcd.actors.raft.history_check import HistoryCheck, expect_no_other_leader
+from actcd.actors.runtime.actor import Dispatcher, NodeActor
+from actcd.actors.runtime.address import Delivery
+from actcd.core.errors import EtcdError, NoSpace, ProposalDropped
+from actcd.core.membership.lost_data import rolled_back
+from actcd.core.metrics import Sample
+from actcd.core.raft.events import CommitBeyondLog, ConfChanged
+from actcd.core.raft.messages import MessageType
+from actcd.core.raft.role import ProposeResult, Role
+from actcd.core.raft.tracker import ProgressState
+from actcd.core.tuples import make_tuple
+from actcd.core.types import Index, MemberId
+from actcd.override import override
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    import structlog
+
+    from actcd.actors.messages.wal import WalMessage
+    from actcd.actors.runtime.address import Address, AnyDelivery
+    from actcd.core.raft.messages import Message
+    from actcd.core.raft.node import RaftNode
+    from actcd.core.raft.ready import Ready
+    from actcd.core.types import RequestId
+
+LOG_BYTES_MAX = 128 << 20
+"""Maximum size of the log in memory. Beyond it, even recent entries are dropped once they are applied."""
+
+LOG_BYTES_ALONE_MAX = 8 << 20
+"""The same for a single member, as no other member needs them."""
+
+CATCH_UP_S_MIN = 30.0
+"""After a member has received a snapshot, the leader keeps the log entries that follow it for at least this time. If
+the transfer took longer, it keeps them for the duration of the transfer."""
+
+COMPACT_EVERY_ENTRIES = 1000
+"""Minimum number of entries to drop from memory at a time. Smaller if fewer entries are kept."""
+
+HELD_PROPOSALS_MAX = 10_000
+"""Maximum number of proposals that wait for a leader. Further ones are rejected."""
+
+HELD_BYTES_MAX = 64 << 20
+"""Maximum total size of these proposals: each may be as large as the largest request."""
+
+
+HELD_S_MAX = 7.0
+"""Default time limit for a proposal that waits for a leader. Its client has timed out by then."""
+
+
+class _Drain:
+    """Sent to the actor itself. All messages before it have been processed when it arrives."""
+
+
+TICK_S = 0.1
+"""Default interval between ticks."""
+
+
+@final
+class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
+    """Runs the raft core.
+
+    Owns: the core with the log in memory; proposals that wait for a leader; pending ReadIndex rounds; observers of the
+    leader. Tells: WalActor, ApplyActor, the senders of requests. Fails when: the core detects an inconsistency,
+    or this member or its peers have lost data (DataLost).
+    """
+
+    def __init__(
+        self,
+        dispatcher: Dispatcher,
+        node: RaftNode,
+        wal: Address[WalMessage],
+        apply: Address[ApplyEntries | InstallSnapshot | LocalQuery],
+        catch_up_entries: int,
+        first_read_context: int,
+        logger: structlog.stdlib.BoundLogger,
+        tick_s: float = TICK_S,
+        held_s_max: float = HELD_S_MAX,
+        cluster_id: int = 0,
+        is_new: bool = False,
+    ) -> None:
+        """*first_read_context* is random, so that a response from before a restart cannot match a new read.
+
+        *tick_s* is the expected interval between ticks. A proposal waits up to *held_s_max* for a leader.
+        With a *cluster_id*, peers have to pass the HistoryCheck; *is_new* means that there is only a founding log.
+        """
+        super().__init__(dispatcher)
+        self._node = node
+        self._wal = wal
+        self._apply = apply
+        self._catch_up_entries = catch_up_entries
+        self._compact_every_entries = min(COMPACT_EVERY_ENTRIES, max(catch_up_entries, 1))
+        self._logger = logger
+        self._drain_scheduled = False
+        self._held: list[tuple[int, Propose]] = []
+        """Each with the tick at which it started to wait."""
+        self._held_count = self._held_bytes = 0
+        self._gathered: list[Propose] = []
+        self._gathered_bytes = 0
+        self._reads: dict[int, ReadIndex] = {}
+        self._read_context = first_read_context
+        self._transport: Address[Send] | None = None
+        self._cluster_id = cluster_id
+        self._is_new = is_new
+        self._replies = PendingReplies(self.actor_ref, apply)
+        self._history: HistoryCheck | None = None
+        self._taken: list[AnyDelivery] = []
+        self._observers: list[Address[SoftState]] = []
+        self._last_leader = MemberId(0)
+        self._leader_changes = 0
+        self._kept_for: dict[MemberId, int] = {}
+        """Members that received a snapshot, and the tick until which they may need the log after it."""
+        self._tick_s = tick_s
+        self._held_ticks_max = math.ceil(held_s_max / tick_s)
+        self._tick_count = 0
+        self._ticked_s = 0.0
+        self._late_count = 0
+        self._role = SoftState(node.term, MemberId(0), is_leader=False)
+
+    def setup(self) -> None:
+        """Hand out the entries that were committed before the start."""
+        self._update_wal()
+        self._start_election_if_alone()
+        self._schedule_drain()
+
+    @override
+    def handle(self, message: RaftMessage | Reply | _Drain) -> None:
+        match message:
+            case Propose():
+                if not self._gather(message):
+                    self._propose(message)
+            case _Drain():
+                self._drain_scheduled = False
+                self._drain()
+                return
+            case Step():
+                history = self._history
+                if history is not None:
+                    expect_no_other_leader(self._node, message.messages)
+                if history is not None and history.is_active:
+                    history.step(message.messages)
+                else:
+                    step = self._node.step
+                    for stepped in message.messages:
+                        step(stepped)
+                if message.after is not None:
+                    self._taken.append(message.after)
+            case Stable():
+                self._node.stable(message.term, message.index)
+            case DiskStallUpdate():
+                self._node.report_disk_stall(stalled=message.stalled)
+            case LogSpaceUpdate():
+                self._node.report_disk_space(message.size_bytes)
+            case ReadIndex():
+                self._read_index(message)
+            case Applied():
+                self._applied(message.index)
+            case Tick():
+                self._count_late(message.now_s)
+                self._tick_count += 1
+                if self._held:
+                    self._refuse_overdue()
+                self._node.tick()
+                if self._history is not None:
+                    self._history.tick()
+            case Reply():
+                self._replies.take(message.token, message.outcome)
+            case ProposeConfChange():
+                if not self._node.propose_conf_change(message.data).accepted:
+                    message.refuse_to.tell(ProposalsDropped((message.request_id,), ProposalDropped()))
+            case ConfChangeApplied():
+                if message.change is not None:
+                    self._node.apply_conf_change(message.change)
+            case TransferLeader():
+                self._node.transfer_leader(message.to)
+            case Unreachable():
+                self._node.report_unreachable(message.member)
+            case SnapshotStatus():
+                self._node.report_snapshot(message.member, ok=message.ok)
+                if message.ok:
+                    ticks = math.ceil(max(message.took_s, CATCH_UP_S_MIN) / self._tick_s)
+                    self._kept_for[message.member] = self._tick_count + ticks
+            case SnapshotInstalled():
+                self._node.stable_snapshot(message.index)
+            case AdvanceTicks():
+                if not self._node.leader_id:
+                    for _ in range(message.ticks):
+                        self._node.tick()
+            case SetTransport():
+                self._transport = message.transport
+                if self._cluster_id:
+                    self._history = HistoryCheck(
+                        self._node,
+                        self._cluster_id,
+                        message.transport,
+                        self._replies,
+                        self.actor_ref,
+                        self._logger,
+                        is_new=self._is_new,
+                    )
+                return
+            case Collect():
+                message.reply_to.tell(Collected(message.round, self._samples()))
+                return
+            case QueryRaft():
+                message.question(self._node)
+                return
+            case ObserveRole():
+                self._observers.append(message.observer)
+                message.observer.tell(self._role)
+                return
+        self._schedule_drain()
+
+    def _count_late(self, now_s: float) -> None:
+        # A leader sends its heartbeats on ticks. If one is late, followers may start an election.
+        if self._node.role is Role.LEADER and self._ticked_s and now_s - self._ticked_s > 2 * self._tick_s:
+            self._late_count += 1
+        self._ticked_s = now_s
+
+    def _schedule_drain(self) -> None:
+        if self._drain_scheduled:
+            return
+        if self.actor_inbox.empty():
+            self._drain()  # no further messages to combine
+        else:
+            self._drain_scheduled = True
+            self.actor_ref.tell(_Drain())
+
+    def _gather(self, message: Propose) -> bool:
+        """Defer proposals while a write is in progress, because the next write has to wait for it anyway.
+
+        They then result in one write and in one message to each other member, instead of many small ones.
+        """
+        if not self._may_gather():
+            return False
+        self._gathered.append(message)
+        self._gathered_bytes += sum([len(data) for _, data in message.proposals])
+        return True
+
+    def _may_gather(self) -> bool:
+        node = self._node
+        bytes_max = node.config.message_bytes_max
+        # A single member sends no messages, and WalActor combines its writes.
+        return bool(node.writes) and len(node.progress) > 1 and self._gathered_bytes < bytes_max
+
+    def _release_gathered(self) -> None:
+        gathered, self._gathered = self._gathered, []
+        self._gathered_bytes = 0
+        for message in gathered:
+            self._propose(message)
+
+    def _propose(self, message: Propose) -> None:
+        led_term = message.led_term
+        if led_term is not None and (self._node.role is not Role.LEADER or self._node.term != led_term):
+            refuse(message)
+            return
+        result = (
+            ProposeResult.NO_LEADER if self._is_new else self._node.propose([data for _, data in message.proposals])
+        )
+        if result.accepted:
+            return
+        count = self._held_count + len(message.proposals)
+        size_bytes = self._held_bytes + sum([len(data) for _, data in message.proposals])
+        too_much = count > HELD_PROPOSALS_MAX or size_bytes > HELD_BYTES_MAX
+        if result is ProposeResult.DISK_FULL:
+            refuse(message, NoSpace)  # as the listeners do once they know
+        elif result is not ProposeResult.NO_LEADER or too_much:
+            refuse(message)
+        else:
+            # A proposal waits for a leader until its client's timeout.
+            self._held.append((self._tick_count, message))
+            self._held_count, self._held_bytes = count, size_bytes
+
+    def _refuse_overdue(self) -> None:
+        """Reject the proposals whose clients have stopped waiting."""
+        while self._held and self._held[0][0] < self._tick_count - self._held_ticks_max:
+            _, message = self._held.pop(0)
+            self._held_count -= len(message.proposals)
+            self._held_bytes -= sum([len(data) for _, data in message.proposals])
+            refuse(message)
+
+    def _read_index(self, message: ReadIndex) -> None:
+        # A requester that starts a new round has given up on its earlier ones.
+        for context, asked in list(self._reads.items()):
+            if asked.reply_to is message.reply_to and asked.context < message.context:
+                del self._reads[context]
+        self._read_context += 1
+        if self._node.read_index(self._read_context):
+            self._reads[self._read_context] = message
+
+    def _applied(self, index: Index) -> None:
+        node = self._node
+        node.applied_to(index)
+        if not node.leader_id:
+            self._start_election_if_alone()
+        # Keep the entries that followers may still need, unless they use too much memory. Followers that need earlier
+        # ones receive a snapshot.
+        log, keep_from = node.log, index - self._catch_up_entries
+        if keep_from - log.first < self._compact_every_entries and log.bytes_after(log.first) <= LOG_BYTES_ALONE_MAX:
+            return
+        alone = node.conf_state.voters == (node.id,) and not node.conf_state.learners
+        too_large = log.bytes_after(log.first) > (LOG_BYTES_ALONE_MAX if alone else LOG_BYTES_MAX)
+        # A member that receives a snapshot needs the entries after it until it has processed them. Otherwise it would
+        # need another snapshot each time.
+        needed = [
+            progress.next - 1
+            for member, progress in node.progress.items()
+            if progress.state is ProgressState.SNAPSHOT or self._tick_count < self._kept_for.get(member, 0)
+        ]
+        keep_from = min([index if too_large else keep_from, *needed])
+        if keep_from - log.first >= (0 if too_large else self._compact_every_entries):
+            node.compact(Index(keep_from))
+
+    def _start_election_if_alone(self) -> None:
+        # The only voter can start an election immediately, as soon as its own membership is applied.
+        node = self._node
+        if node.role is Role.FOLLOWER and node.conf_state.voters == (node.id,) and node.applied == node.commit:
+            node.campaign()
+
+    def _drain(self) -> None:
+        node, history = self._node, self._history
+        if history is not None and history.is_active:
+            history.follow_raft()
+            if self._is_new and not history.is_new:
+                self._is_new = False
+                self._release_held()
+        if self._gathered and not self._may_gather():
+            self._release_gathered()
+        while node.has_ready():
+            self._process(node.take_ready())
+        if self._taken:
+            taken, self._taken = self._taken, []
+            for delivery in taken:
+                delivery.send()
+
+    def _process(self, ready: Ready) -> None:
+        node = self._node
+        if ready.events:
+            for event in ready.events:
+                log_event(self._logger, event)
+                if isinstance(event, CommitBeyondLog):
+                    raise rolled_back(node.id, event.commit_index, event.last_index)
+            if any(isinstance(event, ConfChanged) for event in ready.events):
+                self._update_wal()
+        self._notice_role()
+        if ready.messages:
+            self._send(ready.messages)
+        if ready.must_sync:  # write first, so that the disk and the other members work while entries are applied
+            self._write(ready)
+        if ready.committed:
+            self._apply.tell(make_tuple(ApplyEntries, (ready.committed, node.term, node.commit, self.actor_ref)))
+        if not ready.must_sync:  # only a new commit index: clients wait for the committed entries, not for this write
+            self._write(ready)
+        for read in ready.reads:
+            asked = self._reads.pop(read.context, None)
+            if asked is not None:  # None: dropped when the leader changed
+                asked.reply_to.tell(ReadIndexResult(asked.context, read.index))
+
+    def _send(self, messages: Sequence[Message]) -> None:
+        if self._transport is not None:
+            self._transport.tell(Send(only_last_acknowledgement(messages)))
+
+    def _update_wal(self) -> None:
+        self._wal.tell(ObserveStalls(self.actor_ref, alone=self._node.conf_state.voters == (self._node.id,)))
+
+    def _write(self, ready: Ready) -> None:
+        after: list[AnyDelivery] = []
+        if ready.snapshot is not None:
+            self._wal.tell(SaveSnapshot(ready.snapshot, installs=True))
+            after.append(Delivery(self._apply, InstallSnapshot(ready.snapshot, self.actor_ref)))
+        if ready.stable is not None:
+            after.append(make_tuple(Delivery, (self.actor_ref, make_tuple(Stable, ready.stable))))
+        if ready.after_sync and self._transport is not None:
+            after.append(Delivery(self._transport, Send(only_last_acknowledgement(ready.after_sync))))
+        if after or ready.hard_state is not None:
+            self._wal.tell(make_tuple(Append, (ready.entries, ready.hard_state, tuple(after), ready.must_sync)))
+
+    def _samples(self) -> list[Sample]:
+        node = self._node
+        return [
+            Sample("etcd_server_has_leader", int(node.leader_id != 0)),
+            Sample("etcd_server_is_leader", int(node.role is Role.LEADER)),
+            Sample("etcd_server_is_learner", int(node.id in node.conf_state.learners)),
+            Sample("etcd_server_leader_changes_seen_total", self._leader_changes),
+            Sample("etcd_server_proposals_committed_total", node.commit),
+            Sample("etcd_server_heartbeat_send_failures_total", self._late_count),
+        ]
+
+    def _notice_role(self) -> None:
+        node = self._node
+        term, leader, led = self._role
+        leads = node.role is Role.LEADER
+        if leader == node.leader_id and term == node.term and led is leads:
+            return
+        role = SoftState(node.term, node.leader_id, leads)
+        if role.leader and role.leader != self._last_leader:
+            self._last_leader = role.leader
+            self._leader_changes += 1
+        self._role = role
+        self._reads.clear()  # the requesters will start new rounds
+        for observer in self._observers:
+            observer.tell(role)
+        if role.leader and self._held:
+            self._release_held()
+
+    def _release_held(self) -> None:
+        held, self._held = self._held, []
+        self._held_count = self._held_bytes = 0
+        for _, message in held:
+            self._propose(message)
+
+
+def only_last_acknowledgement(messages: Sequence[Message]) -> Sequence[Message]:
+    """Return *messages* without acknowledgements of appends that a later one includes."""
+    response = MessageType.APPEND_RESPONSE
+    if len(messages) < 2 or sum(message.type is response for message in messages) < 2:
+        return messages
+    kept: list[Message] = []
+    covered: set[tuple[int, int]] = set()
+    for message in reversed(messages):
+        if message.type is response and not message.reject:
+            if (message.to, message.term) in covered:
+                continue
+            covered.add((message.to, message.term))
+        kept.append(message)
+    kept.reverse()
+    return kept
+
+
+def refuse(message: Propose, reason: type[EtcdError] = ProposalDropped) -> None:
+    """Report to the sender that none of these proposals was accepted."""
+    ids: Sequence[RequestId] = [request_id for request_id, _ in message.proposals]
+    message.refuse_to.tell(ProposalsDropped(ids, reason()))

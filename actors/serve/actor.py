@@ -1,0 +1,432 @@
+"""ServeActor: one client listener.
+
+It owns the engine with the sockets, and forwards requests of the services to the responsible actors. Its parts, each in
+a module of its own, keep the pending requests. Requests that arrive together are proposed together.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from functools import partial
+from typing import TYPE_CHECKING, final
+
+from actcd.actors.messages.apply import ObserveAuth, ObserveCluster, ObserveOutcomes, ObserveView
+from actcd.actors.messages.common import NO_DOWNGRADE, MembershipUpdate, PeerActivityUpdate, Reply, SoftState, Tick
+from actcd.actors.messages.disk_space import ObserveDiskSpace
+from actcd.actors.messages.metrics import Collect, Collected
+from actcd.actors.messages.peer_transport import ObserveActivity
+from actcd.actors.messages.raft import ObserveRole
+from actcd.actors.messages.serve import (
+    AuthUpdate,
+    Barrier,
+    Completed,
+    CompletionDeferred,
+    DiskSpaceUpdate,
+    Drain,
+    KeepAliveResults,
+    ProposalsDropped,
+    Published,
+    ReadIndexResult,
+    ServeMessage,
+    StartServing,
+    TokensUsed,
+    WatchFrames,
+)
+from actcd.actors.pending_replies import PendingReplies
+from actcd.actors.runtime.actor import Dispatcher, NodeActor
+from actcd.actors.runtime.scheduler import READING
+from actcd.actors.runtime.tasks import Tasks
+from actcd.actors.serve.authenticator import Authenticator
+from actcd.actors.serve.proposal_queue import ProposalQueue
+from actcd.actors.serve.queries import ServerQueries
+from actcd.actors.serve.reads import ServerReads
+from actcd.actors.serve.watch_streams import WatchStreams
+from actcd.actors.serve.writes import ServerWrites
+from actcd.core.errors import (
+    EtcdError,
+    LeaderChanged,
+    NoLeader,
+    Stopped,
+    TooManyRequests,
+)
+from actcd.core.metrics import Sample
+from actcd.core.types import Index, MemberId, Term
+from actcd.net.rpc import Routes
+from actcd.override import override
+from actcd.services.errors import status_of
+from actcd.services.extension_routes import NO_ADDITIONS, ExtensionRoutes
+from actcd.services.http.access_control import ListenerRole
+from actcd.services.http.client import ClientHttp
+from actcd.services.http.requests import InFlight, Waiting
+from actcd.services.interceptors.auth import refuse
+from actcd.services.interceptors.availability import requires_leader
+from actcd.services.interceptors.grpc_metrics import samples as grpc_samples
+from actcd.services.interceptors.latency import HandlingTimes, MaintenanceTimes
+from actcd.services.interceptors.long_running import LongRunningStreams
+from actcd.services.interceptors.slow_requests import SlowRequests
+from actcd.services.interceptors.tracing import tracing_interceptor
+from actcd.services.proposal_timeouts import Leadership
+from actcd.services.routes import client_routes
+from actcd.services.rpc.health import Health
+from actcd.services.rpc.reflection import with_reflection
+from actcd.services.server import EtcdServer
+from actcd.services.snapshot_exports import SnapshotExports
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    import structlog
+
+    from actcd.actors.serve.options import ActorRefs, ServerOptions, Workers
+    from actcd.core.apply.header import ResponseHeaders
+    from actcd.core.auth.rules import AuthInfo, AuthRules
+    from actcd.core.clock import Clock
+    from actcd.core.mvcc.view import View
+    from actcd.core.request_id import RequestIds
+    from actcd.net.rpc import Call, Context, Engine, HttpHandler
+    from actcd.services.interceptors.slow_requests import SlowRequest
+    from actcd.services.interceptors.tracing import StartSpan
+    from actcd.services.server import Export
+    from actcd.services.tokens.passwords import Passwords
+    from actcd.services.tokens.provider import TokenProvider
+
+HASHES_WAITING_MAX = 1000
+"""Maximum number of passwords that wait to be hashed. At the default cost, they take a minute."""
+
+ELECTIONS_WITHOUT_LEADER = 3
+"""Number of election timeouts without a leader, after which streams of clients that require one are closed (etcd's
+limit)."""
+
+
+@final
+class ServeActor(NodeActor[ServeMessage], EtcdServer):
+    """Serves one client listener.
+
+    Owns: the engine; pending calls, reads and streams. Tells: RaftActor (proposals, reads), ApplyActor (queries),
+    WatchActor, LeaseActor, WorkerActor. Fails when: a service raises an error that is not an EtcdError.
+    """
+
+    def __init__(
+        self,
+        dispatcher: Dispatcher,
+        *,
+        headers: ResponseHeaders,
+        request_ids: RequestIds,
+        refs: ActorRefs,
+        workers: Workers,
+        options: ServerOptions,
+        passwords: Passwords,
+        tokens: TokenProvider,
+        make_engine: Callable[[Routes, HttpHandler, Callable[[], None]], Engine],
+        make_export: Callable[[View], Export],
+        clock: Clock,
+        logger: structlog.stdlib.BoundLogger,
+        additions: ExtensionRoutes = NO_ADDITIONS,
+        trace: StartSpan | None = None,
+    ) -> None:
+        """*additions* are routes of extensions, *trace* starts spans."""
+        super().__init__(dispatcher)
+        me, self._now_s = self.actor_ref, clock.monotonic_s
+        self._refs = refs
+        self._workers = workers
+        self._options = options
+        self._ids = request_ids
+        self._make_engine = make_engine
+        self._clock = clock
+        self._additions = additions
+        self._trace = trace
+
+        # The member's state for the services, as last reported by ApplyActor and RaftActor.
+        self.term = Term(0)
+        self.commit_index = Index(0)
+        self.is_learner = False
+        self.cluster_version = self.storage_version = ""
+        self.downgrade = NO_DOWNGRADE
+        self._leadership = Leadership(headers.member_id, options.election_timeout_s)
+
+        # Constant during the life of the actor.
+        self.headers = headers
+        self.server_version = options.server_version
+        self.limits = options.limits
+        self.member_id = headers.member_id
+        self.passwords = passwords
+        self.tokens = tokens
+
+        # Requests of the services, and the clients that wait for them.
+        self._replies = PendingReplies(me, refs.apply)
+        self._slow = SlowRequests(logger, clock.wall_s, options.slow_request_s, additions.note_slow)
+        self._authenticator = Authenticator(
+            tokens, refs.apply, self._now_s, options.request_timeout_s, client_cert_auth=options.client_cert_auth
+        )
+        self.reads = ServerReads(
+            refs.raft, me, dispatcher.scheduler, workers, self._replies, self._slow, self._now_s, self._schedule_flush
+        )
+        self._proposals = ProposalQueue(refs.raft, me, self._leadership, self.reads.times, self._slow, self.call_later)
+        self.writes = ServerWrites(
+            refs.raft,
+            me,
+            headers.member_id,
+            request_ids,
+            options,
+            self._proposals,
+            self.reads,
+            self._authenticator,
+            self._schedule_flush,
+        )
+        self.queries = ServerQueries(
+            refs,
+            me,
+            headers.member_id,
+            self._replies,
+            workers.profiler,
+            self.writes,
+            additions,
+            self._schedule_flush,
+        )
+        self.watches = WatchStreams(refs.watch, me, request_ids.owner)
+        self.exports = SnapshotExports(
+            make_export, partial(self._replies.run_in_worker, workers.exporter), self._now_s, logger
+        )
+        self._endless = LongRunningStreams()
+        self._hashes_waiting = 0
+        self._flush_scheduled = False
+        self._turn_s = 0.0
+        """Time of the first request in this turn of the loop that is deferred to its end."""
+
+        self._health = Health(stops_on_defragment=options.stops_on_defragment, log=logger)
+        self._long_times = MaintenanceTimes(self._now_s)
+        self._times = HandlingTimes(self._now_s) if options.http.timed else None
+        self._tasks = Tasks(partial(dispatcher.fatal, type(self).__name__))
+
+    # -- messages -----------------------------------------------------------------------------------------------------
+
+    def setup(self) -> None:
+        """Create the engine, and subscribe to the views, the leader and the other state of the member."""
+        self._loop = asyncio.get_running_loop()
+        self._routes = routes = self._intercepted(client_routes(self, self._health))
+        http = self._options.http
+        self._pages = ClientHttp(self, routes, http, self._additions)
+        grpc = routes if http.serves in {ListenerRole.ALL, ListenerRole.GRPC} else Routes({}, {})
+        self._engine = self._make_engine(grpc, self._pages.handle, self._end_batch)
+        me, refs = self.actor_ref, self._refs
+        refs.apply.tell(ObserveOutcomes(self._ids.owner, me))
+        refs.apply.tell(ObserveView(me))
+        refs.apply.tell(ObserveAuth(me))
+        refs.apply.tell(ObserveCluster(me))
+        refs.raft.tell(ObserveRole(me))
+        refs.peers.tell(ObserveActivity(me))
+        refs.space.tell(ObserveDiskSpace(me))
+
+    def _intercepted(self, routes: Routes) -> Routes:
+        """Return *routes* with all interceptors. The last one added is the first to process a call."""
+        routes = self._additions.routes(self, routes)
+        if self._options.http.reflection:
+            routes = with_reflection(routes)
+        routes = self._long_times.timed(routes)
+        if self._trace is not None:
+            routes = tracing_interceptor(routes, self._trace)
+        if self._times is not None:
+            routes = self._times.timed(routes)
+        return self._additions.observe_refusals(self, self._endless.followed(routes))
+
+    @override
+    def handle(self, message: ServeMessage) -> None:
+        match message:
+            case Completed():
+                self._proposals.complete(message.outcomes, self._now_s())
+                # A single client does not have to wait until other actors have processed the same entries.
+                self._engine.flush()
+            case Published():
+                view, self.term, self.commit_index, allocated_bytes, self._proposals.unwritten_bytes = message
+                self.writes.set_backlog(self.commit_index - view.applied_index)
+                self.writes.set_store_bytes(allocated_bytes)
+                self.reads.publish(view)
+                self._authenticator.set_applied(view.applied_index)
+            case ReadIndexResult():
+                self.reads.confirm(message, self._now_s())
+            case WatchFrames():
+                self.watches.send(message.frames)
+            case KeepAliveResults():
+                for token, ttl_s in message.answers:
+                    self._replies.take(token, ttl_s)
+            case Reply():
+                self._replies.take(message.token, message.outcome)
+            case CompletionDeferred():
+                self._proposals.defer(message.request_ids)
+            case ProposalsDropped():
+                self._proposals.drop(message.request_ids, message.error, self._now_s())
+                self._engine.flush()
+            case AuthUpdate():
+                self._authenticator.follow(message)
+            case TokensUsed():
+                self.tokens.prolong(message.used_s)
+            case Collect():
+                message.reply_to.tell(Collected(message.round, self._samples()))
+            case DiskSpaceUpdate():
+                self.writes.set_disk(message)
+            case SoftState():
+                self._notice_role(message)
+            case MembershipUpdate():
+                self._follow_cluster(message)
+            case PeerActivityUpdate():
+                self._leadership.connected_since_s = message.since_s
+            case Tick():
+                self._tick(message.now_s)
+            case StartServing():
+                self._tasks.run(self._engine.start())
+            case Drain():
+                self._tasks.run(self._drain(message))
+            case Barrier():
+                message.after.send()
+
+    def teardown(self) -> None:
+        """Fail all pending requests."""
+        self._fail_all(Stopped())
+
+    # -- turns of the loop -------------------------------------------------------------------------------------------
+
+    def _schedule_flush(self) -> float:
+        """Call `_flush` at the end of this turn of the loop, and return the time of the turn's first request."""
+        if not self._flush_scheduled:
+            self._flush_scheduled = True
+            self._turn_s = self._now_s()
+            if not self._engine.delivering:  # otherwise the engine calls _end_batch soon
+                self._loop.call_soon(self._flush)
+        return self._turn_s
+
+    def _end_batch(self) -> None:
+        # The engine sends responses after this call, so those that are available immediately are sent together.
+        self._dispatcher.run_and_drain(self._flush)
+        if self.reads.times.alike_s:
+            self.reads.times.answering(None)
+
+    def _flush(self) -> None:
+        self._flush_scheduled = False
+        self._proposals.flush()
+        self.reads.begin_round(self._turn_s)
+        self.queries.flush()
+
+    # -- the member's state for services -----------------------------------------------------------------------------
+
+    @override
+    def header(self) -> bytes:
+        return self.headers.encode(self.reads.view.revision, self.term)
+
+    @property
+    @override
+    def leader(self) -> MemberId:
+        return self._leadership.leader
+
+    @property
+    @override
+    def auth(self) -> AuthRules:
+        return self._authenticator.rules
+
+    # -- identification ------------------------------------------------------------------------------------------------
+
+    @override
+    def identify(self, context: Context, then: Callable[[AuthInfo], None], refuse: Callable[[EtcdError], None]) -> None:
+        self._authenticator.identify(context, then, refuse)
+
+    @override
+    def hash_password(self, call: Call, job: Callable[[], object], then: Callable[[object], None]) -> None:
+        if self._hashes_waiting >= HASHES_WAITING_MAX:
+            refuse(call, TooManyRequests())
+            return
+        hashers = self._workers.hashers
+        hasher = hashers[self._hashes_waiting % len(hashers)]
+        self._hashes_waiting += 1
+
+        def answer(outcome: object) -> None:
+            self._hashes_waiting -= 1
+            then(outcome)
+
+        self._replies.run_in_worker(hasher, job, answer)
+
+    # -- others ------------------------------------------------------------------------------------------------------
+
+    @override
+    def wall_s(self) -> int:
+        return int(self._clock.wall_s())
+
+    @override
+    def call_later(self, timeout_s: float, then: Callable[[], None]) -> tuple[float, Callable[[], None]]:
+        timer = self._loop.call_later(timeout_s, then)
+        return timer.when(), timer.cancel
+
+    @override
+    def in_flight(self) -> InFlight:
+        now_s = self._now_s()
+        writes = [Waiting(call.method, call.peer, now_s - since_s) for call, since_s, _, _ in self._proposals.calls()]
+        reads = self.reads.waiting()
+        oldest_s = max((now_s - since_s for _, _, since_s in reads), default=0.0)
+        return InFlight(writes, len(reads), oldest_s, self._endless.open_streams())
+
+    @override
+    def slow_requests(self) -> Sequence[SlowRequest]:
+        return tuple(self._slow.newest)
+
+    def _samples(self) -> list[Sample]:
+        return [
+            *grpc_samples(self._routes),
+            *(() if self._times is None else self._times.samples()),
+            *self._pages.samples(),
+            *self._long_times.samples(),
+            *self.reads.samples(),
+            *self.exports.samples(),
+            *self._proposals.samples(),
+            Sample(
+                "etcd_mvcc_db_open_read_transactions", len(self.exports) + self._dispatcher.scheduler.counts[READING]
+            ),
+        ]
+
+    # -- time and shutdown --------------------------------------------------------------------------------------------
+
+    def _tick(self, now_s: float) -> None:
+        timeout_s = self._options.request_timeout_s
+        self.writes.tick()
+        self._authenticator.tick(now_s)
+        self._proposals.tick(now_s, timeout_s)
+        self._slow.tick(now_s)
+        if not self.leader:
+            self._end_leaderless(now_s)
+        self.reads.tick(now_s, timeout_s)
+
+    def _end_leaderless(self, now_s: float) -> None:
+        """Close the streams of clients that require a leader, if there has been none for several election timeouts."""
+        leadership = self._leadership
+        if now_s - leadership.lost_s >= ELECTIONS_WITHOUT_LEADER * leadership.election_timeout_s:
+            for stream in self.watches.streams():
+                if requires_leader(stream):
+                    stream.finish(status_of(NoLeader()))
+
+    def _notice_role(self, message: SoftState) -> None:
+        # Without a leader, a round waits for the next one. As in etcd, only a change to another leader ends it.
+        lost_leader = self.leader and message.leader and message.leader != self.leader
+        self.term = message.term
+        self._leadership.notice(message.leader, self._now_s())
+        if lost_leader:
+            self.reads.fail_round(LeaderChanged(), self._now_s())
+        if message.leader:
+            self._proposals.forget_abandoned()
+            self._schedule_flush()
+
+    def _follow_cluster(self, message: MembershipUpdate) -> None:
+        self.cluster_version, self.downgrade = message.version, message.downgrade
+        self.storage_version = message.storage_version
+        self.is_learner = any(member.id == self.member_id and member.is_learner for member in message.members)
+        self._leadership.voters = [member.id for member in message.members if not member.is_learner]
+
+    async def _drain(self, message: Drain) -> None:
+        self._endless.finish(status_of(Stopped()))
+        await self._engine.drain(message.timeout_s)
+        self._fail_all(Stopped())
+        await self._engine.close()
+        message.after.send()
+
+    def _fail_all(self, error: EtcdError) -> None:
+        status = status_of(error)
+        self._proposals.fail_all(status)
+        self.reads.fail_all(status)
+        for stream in self.watches.streams():
+            stream.finish(status)

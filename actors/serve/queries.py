@@ -1,0 +1,146 @@
+"""Requests of one listener's services to the other actors of the member."""
+
+from __future__ import annotations
+
+from operator import itemgetter
+from typing import TYPE_CHECKING
+
+from actcd.actors.messages.apply import Defragment
+from actcd.actors.messages.lease import KeepAlive, ListLeases, TimeToLive
+from actcd.actors.messages.membership import ChangeMembers, MoveLeader, PromoteMember
+from actcd.actors.messages.metrics import Gather
+from actcd.core.alarms.alarm_store import Alarm
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Mapping, Sequence
+
+    from actcd.actors.messages.serve import ServeMessage
+    from actcd.actors.messages.worker import Work
+    from actcd.actors.pending_replies import PendingReplies
+    from actcd.actors.runtime.address import Address
+    from actcd.actors.serve.options import ActorRefs
+    from actcd.actors.serve.writes import ServerWrites
+    from actcd.core.errors import EtcdError
+    from actcd.core.metrics import Sample
+    from actcd.core.mvcc.index.sorted_keys import SortedKeys
+    from actcd.core.mvcc.upkeep.hashing import HashKv
+    from actcd.core.mvcc.view import View
+    from actcd.core.raft.messages import ConfChange
+    from actcd.core.raft.node import RaftNode
+    from actcd.core.types import LeaseId, MemberId
+    from actcd.services.extension_routes import ExtensionRoutes
+    from actcd.services.server import LeaseTimes, ReplyTarget
+
+
+class ServerQueries:
+    """Implements services.server.Queries. Belongs to the listener's thread."""
+
+    def __init__(
+        self,
+        refs: ActorRefs,
+        listener: Address[ServeMessage],
+        member_id: MemberId,
+        replies: PendingReplies,
+        profiler: Address[Work],
+        writes: ServerWrites,
+        additions: ExtensionRoutes,
+        schedule_flush: Callable[[], float],
+    ) -> None:
+        """*schedule_flush* calls `flush` at the end of this turn of the loop."""
+        self._refs = refs
+        self._listener = listener
+        self._member_id = member_id
+        self._replies = replies
+        self._profiler = profiler
+        self._writes = writes
+        self._additions = additions
+        self._schedule_flush = schedule_flush
+        self._renewals: list[tuple[int, LeaseId]] = []
+
+    def flush(self) -> None:
+        """Send the renewals of this turn in one message."""
+        if self._renewals:
+            renewals, self._renewals = self._renewals, []
+            self._refs.lease.tell(KeepAlive(renewals, self._listener))
+
+    # -- leases ------------------------------------------------------------------------------------------------------
+
+    def renew_lease(self, lease: LeaseId, then: Callable[[int | EtcdError], None]) -> None:
+        self._renewals.append((self._replies.expect(then), lease))
+        self._schedule_flush()
+
+    def lease_times(self, lease: LeaseId, then: Callable[[LeaseTimes | EtcdError], None]) -> None:
+        self._refs.lease.tell(TimeToLive(self._replies.expect(then), lease, self._listener))
+
+    def lease_keys(self, lease: LeaseId, then: Callable[[SortedKeys], None]) -> None:
+        self._replies.query(lambda applier: applier.lease_keys(lease), then)
+
+    def leased_keys(self, then: Callable[[Iterable[bytes]], None]) -> None:
+        self._replies.query(lambda applier: applier.leases.all_keys(), then)
+
+    def list_leases(self, then: Callable[[dict[LeaseId, float]], None]) -> None:
+        self._refs.lease.tell(ListLeases(self._replies.expect(then), self._listener))
+
+    # -- members -----------------------------------------------------------------------------------------------------
+
+    def members(self, then: Callable[[Sequence[bytes]], None]) -> None:
+        self._replies.query(lambda applier: applier.encoded_members(), then)
+
+    def change_members(self, change: ConfChange, then: Callable[[Sequence[bytes] | EtcdError], None]) -> None:
+        self._refs.membership.tell(ChangeMembers(self._replies.expect(then), change, self._listener))
+
+    def promote_member(self, member: MemberId, then: Callable[[Sequence[bytes] | EtcdError], None]) -> None:
+        self._refs.membership.tell(PromoteMember(self._replies.expect(then), member, self._listener))
+
+    def move_leader(self, to: MemberId, then: Callable[[EtcdError | None], None]) -> None:
+        self._refs.membership.tell(MoveLeader(self._replies.expect(then), to, self._listener))
+
+    # -- the store ---------------------------------------------------------------------------------------------------
+
+    def alarms(self, then: Callable[[Sequence[tuple[MemberId, int]]], None]) -> None:
+        mine = ((self._member_id, int(Alarm.NOSPACE)),) if self._writes.refuses_growth else ()
+        self._replies.query(lambda applier: sorted({*applier.active_alarms(), *mine}, key=itemgetter(1, 0)), then)
+
+    def sizes(self, then: Callable[[tuple[int, int]], None]) -> None:
+        self._replies.query(lambda applier: applier.sizes(), then)
+
+    def hash_question(self, revision: int, then: Callable[[tuple[View, HashKv | None]], None]) -> None:
+        self._replies.query(lambda applier: applier.hash_question(revision), then)
+
+    def defragment(self, then: Callable[[object], None]) -> None:
+        self._refs.apply.tell(Defragment(self._replies.expect(then), self._listener))
+
+    # -- for operators -----------------------------------------------------------------------------------------------
+
+    def raft_status(self, then: Callable[[Mapping[str, object]], None]) -> None:
+        self._replies.query_raft(self._refs.raft, status, then)
+
+    def describe_extensions(self, then: Callable[[Sequence[Mapping[str, object]]], None]) -> None:
+        self._additions.describe(then)
+
+    def gather(self, then: Callable[[Sequence[Sample]], None]) -> None:
+        self._refs.metrics.tell(Gather(self._replies.expect(then), self._listener))
+
+    def profile(self, answer: ReplyTarget, job: Callable[[], bytes]) -> None:
+        self._replies.run_in_worker(self._profiler, job, answer.reply)
+
+
+def status(node: RaftNode) -> dict[str, object]:
+    """Return the state of *node* and, on a leader, of its replication to each member, with etcd's names."""
+    return {
+        "id": f"{node.id:x}",
+        "term": node.term,
+        "vote": f"{node.vote:x}",
+        "commit": node.commit,
+        "lead": f"{node.leader_id:x}",
+        "raftState": f"State{node.role.value.title().replace('-', '')}",
+        "applied": node.applied,
+        "progress": {
+            f"{member:x}": {
+                "match": progress.match,
+                "next": progress.next,
+                "state": f"State{progress.state.value.title()}",
+            }
+            for member, progress in node.progress.items()
+        },
+    }

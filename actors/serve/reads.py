@@ -1,0 +1,178 @@
+"""The reads of one listener's clients. Those that take long are jobs of the scheduler."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+from actcd.actors.read_index import ReadIndexQueue
+from actcd.actors.runtime.scheduler import READING
+from actcd.core.errors import EtcdError, RequestTimeout, TooManyRequests
+from actcd.core.metrics import Sample
+from actcd.services.errors import status_of
+from actcd.services.interceptors.request_duration import RequestDurations
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from google.protobuf.message import Message
+
+    from actcd.actors.messages.lease import AppliedIndex
+    from actcd.actors.messages.raft import RaftMessage
+    from actcd.actors.messages.serve import ReadIndexResult
+    from actcd.actors.pending_replies import PendingReplies
+    from actcd.actors.runtime.address import Address
+    from actcd.actors.runtime.scheduler import Scheduler
+    from actcd.actors.serve.options import Workers
+    from actcd.core.mvcc.view import View
+    from actcd.core.steps import Steps
+    from actcd.net.rpc import Call, Status
+    from actcd.services.interceptors.slow_requests import SlowRequests
+    from actcd.services.server import LongCall, ReadWaiter, ReplyTarget
+
+    Read = tuple[ReadWaiter, Callable[[View], None], float]
+    """A pending read: its client, the function that answers it, and the time at which it started."""
+
+WAITING_READS_MAX: Final = 50_000
+"""Maximum number of this listener's reads that wait for a ReadIndex round."""
+
+JOBS_WAITING_MAX: Final = 1000
+"""Maximum number of jobs that wait for the scheduler, and of this listener's that wait for another thread."""
+
+
+class ServerReads:
+    """Implements services.server.Reads. Belongs to the listener's thread. All times are monotonic seconds."""
+
+    def __init__(
+        self,
+        raft: Address[RaftMessage],
+        listener: Address[ReadIndexResult | AppliedIndex],
+        scheduler: Scheduler,
+        workers: Workers,
+        replies: PendingReplies,
+        slow: SlowRequests,
+        now_s: Callable[[], float],
+        schedule_flush: Callable[[], float],
+    ) -> None:
+        """*schedule_flush* calls `begin_round` at the end of this turn of the loop, and returns the turn's time."""
+        self.view: View
+        """Set before the first client connects."""
+        self.times = RequestDurations(now_s, self._note_read)
+        self._queue: ReadIndexQueue[Read] = ReadIndexQueue(raft, listener)
+        self._scheduler = scheduler
+        self._workers = workers
+        self._replies = replies
+        self._slow = slow
+        self._schedule_flush = schedule_flush
+        self._slow_rounds = self._failed_rounds = 0
+        self.jobs_waiting = 0
+
+    # -- for services ------------------------------------------------------------------------------------------------
+
+    def read(self, asker: ReadWaiter, then: Callable[[View], None]) -> None:
+        if len(self._queue.next) >= WAITING_READS_MAX:
+            asker.fail(status_of(TooManyRequests()))
+            return
+        since_s = self._schedule_flush()
+        self._queue.next.append((asker, then, since_s))
+
+    def run(self, call: LongCall, read: Callable[[View], Steps[bytes]], *, at_once: bool = True) -> None:
+        view = self.view.copy()
+        paused = partial(self._pause, call, view)
+        if not at_once:
+            paused()
+        self._scheduler.run(read(view), partial(_answer, call), READING, call, paused, at_once=at_once)
+
+    def _pause(self, call: LongCall, view: View) -> None:
+        if not view.reader.is_pinned and self._scheduler.counts[READING] >= JOBS_WAITING_MAX:
+            call.fail(status_of(TooManyRequests()))
+        view.hold()
+
+    def run_in_worker(self, call: ReplyTarget, job: Callable[[], bytes]) -> None:
+        if self.jobs_waiting >= JOBS_WAITING_MAX:
+            call.fail(status_of(TooManyRequests()))
+            return
+        self.jobs_waiting += 1
+
+        def answer(outcome: bytes | EtcdError | None) -> None:
+            self.jobs_waiting -= 1
+            if outcome is not None:
+                _answer(call, outcome)
+
+        self._replies.run_in_worker(self._workers.formatter, lambda: None if call.done else job(), answer)
+
+    # -- for the listener --------------------------------------------------------------------------------------------
+
+    def publish(self, view: View) -> None:
+        """Replace the view, and answer the reads for which its entries are sufficient."""
+        self.view = view
+        self._answer()
+
+    def confirm(self, result: ReadIndexResult, now_s: float) -> None:
+        """End a ReadIndex round."""
+        self._queue.confirm(result, now_s)
+        self._answer()
+
+    def begin_round(self, now_s: float) -> None:
+        self._queue.begin_round(now_s)
+
+    def fail_round(self, error: EtcdError, now_s: float) -> None:
+        """Fail the reads of the current round, and begin the next."""
+        reads = self._queue.take_round()
+        self._failed_rounds += bool(reads)
+        for asker, _, _ in reads:
+            asker.fail(status_of(error))
+        self._queue.begin_round(now_s)
+
+    def fail_all(self, status: Status) -> None:
+        for asker, _, _ in self._queue.take_all():
+            if not asker.done:
+                asker.fail(status)
+
+    def tick(self, now_s: float, timeout_s: float) -> None:
+        """Remove the reads of clients that have disconnected, and fail a round that lasts longer than *timeout_s*."""
+        self._queue.keep(_is_waited_for)
+        if self._queue.round_age_s(now_s) > timeout_s:
+            self._slow_rounds += 1
+            self.fail_round(RequestTimeout(), now_s)
+        self._queue.tick(now_s)
+
+    def waiting(self) -> list[Read]:
+        return self._queue.waiting()
+
+    def samples(self) -> list[Sample]:
+        return [
+            *self.times.samples(),
+            Sample("etcd_server_slow_read_indexes_total", self._slow_rounds),
+            Sample("etcd_server_read_indexes_failed_total", self._failed_rounds),
+        ]
+
+    # -- steps -------------------------------------------------------------------------------------------------------
+
+    def _answer(self) -> None:
+        reads = self._queue.take_applied(self.view.applied_index)
+        if not reads:
+            return
+        view, times, group_s = self.view, self.times, None
+        for asker, then, since_s in reads:
+            if since_s != group_s:
+                group_s = since_s
+                times.answering(since_s)
+            if not asker.done:
+                then(view)
+        times.answering(None)
+
+    def _note_read(self, call: Call, took_s: float, now_s: float, request: Message, answer_bytes: int) -> None:
+        if took_s > self._slow.threshold_s:
+            self._slow.note(call, took_s, now_s, request, answer_bytes)
+
+
+def _answer(call: ReplyTarget, outcome: bytes | EtcdError) -> None:
+    if isinstance(outcome, EtcdError):
+        call.fail(status_of(outcome))
+    elif not call.done:
+        call.reply(outcome)
+
+
+def _is_waited_for(read: Read) -> bool:
+    return not read[0].done

@@ -1,0 +1,199 @@
+"""The writes of one listener's clients, within the limits of quota, disk and backlog."""
+
+from __future__ import annotations
+
+from functools import partial
+from random import Random
+from typing import TYPE_CHECKING, Final
+
+from actcd.actors.messages.raft import Propose
+from actcd.actors.messages.serve import DiskSpaceUpdate
+from actcd.core.alarms.disk_space import BOUNDLESS_BYTES
+from actcd.core.alarms.quota import GrowthBudget
+from actcd.core.apply.cost import deletion_cost
+from actcd.core.auth.rules import ANONYMOUS, AuthInfo
+from actcd.core.errors import NoSpace, RequestTooLarge, TooManyRequests, UserEmpty
+from actcd.core.types import LeaseId, MemberId, RequestId
+from actcd.core.wire.varint import field
+from actcd.proto.raft_internal_pb2 import InternalRaftRequest
+from actcd.proto.rpc_pb2 import AlarmRequest, AlarmType
+from actcd.services.interceptors.auth import refuse
+from actcd.services.rpc.auth import AUTH_STATUS_TAG
+from actcd.services.rpc.lease import REVOKE_TAG
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from actcd.actors.messages.raft import RaftMessage
+    from actcd.actors.messages.serve import ServeMessage
+    from actcd.actors.runtime.address import Address
+    from actcd.actors.serve.authenticator import Authenticator
+    from actcd.actors.serve.options import ServerOptions
+    from actcd.actors.serve.proposal_queue import ProposalQueue
+    from actcd.actors.serve.reads import ServerReads
+    from actcd.core.request_id import RequestIds
+    from actcd.net.rpc import Call
+    from actcd.proto.rpc_pb2 import DeleteRangeRequest, TxnRequest
+
+COMMIT_APPLY_GAP_MAX: Final = 5000
+"""Proposals are rejected while more committed entries than this wait to be applied (etcd's limit)."""
+
+COMMIT_APPLY_GAP_MAX_OF_REVOKES: Final = 10_000
+"""The limit for lease revocations if the feature gate PriorityRequest is enabled."""
+
+ACCEPTED_DELETION_BYTES: Final = 256 << 10
+"""The last part of the reserve has room for this, so that clients can always free space in steps."""
+
+
+class ServerWrites:
+    """Implements services.server.Writes. Belongs to the listener's thread."""
+
+    def __init__(
+        self,
+        raft: Address[RaftMessage],
+        listener: Address[ServeMessage],
+        member_id: MemberId,
+        request_ids: RequestIds,
+        options: ServerOptions,
+        proposals: ProposalQueue,
+        reads: ServerReads,
+        authenticator: Authenticator,
+        schedule_flush: Callable[[], float],
+    ) -> None:
+        """*schedule_flush* flushes *proposals* at the end of this turn of the loop, and returns the turn's time."""
+        self._raft = raft
+        self._listener = listener
+        self._member_id = member_id
+        self._ids = request_ids
+        self._lease_ids = Random(request_ids.make())
+        self._options = options
+        self._request_bytes_max = options.limits.request_bytes_max
+        self._proposals = proposals
+        self._reads = reads
+        self._authenticator = authenticator
+        self._schedule_flush = schedule_flush
+        self._budget = GrowthBudget(options.quota)
+        self._disk = DiskSpaceUpdate(BOUNDLESS_BYTES, BOUNDLESS_BYTES)
+        self._unapplied_count = 0
+        self._alarm_proposed = False
+        """Whether the alarm was proposed since the last tick. etcd proposes it for every rejected write."""
+
+    # -- for services ------------------------------------------------------------------------------------------------
+
+    @property
+    def fits_bytes(self) -> int:
+        return self._budget.fits_bytes
+
+    @property
+    def quota_bytes(self) -> int:
+        limit_bytes = self._options.quota.limit_bytes
+        return -1 if limit_bytes is None else limit_bytes
+
+    def check_quota(self, call: Call, cost: int) -> bool:
+        within_quota = self._budget.within_quota(cost)
+        if within_quota and self._budget.within_disk(cost):
+            return True
+        # A full disk raises no alarm in the cluster, because it concerns only this member.
+        self._refuse_growth(call, raise_alarm=not within_quota)
+        return False
+
+    def check_deletions(self, call: Call, request: DeleteRangeRequest | TxnRequest) -> bool:
+        space_bytes = self._disk.entries_bytes
+        keys = self._reads.view.reader.live_keys
+        if keys is None or deletion_cost(request, keys) <= max(space_bytes, ACCEPTED_DELETION_BYTES):
+            return True
+        self._refuse_growth(call, raise_alarm=False)
+        return False
+
+    def propose(self, call: Call, tag: bytes, body: bytes, *, as_caller: bool = True) -> None:
+        if self._disk.entries_bytes <= 0:
+            refuse(call, NoSpace())
+            return
+        if self._unapplied_count > COMMIT_APPLY_GAP_MAX and self._unapplied_count > self._unapplied_max(tag):
+            refuse(call, TooManyRequests())
+            return
+        if as_caller and self._authenticator.rules.enabled:
+            self._authenticator.identify(call, partial(self._propose_as, call, tag, body), partial(refuse, call))
+            return
+        request_id, header = self._ids.make_with_header()
+        self._enqueue(call, tag, request_id, field(tag, body) + header)
+
+    def make_lease_id(self) -> LeaseId:
+        return LeaseId(self._lease_ids.getrandbits(63) or 1)  # random, because leases outlive their members' processes
+
+    # -- for the listener --------------------------------------------------------------------------------------------
+
+    @property
+    def refuses_growth(self) -> bool:
+        """Whether this member's disk is nearly full."""
+        return self._disk.refuses_growth
+
+    def set_backlog(self, unapplied_count: int) -> None:
+        """Set the number of committed entries that are not applied yet."""
+        self._unapplied_count = unapplied_count
+
+    def set_store_bytes(self, allocated_bytes: int) -> None:
+        self._budget.set_store_bytes(allocated_bytes)
+
+    def set_disk(self, disk: DiskSpaceUpdate) -> None:
+        self._disk = disk
+        self._budget.set_disk_bytes(disk.growth_bytes)
+
+    def tick(self) -> None:
+        """Allow the alarm to be proposed again."""
+        self._alarm_proposed = False
+
+    # -- steps -------------------------------------------------------------------------------------------------------
+
+    def _refuse_growth(self, call: Call, *, raise_alarm: bool) -> None:
+        def refuse_known(identity: AuthInfo) -> None:
+            # Anonymous clients must not be able to raise the alarm, which blocks the writes of all others.
+            try:
+                self._authenticator.rules.check_known(identity)
+            except UserEmpty as error:
+                refuse(call, error)
+                return
+            refuse(call, NoSpace())
+            if raise_alarm and not self._alarm_proposed:
+                self._propose_alarm()
+
+        if self._authenticator.rules.enabled:
+            self._authenticator.identify(call, refuse_known, partial(refuse, call))
+        else:
+            refuse_known(ANONYMOUS)
+
+    def _propose_alarm(self) -> None:
+        self._alarm_proposed = True
+        alarm = AlarmRequest(action=AlarmRequest.ACTIVATE, memberID=self._member_id, alarm=AlarmType.NOSPACE)
+        _, header = self._ids.make_with_header()
+        data = InternalRaftRequest(alarm=alarm).SerializeToString() + header
+        self._raft.tell(Propose([(RequestId(0), data)], self._listener))
+
+    def _unapplied_max(self, tag: bytes) -> int:
+        # Revocations free space. Their higher limit helps a member to recover when it is behind.
+        first = self._options.revokes_first and tag == REVOKE_TAG
+        return COMMIT_APPLY_GAP_MAX_OF_REVOKES if first else COMMIT_APPLY_GAP_MAX
+
+    def _propose_as(self, call: Call, tag: bytes, body: bytes, identity: AuthInfo) -> None:
+        if identity == ANONYMOUS and tag != AUTH_STATUS_TAG:
+            # The request would be rejected when it is applied, but anonymous clients must not fill the log.
+            self._reads.read(call, lambda _view: self._reject_anonymous(call, tag, body))
+            return
+        request_id, header = self._ids.make_with_identity(identity.user, identity.revision)
+        self._enqueue(call, tag, request_id, field(tag, body) + header)
+
+    def _reject_anonymous(self, call: Call, tag: bytes, body: bytes) -> None:
+        if self._authenticator.rules.enabled:
+            refuse(call, UserEmpty())
+        else:
+            self.propose(call, tag, body)  # auth was disabled through another member, which this one has learned now
+
+    def _enqueue(self, call: Call, tag: bytes, request_id: RequestId, data: bytes) -> None:
+        size_bytes = len(data)
+        if size_bytes > self._request_bytes_max:
+            refuse(call, RequestTooLarge())
+        elif not self._proposals.has_room(size_bytes):
+            refuse(call, TooManyRequests())
+        else:
+            self._budget.spend(size_bytes)
+            self._proposals.add(request_id, (call, self._schedule_flush(), tag, data))

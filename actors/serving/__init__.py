@@ -1,1 +1,0 @@
-"""The parts of ServeActor, each with its own state."""

@@ -1,0 +1,90 @@
+"""The inner node of SortedKeys: a list of key blocks (core/mvcc/index/key_block.py) with their separator keys."""
+
+from __future__ import annotations
+
+from actcd.core.mvcc.index.key_block import (
+    Block,
+    count_of,
+    find,
+    key_at,
+    pack,
+    separator,
+    unpack,
+    with_key,
+    without_key,
+)
+
+
+def total(counts: list[int], first: int, end: int) -> int:
+    """Return ``sum(counts[first:end])``. Compiled, a loop is several times faster."""
+    found = 0
+    for at in range(first, end):
+        found += counts[at]
+    return found
+
+
+class Shelf:
+    """Holds the keys from its start up to that of the next shelf."""
+
+    __slots__ = ("_starts", "blocks", "counts", "owner")
+
+    def __init__(self, starts: Block, blocks: list[Block], counts: list[int], owner: object) -> None:
+        self.owner = owner
+        """Identifies the only set that may change this shelf."""
+        self._starts = starts
+        """The lowest key that belongs to each block, whether it is present or not."""
+        self.blocks = blocks
+        """Only the first may be empty."""
+        self.counts = counts
+        """The number of keys in each block."""
+
+    @property
+    def start(self) -> bytes:
+        return key_at(self._starts, 0)
+
+    def copy(self, owner: object) -> Shelf:
+        return Shelf(self._starts, self.blocks.copy(), self.counts.copy(), owner)
+
+    def find(self, key: bytes) -> tuple[int, int, bool]:
+        """Return the index of the block for *key*, the key's place in that block, and whether it is present."""
+        at, is_start = find(self._starts, key)
+        if not is_start:
+            at -= 1
+        place, found = find(self.blocks[at], key)
+        return at, place, found
+
+    def rank(self, key: bytes) -> int:
+        """Return the number of keys below *key*."""
+        at, place, _ = self.find(key)
+        return total(self.counts, 0, at) + place
+
+    def remove(self, key: bytes) -> None:
+        """Remove *key*, which must be present."""
+        at, place, found = self.find(key)
+        assert found, key
+        self.blocks[at] = without_key(self.blocks[at], place)
+        self.counts[at] -= 1
+        if at and not self.counts[at]:
+            self._starts = without_key(self._starts, at)
+            del self.blocks[at]
+            del self.counts[at]
+
+    def replace(self, at: int, blocks: list[Block]) -> list[Shelf]:
+        """Replace a block by one or more. Return the shelves that take the place of this one."""
+        self.blocks[at : at + 1] = blocks
+        self.counts[at : at + 1] = [count_of(block) for block in blocks]
+        added = [separator(blocks[number - 1], blocks[number]) for number in range(1, len(blocks))]
+        if len(added) == 1:
+            packed = with_key(self._starts, at + 1, added[0])
+        else:
+            starts = unpack(self._starts)
+            packed = pack(starts[: at + 1] + added + starts[at + 1 :])
+        if len(packed) == 1:
+            self._starts = packed[0]
+            return [self]
+        shelves: list[Shelf] = []
+        end = 0
+        for block in packed:
+            first, end = end, end + count_of(block)
+            shelves.append(Shelf(block, self.blocks[first:end], self.counts[first:end], self.owner))
+        return shelves

@@ -1,0 +1,92 @@
+"""What the store knows about its keys in memory: the live keys, and shortcuts into their past.
+
+The set of live keys is built in small steps between requests, in ascending order. At any time, it contains exactly the
+live keys below the frontier, so changes beyond it are left to later steps. Belongs to the store's thread.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from actcd.core.mvcc.index.churn import Churn
+from actcd.core.mvcc.index.past_keys import IDLE_AGES_MAX, PastKeys
+from actcd.core.mvcc.index.predecessors import Predecessors
+from actcd.core.mvcc.index.sorted_keys import SortedKeys
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+KEY_RECORDS_MAX: Final = 100_000
+"""Maximum number of cached records without values, some 120 bytes each. For clients that request only keys
+repeatedly."""
+
+
+class KeyIndex:
+    """The live keys up to *frontier*. The index is complete when *frontier* is None."""
+
+    __slots__ = ("_idle_count", "_keys", "_records", "churn", "frontier", "past_keys", "predecessors")
+
+    def __init__(self, revision: int = 0) -> None:
+        """*revision* is that of the store at the start."""
+        self._keys = SortedKeys()
+        self.churn = Churn(revision)
+        self.past_keys = PastKeys()
+        self.predecessors = Predecessors()
+        self._records: dict[bytes, bytes] = {}
+        self._idle_count = 0
+        """Number of calls of age() since the records were used."""
+        self.frontier: bytes | None = b""
+
+    @property
+    def live_keys(self) -> SortedKeys | None:
+        """All live keys, or None until the index is complete."""
+        return self._keys if self.frontier is None else None
+
+    def records(self) -> dict[bytes, bytes]:
+        """Return the records without values of live keys for which they were requested. At most KEY_RECORDS_MAX."""
+        self._idle_count = 0
+        return self._records
+
+    def age(self) -> None:
+        """Drop what earlier reads have left, unless it is still used. Call it about once a second."""
+        self.past_keys.age()
+        self._idle_count += 1
+        if self._idle_count == IDLE_AGES_MAX:
+            self._records = {}
+
+    def extend(self, keys: Sequence[bytes], *, last: bool) -> None:
+        """Add the next live keys in ascending order from the frontier. *last*: there are no more."""
+        self._keys.extend(keys)
+        if last:
+            self.frontier = None
+        elif keys:
+            self.frontier = keys[-1] + b"\x00"
+
+    def created(self, key: bytes) -> None:
+        """Add a key that did not exist before."""
+        if self.frontier is None or key < self.frontier:
+            self._keys.add(key)
+
+    def create(self, key: bytes) -> bool:
+        """Add a live *key*. Return True only if it is certain that it did not exist before."""
+        return (self.frontier is None or key < self.frontier) and self._keys.add(key)
+
+    def changed(self, key: bytes) -> None:
+        """Record that a live key has a new record."""
+        if self._records:
+            self._records.pop(key, None)
+
+    def deleted(self, key: bytes) -> None:
+        """Remove a key that was deleted."""
+        self.changed(key)
+        if self.frontier is None or key < self.frontier:
+            self._keys.remove(key)
+
+    def lacks(self, key: bytes) -> bool:
+        """Whether it is certain that *key* is not live."""
+        return (self.frontier is None or key < self.frontier) and key not in self._keys
+
+    def forget(self, revision: int) -> None:
+        """Drop what is known about the changes up to the compacted *revision*."""
+        self.churn.forget(revision)
+        self.predecessors.forget(revision)

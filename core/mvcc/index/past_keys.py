@@ -1,0 +1,119 @@
+"""The keys that a range had at an earlier revision, as an index that counts and lists them.
+
+It is a copy of the live keys in which the creations and deletions since then are undone. If those are more than the
+range has keys, the range is scanned instead. The result is kept for a while, so that each further page of a list costs
+only as much as the page.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from actcd.core.mvcc.index.sorted_keys import SortedKeys
+from actcd.core.mvcc.key_encoding import CURRENT, FROM_KEY, bounds, record_start
+from actcd.core.mvcc.record import key_of, succession
+from actcd.core.mvcc.record_parts import is_tombstone
+from actcd.core.steps import next_rows, size_of
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from actcd.core.mvcc.view import View
+    from actcd.core.steps import Meter, Steps
+
+KEPT_MAX: Final = 16
+IDLE_AGES_MAX: Final = 10
+"""An index is dropped after this many calls of age() without a use. It keeps the blocks that have changed since."""
+UNDONE_MIN = 1000
+"""This many changes are undone however few keys the range has, because their history may be long."""
+
+
+class _Kept:
+    __slots__ = ("idle_count", "key", "keys", "revision", "stop")
+
+    def __init__(self, revision: int, key: bytes, stop: bytes | None, keys: SortedKeys) -> None:
+        self.revision = revision
+        self.key = key
+        self.stop = stop
+        self.keys = keys
+        self.idle_count = 0
+
+
+class PastKeys:
+    """The recently used results of keys_at(). Belongs to the store's thread."""
+
+    def __init__(self) -> None:
+        self._kept: list[_Kept] = []
+
+    def find(self, revision: int, key: bytes, stop: bytes | None) -> SortedKeys | None:
+        """Return an index that is right for [key, stop) at *revision*, or None."""
+        for kept in self._kept:
+            if kept.revision == revision and kept.key <= key and (kept.stop is None or (stop and stop <= kept.stop)):
+                kept.idle_count = 0
+                self._kept.remove(kept)
+                self._kept.append(kept)
+                return kept.keys
+        return None
+
+    def add(self, revision: int, key: bytes, stop: bytes | None, keys: SortedKeys) -> None:
+        self._kept = [*self._kept[1 - KEPT_MAX :], _Kept(revision, key, stop, keys)]
+
+    def age(self) -> None:
+        """Drop the indexes that are no longer used. Call it about once a second."""
+        for kept in self._kept:
+            kept.idle_count += 1
+        self._kept = [kept for kept in self._kept if kept.idle_count < IDLE_AGES_MAX]
+
+
+def keys_at(view: View, key: bytes, stop: bytes | None, revision: int, meter: Meter) -> Steps[SortedKeys]:
+    """Return an index with the keys of [key, stop) at *revision*. It may be the live one, which writes change."""
+    reader = view.reader
+    live, newest, index = reader.live_keys, reader.revision, reader.key_index
+    changes_count = 0 if revision == newest else index.churn.count_after(revision)
+    if live is not None and not changes_count:
+        return live
+    keys = index.past_keys.find(revision, key, stop)
+    if keys is None:
+        if live is not None and changes_count <= live.count(key, stop) + UNDONE_MIN:
+            keys = live.copy()
+            for first, last in index.churn.spans(revision, newest):
+                for parts in view.reader.record_parts(record_start(first), record_start(last + 1), []):
+                    _undo(keys, parts, key, stop)
+                    meter.spend(len(parts) // 2, size_of(parts))
+                    if meter.ends_step():
+                        yield
+        else:
+            keys = yield from _scanned(view, key, FROM_KEY if stop is None else stop, revision, meter)
+        if revision < newest:  # otherwise a transaction may still be changing it
+            index.past_keys.add(revision, key, stop, keys)
+    return keys
+
+
+def _undo(keys: SortedKeys, parts: list[bytes], key: bytes, stop: bytes | None) -> None:
+    """Creations and deletions of a key alternate, so each reverses its presence, and their order does not matter."""
+    for at in range(0, len(parts), 2):
+        kv = parts[at + 1]
+        name = key_of(kv)
+        if kv and key <= name and (stop is None or name < stop):
+            is_change = is_tombstone(parts[at]) or succession(kv, name)[1] == 1
+            if is_change and not keys.add(name):
+                keys.remove(name)
+
+
+def _scanned(view: View, key: bytes, range_end: bytes, revision: int, meter: Meter) -> Steps[SortedKeys]:
+    keys = SortedKeys()
+    if revision == view.reader.revision:
+        versions = _unprefixed(view.reader.scan(*bounds(CURRENT, key, range_end)))
+    else:
+        versions = view.versions_at(key, range_end, revision)
+    while some := next_rows(versions):
+        keys.extend([name for name, row in some if row])
+        meter.spend(len(some))
+        if meter.ends_step():
+            yield
+    return keys
+
+
+def _unprefixed(rows: Iterator[tuple[bytes, bytes]]) -> Iterator[tuple[bytes, bytes]]:
+    for at, row in rows:
+        yield at[1:], row

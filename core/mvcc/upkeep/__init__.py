@@ -1,0 +1,1 @@
+"""Work on the whole store: compaction, hashes, checks and repairs."""

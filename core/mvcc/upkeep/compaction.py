@@ -1,0 +1,169 @@
+"""Compaction: which revisions it removes, and their removal in small steps.
+
+A revision is removed if there is a newer one of its key at or below the compact revision. A tombstone below the compact
+revision is removed, too. A tombstone exactly at the compact revision stays until the next compaction, so that a watcher
+that starts there receives it.
+
+Only the revisions between the previous and the new compact revision are scanned; each removes its predecessor. Nothing
+that is readable at or above the compact revision is ever removed, so the steps need not be atomic together. The marks
+in bucket meta are etcd's: scheduledCompactRev before the removal, finishedCompactRev after it.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import TYPE_CHECKING
+
+from actcd.core.errors import Compacted, FutureRevision
+from actcd.core.mvcc.key_encoding import (
+    RECORDS,
+    TOMBSTONE,
+    Bucket,
+    encode_revision,
+    history_prefix,
+    record_key,
+    record_key_of_history,
+    record_revision,
+    record_start,
+)
+from actcd.core.mvcc.record import key_of, succession
+from actcd.core.steps import Meter
+
+if TYPE_CHECKING:
+    from actcd.core.mvcc.backend import Find, Reader
+    from actcd.core.mvcc.index.predecessors import Predecessors
+    from actcd.core.mvcc.write_buffer import WriteBuffer
+
+NEVER = -1
+"""The compact revision of a store that was never compacted."""
+SCHEDULED = Bucket.META.prefix + b"scheduledCompactRev"
+FINISHED = Bucket.META.prefix + b"finishedCompactRev"
+
+
+class Compaction:
+    """The compact revision, and the state of the removal. Belongs to the store's thread."""
+
+    __slots__ = ("_cursor", "_finished", "_staging", "_targets", "removed_count", "revision")
+
+    def __init__(self, staging: WriteBuffer) -> None:
+        """Read the marks, and continue a removal that was interrupted by a crash."""
+        self._staging = staging
+        self.removed_count = 0
+        """Number of revisions removed since the start."""
+        scheduled = _read_mark(staging, SCHEDULED)
+        self._finished = _read_mark(staging, FINISHED)
+        self.revision = max(scheduled, self._finished)
+        self._targets: deque[int] = deque([scheduled] if scheduled > self._finished else [])
+        self._cursor = record_start(max(self._finished, 0))
+
+    @property
+    def running(self) -> bool:
+        """Return whether step() has anything left to remove."""
+        return bool(self._targets)
+
+    def begin(self, revision: int, store_revision: int) -> None:
+        """Set the compact revision and stage its mark; see Store.begin_compaction()."""
+        if revision <= self.revision:
+            raise Compacted
+        if revision > store_revision:
+            raise FutureRevision
+        self.revision = revision
+        self._targets.append(revision)
+        self._staging.change(SCHEDULED, _mark(revision))
+
+    def step(self, limit: int) -> bool:
+        """Remove at most *limit* revisions, and no more than a step can. Return True when nothing is left.
+
+        The removals are staged, and written with the next batch. The space of a removed record is freed then or later,
+        never before.
+        """
+        if not self._targets:
+            return True
+        staging = self._staging
+        target = self._targets[0]
+        removed: dict[bytes, bytes | None] = {}
+        superseded = _Superseded(staging.key_index.predecessors, staging.finder(), self._finished, target)
+        meter = Meter()
+        for at, kv in staging.scan(self._cursor, record_start(target + 1)):
+            doomed = superseded.by(at, kv)
+            if removed and len(removed) + len(doomed) > 2 * limit:  # there are two rows for each revision
+                break
+            removed.update(doomed)
+            self.removed_count += len(doomed) // 2
+            self._cursor = at + b"\x00"
+            meter.spend(1 + len(doomed) // 2, len(kv))
+            if meter.ends_step():
+                break
+        else:
+            self._finish(removed)
+        staging.change_all(removed.items())
+        return not self._targets
+
+    def _finish(self, removed: dict[bytes, bytes | None]) -> None:
+        self._finished = self._targets.popleft()
+        self._cursor = record_start(self._finished)
+        self._staging.key_index.forget(self._finished)
+        removed[FINISHED] = _mark(self._finished)
+
+
+class _Superseded:
+    """Finds the revisions that a compaction at *target* removes, given all records of a scan in order.
+
+    The predecessor of a revision is looked up at most once for each key. After that, it is the previous record of the
+    scan.
+    """
+
+    __slots__ = ("_find", "_finished", "_newest", "_predecessors", "_target")
+
+    def __init__(self, predecessors: Predecessors, find: Find, finished: int, target: int) -> None:
+        self._predecessors = predecessors
+        self._find = find
+        self._finished = finished
+        self._target = target
+        self._newest: dict[bytes, bytes] = {}
+        """For each key, the history key of its latest change if that is a put."""
+
+    def by(self, at: bytes, kv: bytes) -> dict[bytes, None]:
+        """Return the rows to remove because of the record *at*: the previous put, and a tombstone's own record."""
+        main, sub, tombstone = record_revision(at)
+        key = key_of(kv)
+        prefix = history_prefix(key)
+        own = prefix + encode_revision(main, sub)
+        doomed: dict[bytes, None] = {}
+        before = self._newest.pop(key, None)
+        # Earlier revisions were already removed by the last compaction, and LevelDB is slow at searching ranges with
+        # many deleted rows.
+        if before is None and main > self._finished and (tombstone or _may_follow(kv, key)):
+            before = self._predecessor(prefix, main, sub)
+        if before is not None:
+            doomed[before] = doomed[record_key_of_history(before)] = None
+        if not tombstone:
+            self._newest[key] = own
+        elif main < self._target:
+            doomed[own] = doomed[at] = None
+        return doomed
+
+    def _predecessor(self, prefix: bytes, main: int, sub: int) -> bytes | None:
+        """Return the history key of the put that a change has replaced, unless it is removed."""
+        replaced_main, replaced_sub = self._predecessors.find(main, sub)
+        if replaced_main:
+            return prefix + encode_revision(replaced_main, replaced_sub)
+        found = self._find(prefix, prefix + encode_revision(main, sub))
+        return None if found is None or found[1] == TOMBSTONE else found[0]
+
+
+def _may_follow(kv: bytes, key: bytes) -> bool:
+    """Return whether the put *kv* may have a predecessor.
+
+    etcd's restore marks a raised revision by a put of the empty key. It has no contents, and so no version.
+    """
+    return not kv or succession(kv, key)[1] > 1
+
+
+def _mark(revision: int) -> bytes:
+    return record_key(revision, 0)[len(RECORDS) :]
+
+
+def _read_mark(reader: Reader, key: bytes) -> int:
+    mark = reader.get(key)
+    return NEVER if mark is None else int.from_bytes(mark[:8], "big")

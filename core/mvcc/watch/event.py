@@ -1,0 +1,60 @@
+"""The change of a key, as reported to watchers."""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from typing import TYPE_CHECKING, NamedTuple
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from actcd.core.mvcc.watch.watcher_group import WatcherGroup
+
+EVENTS_AT_A_TIME = 1024
+"""Number of events that are read or encoded in one step. A deletion with more keeps none of them in memory."""
+
+EVENT_BYTES_AT_A_TIME = 4 << 20
+"""A step also ends when the KeyValues of its events exceed this size."""
+
+
+class EventType(IntEnum):
+    """The type of a change. Part of the wire format: never renumber."""
+
+    PUT = 0
+    DELETE = 1
+
+
+class Event(NamedTuple):
+    """One change. The events of a main revision are kept together, ordered by sub revision.
+
+    *kv* is the encoded mvccpb.KeyValue: complete for a put, with only key and mod_revision for a delete. *prev_kv* is
+    the encoded KeyValue before this revision, or None if the key did not exist.
+    """
+
+    type: EventType
+    key: bytes
+    kv: bytes
+    prev_kv: bytes | None
+
+
+class ManyEvents:
+    """The events of a revision that is too large for one step. They become objects one piece at a time."""
+
+    def pieces(self, watchers: WatcherGroup | None = None) -> Iterator[list[Event]]:
+        """Yield the events in order. Those that concern none of the *watchers* may be left out."""
+        raise NotImplementedError
+
+    def may_concern(self, key: bytes, range_end: bytes) -> bool:  # noqa: ARG002 - for subclasses
+        """Return False only if no event is in [key, range_end)."""
+        return True
+
+    def __iter__(self) -> Iterator[Event]:
+        for piece in self.pieces():
+            yield from piece
+
+
+class RevisionEvents(NamedTuple):
+    """All events of one main revision."""
+
+    revision: int
+    events: list[Event] | ManyEvents

@@ -1,0 +1,159 @@
+"""The stored changes as events, for watchers that catch up and for revisions that are too large to keep in memory.
+
+A record's key is tested first. Only the changes that a watcher receives are decoded, and get their previous values.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from actcd.core.errors import Compacted
+from actcd.core.mvcc.key_encoding import (
+    FROM_KEY,
+    record_key,
+    record_revision,
+    record_start,
+    revision_at,
+)
+from actcd.core.mvcc.record import POINTER_TAG, encode_deleted, key_of, succession
+from actcd.core.mvcc.record_parts import is_tombstone
+from actcd.core.mvcc.watch import event as limits
+from actcd.core.mvcc.watch.event import Event, EventType, ManyEvents, RevisionEvents
+from actcd.core.tuples import make_tuple
+from actcd.core.wire.varint import varint
+from actcd.override import override
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from actcd.core.mvcc.backend import Find
+    from actcd.core.mvcc.view import View
+    from actcd.core.mvcc.watch.watcher_group import WatcherGroup
+
+_TESTED_PER_EVENT: Final = 8
+"""Testing the keys of this many records takes about as long as creating an event."""
+_PUT: Final = EventType.PUT
+_DELETE: Final = EventType.DELETE
+
+
+class History:
+    """The history in a view. Implements EventHistory."""
+
+    def __init__(self, view: View) -> None:
+        self._view = view
+        self.revision = view.revision
+        self.compact_revision = view.compact_revision
+
+    def revised(
+        self, start_revision: int, revisions_max: int, want_prev: bool, watchers: WatcherGroup | None = None
+    ) -> list[RevisionEvents]:
+        """See EventHistory. Raises Compacted.
+
+        A previous value is the KeyValue at mod_revision - 1; None if the key was created, or that is compacted.
+        """
+        if start_revision < self.compact_revision:
+            raise Compacted
+        view = self._view
+        start = record_start(max(start_revision, 0))
+        first = next(view.reader.scan_keys(start, record_start(self.revision + 1)), None)  # a restore may leave gaps
+        if first is None:
+            return []
+        first_main = record_revision(first)[0]
+        reader = _EventReader(view, watchers, want_prev)
+        history: list[RevisionEvents] = []
+        events: list[Event] = []
+        reached, reading = 0, first_main
+        for parts in view.revision_parts(first_main, min(first_main + revisions_max - 1, self.revision)):
+            for at in range(0, len(parts), 2):
+                main, sub = revision_at(parts[at], 0)
+                if main != reading:
+                    if events:
+                        history.append(make_tuple(RevisionEvents, (reading, events)))
+                        events = []
+                    reached, reading = reading, main
+                if reader.is_full:
+                    if not reached:
+                        return [RevisionEvents(main, StoredEvents(main, view.pin(), want_prev))]
+                    return history if history and history[-1][0] == reached else [*history, RevisionEvents(reached, [])]
+                reader.add(events, main, sub, parts[at], parts[at + 1])
+        return [*history, RevisionEvents(reading, events)]
+
+
+class StoredEvents(ManyEvents):
+    """The events of one revision, which are read from the store when they are needed."""
+
+    def __init__(self, main: int, view: View, want_prev: bool, key_min: bytes = b"", key_max: bytes = b"") -> None:
+        """*view* is pinned. *key_min* and *key_max* bound the keys, if they are known."""
+        self._main = main
+        self._view = view
+        self._want_prev = want_prev
+        self._key_min = key_min
+        self._key_max = key_max
+
+    @override
+    def may_concern(self, key: bytes, range_end: bytes) -> bool:
+        if self._key_max and key > self._key_max:
+            return False
+        return range_end == FROM_KEY or (range_end > self._key_min if range_end else key >= self._key_min)
+
+    @override
+    def pieces(self, watchers: WatcherGroup | None = None) -> Iterator[list[Event]]:
+        reader = _EventReader(self._view, watchers, self._want_prev)
+        piece: list[Event] = []
+        for parts in self._view.revision_parts(self._main, self._main):
+            for at in range(0, len(parts), 2):
+                if reader.is_full:
+                    yield piece
+                    piece = []
+                    reader.begin()
+                reader.add(piece, self._main, revision_at(parts[at], 0)[1], parts[at], parts[at + 1])
+        yield piece
+
+
+class _EventReader:
+    """Turns records into events, and counts the work."""
+
+    __slots__ = ("_find", "_left_bytes", "_left_count", "_view", "_want_prev", "_watchers")
+
+    def __init__(self, view: View, watchers: WatcherGroup | None, want_prev: bool) -> None:
+        self._view = view
+        self._watchers = watchers
+        self._want_prev = want_prev
+        self._find: Find | None = None
+        self._left_count = self._left_bytes = 0
+        self.begin()
+
+    def begin(self) -> None:
+        self._left_count = limits.EVENTS_AT_A_TIME * _TESTED_PER_EVENT
+        self._left_bytes = limits.EVENT_BYTES_AT_A_TIME
+
+    @property
+    def is_full(self) -> bool:
+        """Whether a step's work is done."""
+        return self._left_count <= 0 or self._left_bytes <= 0
+
+    def add(self, events: list[Event], main: int, sub: int, at: bytes, kv: bytes) -> None:
+        """Append the event of a record, if a watcher wants it."""
+        self._left_count -= 1
+        self._left_bytes -= len(kv)
+        key = key_of(kv)
+        # etcd's tools mark a raised revision by an empty record, which is no change
+        if not kv or (self._watchers is not None and not self._watchers.match(key)):
+            return
+        self._left_count -= _TESTED_PER_EVENT - 1
+        deletes = is_tombstone(at)
+        before: bytes | None = None
+        if self._want_prev and main > self._view.compact_revision and (deletes or succession(kv, key)[1] > 1):
+            before = self._previous(key, main, sub)
+            self._left_bytes -= len(before or b"")
+        event = (_DELETE, key, encode_deleted(key, varint(main)), before) if deletes else (_PUT, key, kv, before)
+        events.append(make_tuple(Event, event))
+
+    def _previous(self, key: bytes, main: int, sub: int) -> bytes | None:
+        reader = self._view.reader
+        replaced_main, replaced_sub = reader.key_index.predecessors.find(main, sub)
+        if 0 < replaced_main < main:
+            return reader.live_kv(POINTER_TAG + record_key(replaced_main, replaced_sub))
+        find = self._find = self._find or reader.finder()
+        row = self._view.replaced_row(key, main - 1, find)
+        return None if row is None else reader.live_kv(row)

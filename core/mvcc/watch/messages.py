@@ -1,0 +1,128 @@
+"""Encoded WatchResponses.
+
+A live event is sent to thousands of watchers in messages that differ only in their watch id. Therefore a message is
+assembled from parts that are encoded once: header field, id field, event fields. The parts are in the order of their
+field numbers: header 1, watch_id 2, created 3, canceled 4, compact_revision 5, cancel_reason 6, fragment 7, events 11.
+Fields: message WatchResponse of etcdserverpb and Event of mvccpb; zero values are omitted, as in proto3.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from actcd.core.mvcc.watch.event import EventType
+from actcd.core.wire.varint import read_varint, varint
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Sequence
+
+    from actcd.core.mvcc.watch.event import Event
+
+NO_WATCH_ID: Final = -1
+"""Watch id of a response that does not concern a single watcher: a rejected create request, or a progress request."""
+
+_WATCH_ID_TAG: Final = b"\x10"
+_CREATED: Final = b"\x18\x01"
+_CANCELED: Final = b"\x20\x01"
+_COMPACT_REVISION_TAG: Final = b"\x28"
+_CANCEL_REASON_TAG: Final = b"\x32"
+_FRAGMENT: Final = b"\x38\x01"
+_EVENTS_TAG: Final = b"\x5a"
+_DELETE_TYPE: Final = b"\x08\x01"
+
+
+def watch_id_field(watch_id: int) -> bytes:
+    return _WATCH_ID_TAG + varint(watch_id) if watch_id else b""
+
+
+def event_field(event: Event, *, prev_kv: bool) -> bytes:
+    """Encode one event, with the previous value if *prev_kv* is set and there was one."""
+    kv = event.kv
+    if event.type is EventType.PUT and not prev_kv:  # the usual event, with one copy of the value
+        length = varint(len(kv))
+        return b"%b%b\x12%b%b" % (_EVENTS_TAG, varint(1 + len(length) + len(kv)), length, kv)
+    body = b"\x12" + varint(len(kv)) + kv
+    if event.type is not EventType.PUT:
+        body = _DELETE_TYPE + body
+    if prev_kv and event.prev_kv is not None:
+        body += b"\x1a" + varint(len(event.prev_kv)) + event.prev_kv
+    return _EVENTS_TAG + varint(len(body)) + body
+
+
+def created(header: bytes, id_field: bytes) -> bytes:
+    """Return the response to an accepted create request."""
+    return header + id_field + _CREATED
+
+
+def refused(header: bytes, reason: str) -> bytes:
+    """Return the response to a rejected create request."""
+    return header + watch_id_field(NO_WATCH_ID) + _CREATED + _CANCELED + _reason_field(reason)
+
+
+def canceled(header: bytes, id_field: bytes, reason: str = "") -> bytes:
+    """Return the notification that a watcher has ended: on the client's request, or for a *reason*."""
+    return header + id_field + _CANCELED + (_reason_field(reason) if reason else b"")
+
+
+def compacted(header: bytes, id_field: bytes, compact_revision: int) -> bytes:
+    """Return the notification that a watcher has ended because its start revision is compacted.
+
+    Clients recognize it by the compact revision, so there is no reason.
+    """
+    return header + id_field + _CANCELED + _COMPACT_REVISION_TAG + varint(compact_revision)
+
+
+def progress(header: bytes, id_field: bytes) -> bytes:
+    """Return the notification that everything up to the header's revision was sent."""
+    return header + id_field
+
+
+def fragments(header: bytes, id_field: bytes, events: Iterable[bytes], size_bytes_max: int) -> Iterator[bytes]:
+    """Split the message with these event fields into fragments below the limit, with at least one event each.
+
+    All fragments except for the last announce another one.
+    """
+    first = header + id_field
+    piece: list[bytes] = []
+    size_bytes = len(first) + len(_FRAGMENT)
+    for event in events:
+        if piece and size_bytes + len(event) >= size_bytes_max:
+            yield first + _FRAGMENT + b"".join(piece)
+            piece = []
+            size_bytes = len(first) + len(_FRAGMENT)
+        piece.append(event)
+        size_bytes += len(event)
+    yield first + b"".join(piece)
+
+
+def join_events(responses: Sequence[bytes], size_bytes_max: int) -> list[bytes]:
+    """Join neighbouring *responses* with events of the same watcher, as far as the result stays below the limit.
+
+    Parsers merge concatenated messages: the events are appended, and the last header counts.
+    """
+    runs: list[list[bytes]] = []
+    last_id: int | None = None
+    size_bytes = 0
+    for response in responses:
+        watch_id = _watch_id_of_events(response)
+        size_bytes += len(response)
+        if watch_id is None or watch_id != last_id or size_bytes >= size_bytes_max:
+            runs.append([])
+            size_bytes = len(response)
+        runs[-1].append(response)
+        last_id = watch_id
+    return [b"".join(run) for run in runs]
+
+
+def _watch_id_of_events(response: bytes) -> int | None:
+    """Return the watch id of *response*, or None if it has no events or announces another fragment."""
+    header_bytes, at = read_varint(response, 1)
+    watch_id, at = 0, at + header_bytes
+    if response[at : at + 1] == _WATCH_ID_TAG:
+        watch_id, at = read_varint(response, at + 1)
+    return watch_id if response[at : at + 1] == _EVENTS_TAG else None
+
+
+def _reason_field(reason: str) -> bytes:
+    encoded = reason.encode()
+    return _CANCEL_REASON_TAG + varint(len(encoded)) + encoded

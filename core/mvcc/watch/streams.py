@@ -1,0 +1,158 @@
+"""The state of watch streams and their watchers, which only core/mvcc/watch/hub.py changes."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final, NamedTuple, NewType, Protocol
+
+from actcd.core.mvcc.watch.event import EventType
+from actcd.core.mvcc.watch.messages import event_field, watch_id_field
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from actcd.core.mvcc.watch.event import Event, RevisionEvents
+    from actcd.core.mvcc.watch.watcher_group import WatcherGroup
+
+StreamId = NewType("StreamId", int)
+"""Identifies an open watch stream. The caller that opens it chooses the number."""
+
+FILTER_NO_PUT: Final = 0
+FILTER_NO_DELETE: Final = 1
+"""Values of WatchCreateRequest.FilterType. Part of the wire format: never renumber."""
+
+_NO_PUT: Final = 1
+_NO_DELETE: Final = 2
+_PREV_KV: Final = 4
+_SPECIAL: Final = 8
+
+
+class WatchCreate(NamedTuple):
+    """The fields of a WatchCreateRequest."""
+
+    key: bytes
+    range_end: bytes = b""
+    start_revision: int = 0
+    progress_notify: bool = False
+    filters: tuple[int, ...] = ()
+    prev_kv: bool = False
+    watch_id: int = 0
+    fragment: bool = False
+    user: str | None = None
+    """The client's user; None while auth is disabled."""
+
+
+class EventHistory(Protocol):
+    """Access to the store's history as of one revision, for watchers."""
+
+    @property
+    def revision(self) -> int:
+        """The latest revision that it contains."""
+
+    @property
+    def compact_revision(self) -> int:
+        """The oldest revision that can be read; -1 if there was no compaction."""
+
+    def revised(
+        self, start_revision: int, revisions_max: int, want_prev: bool, watchers: WatcherGroup | None = None
+    ) -> list[RevisionEvents]:
+        """Return the events of up to *revisions_max* whole revisions from *start_revision* on, in ascending order.
+
+        There may be fewer if they are large, but at least one if any exists. One with ManyEvents comes alone. Events
+        that concern none of the *watchers* may be left out, and so may revisions without events, except for the last.
+        """
+
+
+class Watcher:
+    """One watcher. It has received all relevant events below *next_revision*.
+
+    *variant* distinguishes watchers of a range that receive different bytes. It also separates those that have to be
+    processed one by one (fragments, progress) from the others. *quiet*: the watcher is due for the next progress
+    notification, unless an event is sent before.
+    """
+
+    __slots__ = (
+        "fragment",
+        "id_field",
+        "key",
+        "next_revision",
+        "progress_notify",
+        "quiet",
+        "range_end",
+        "start_revision",
+        "stream",
+        "synced",
+        "user",
+        "variant",
+        "watch_id",
+    )
+
+    def __init__(
+        self, stream: StreamId, watch_id: int, request: WatchCreate, *, key: bytes, next_revision: int
+    ) -> None:
+        self.stream = stream
+        self.watch_id = watch_id
+        self.id_field = watch_id_field(watch_id)
+        self.key = key
+        self.range_end = request.range_end
+        self.start_revision = request.start_revision
+        self.next_revision = next_revision
+        self.fragment = request.fragment
+        self.progress_notify = request.progress_notify
+        self.variant = (
+            (_NO_PUT if FILTER_NO_PUT in request.filters else 0)
+            | (_NO_DELETE if FILTER_NO_DELETE in request.filters else 0)
+            | (_PREV_KV if request.prev_kv else 0)
+            | (_SPECIAL if request.fragment or request.progress_notify else 0)
+        )
+        self.user = request.user
+        self.quiet = request.progress_notify
+        self.synced = False
+
+
+class WatchStream:
+    """One stream and its watchers by id. While it is *blocked*, its client is behind, and nothing is sent."""
+
+    __slots__ = ("blocked", "compacted", "next_id", "progress_due_s", "progress_interval_s", "watchers")
+
+    def __init__(self, progress_interval_s: float, progress_due_s: float) -> None:
+        self.watchers: dict[int, Watcher] = {}
+        self.compacted: set[int] = set()
+        """Ids of watchers that a compaction has ended. They stay reserved until the client cancels them, too."""
+        self.next_id = 0
+        self.blocked = False
+        self.progress_interval_s = progress_interval_s
+        self.progress_due_s = progress_due_s
+
+    def is_taken(self, watch_id: int) -> bool:
+        """Return whether a new watcher cannot have this id."""
+        return watch_id in self.watchers or watch_id in self.compacted
+
+    def pick_id(self) -> int:
+        """Return the next free id."""
+        while self.is_taken(self.next_id):
+            self.next_id += 1
+        watch_id = self.next_id
+        self.next_id += 1
+        return watch_id
+
+
+def wants_prev_kv(variant: int) -> bool:
+    """Return whether watchers of this variant receive previous values."""
+    return variant & _PREV_KV != 0
+
+
+def is_special(variant: int) -> bool:
+    """Return whether watchers of this variant have to be processed one by one."""
+    return variant & _SPECIAL != 0
+
+
+def event_fields(events: Iterable[Event], variant: int) -> list[bytes]:
+    """Encode the events that watchers of this variant receive."""
+    prev_kv = variant & _PREV_KV != 0
+    if not variant & (_NO_PUT | _NO_DELETE):
+        return [event_field(event, prev_kv=prev_kv) for event in events]
+    return [
+        event_field(event, prev_kv=prev_kv)
+        for event in events
+        if not variant & (_NO_PUT if event.type is EventType.PUT else _NO_DELETE)
+    ]

@@ -1,0 +1,207 @@
+"""Arguments and output of the client commands, without a server."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from importlib import import_module
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from actcd.cli.client import program
+from actcd.cli.client.errors import CommandError
+from actcd.cli.client.options import ENDPOINTS, GLOBAL, from_variables, settings_of
+from actcd.cli.client.program import commands, split_command
+from actcd.cli.client.quoting import QuotingError, quote, split, unquote
+from actcd.cli.client.txn import parse_compare, parse_request
+from actcd.cli.names import GLOBAL_FLAGS, MODULES, TOOL_NAMES, is_for_client
+from actcd.cli.tools.commands import BadArguments, Given, HelpWanted, read
+from actcd.config.flags import FLAG_NAMES
+from actcd.proto.rpc_pb2 import Compare, PutRequest, RequestOp
+from tests.unit.cli.test_tools import walk
+
+COMMANDS = commands()
+
+
+def given_by(arguments: list[str], **environ: str) -> Given:
+    command, rest = split_command(arguments, from_variables(environ))
+    asked = read(command, rest)
+    assert not isinstance(asked, HelpWanted)
+    return asked[1]
+
+
+def test_the_names_are_known_before_anything_is_loaded() -> None:
+    """A start decides by these names which modules to load, of the client or of the server."""
+    offered = {
+        each.name for module in MODULES.values() for each in import_module(f"actcd.cli.client.{module}").COMMANDS
+    }
+    assert offered == COMMANDS.keys() == MODULES.keys() - {"compact"}
+    assert {name for option in GLOBAL for name in (option.name, option.short) if name} == GLOBAL_FLAGS
+    assert MODULES.keys() & TOOL_NAMES == {"defrag"}
+    assert not GLOBAL_FLAGS & FLAG_NAMES
+
+
+@pytest.mark.parametrize(
+    ("arguments", "expected"),
+    [
+        (["get", "a"], True),
+        (["--endpoints=x", "get", "a"], True),
+        (["-w", "json", "get", "a"], True),
+        (["help", "get"], True),
+        (["help"], False),
+        (["help", "hashkv"], False),
+        ([], False),
+        (["--name=a"], False),
+        (["hashkv"], False),
+        (["snapshot", "save", "a"], True),
+        (["--endpoints", "x", "snapshot", "save", "a"], True),
+        (["snapshot", "status", "a"], False),
+        (["defrag", "--cluster"], True),
+        (["defrag", "--data-dir=a"], False),
+        (["defrag", "--timeout", "1s", "--data-dir", "a"], False),
+    ],
+)
+def test_client_commands_are_recognized(arguments: list[str], expected: bool) -> None:
+    """Flags of the server and names of tools do not start the client."""
+    assert is_for_client(arguments) == expected
+
+
+@pytest.mark.parametrize("name", list(COMMANDS))
+def test_help(name: str, capsys: pytest.CaptureFixture[str]) -> None:
+    """Help lists a command's arguments and flags, its own before the global ones, and shows an example."""
+    for command, words in walk(COMMANDS[name], name):
+        assert program.run([*words, "--help"], {}) == 0
+        text = capsys.readouterr().out
+        assert text.startswith(f"Usage: actcd {' '.join(words)}")
+        assert all(option.spelled() in text for option in command.all_options)
+        assert command.commands or "Examples:" in text
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        ["--endpoints", "a:1,b:2", "--insecure-skip-tls-verify", "lease", "grant", "60"],
+        ["lease", "grant", "--endpoints=a:1,b:2", "--insecure-skip-tls-verify", "60"],
+        ["lease", "grant", "60", "--insecure-skip-tls-verify=true", "--endpoints", "a:1, b:2"],
+    ],
+)
+def test_flags_for_all_commands_stand_anywhere(arguments: list[str]) -> None:
+    """Half of all examples for etcdctl have global flags before the command."""
+    read_ = given_by(arguments, ETCDCTL_ENDPOINTS="c:3", ETCDCTL_USER="ann:secret", ETCDCTL_API="3", ETCDCTL_CERT="")
+    settings = settings_of(read_)
+    assert read_.words == ("60",)
+    assert (settings.endpoints, settings.insecure_skip_tls_verify) == (("a:1", "b:2"), True)
+    assert (settings.user, settings.cert) == ("ann:secret", "")
+
+
+def test_variables_count_where_no_flag_is_given() -> None:
+    """As with etcdctl, ETCDCTL_ENDPOINTS can be set once for a session."""
+    assert given_by(["get", "a"], ETCDCTL_ENDPOINTS="c:3")[ENDPOINTS] == "c:3"
+
+
+@pytest.mark.parametrize(
+    ("arguments", "exit_code", "text"),
+    [
+        (["get", "--nope", "a"], 1, "unknown flag: --nope"),
+        (["--endpoints=a", "--nope", "get", "a"], 1, "unknown flag: --nope"),
+        (["--endpoints=a"], 128, "one of put, get"),
+        (["get", "a", "--limit=many"], 1, 'invalid argument "many" for "--limit" flag'),
+        (["get", "a", "-w", "xml"], 4, "expected one of simple, json, fields, table, protobuf"),
+        (["get", "a", "b", "--prefix"], 128, "too many arguments"),
+        (["get", "a", "--endpoints="], 128, "at least one Endpoint is required"),
+        (["get", "a", "--endpoints=ftp://a"], 1, "the scheme of the endpoint ftp://a"),
+        (["get", "a", "--cacert=/none/ca.pem"], 128, "open /none/ca.pem: no such file or directory"),
+        (["lease", "grant", "long"], 128, "bad TTL"),
+        (["lease", "revoke", "8000000000000000"], 128, "bad lease ID arg"),
+        (["compaction", "new"], 1, "expected a whole number"),
+        (["member", "remove", "infra1"], 128, "bad member ID arg"),
+        (["member", "remove", "10000000000000000"], 128, "expecting ID in Hex"),
+        (["member", "add", "infra4"], 128, '"peer-urls" not set'),
+        (["downgrade", "enable"], 128, "needs VERSION"),
+        (["user", "delete", "\udcff"], 1, r"b'\xff' is not UTF-8"),
+        (["user", "add", ":secret"], 128, "empty user name is not allowed"),
+        (["role", "grant-permission", "r", "delete", "k"], 128, "invalid permission type: delete"),
+        (["role", "grant-permission", "r", "read", "k", "l", "--prefix"], 128, "too many arguments"),
+        (["role", "revoke-permission", "r", "k", "--prefix", "--from-key"], 128, "choose one"),
+        (["elect", "office"], 128, "no proposal argument but -l not set"),
+        (["elect", "-l", "office", "me"], 128, "proposal given but -l is set"),
+        (["make-mirror", "a:1", "--dest-prefix=a", "--no-dest-prefix"], 128, "choose one"),
+    ],
+)
+def test_refusals(arguments: list[str], exit_code: int, text: str, capsys: pytest.CaptureFixture[str]) -> None:
+    """The error is one line with etcdctl's exit code, and no request is sent."""
+    assert program.run(arguments, {}) == exit_code
+    said = capsys.readouterr().err
+    assert said.startswith("Error: ")
+    assert text in said
+
+
+@given(st.binary(max_size=40))
+def test_quotes_lose_nothing(value: bytes) -> None:
+    """Keys and values may be any bytes. Output of `-w fields` can be pasted into a transaction."""
+    assert unquote(quote(value)) == value
+
+
+@pytest.mark.parametrize("text", ['"', '"a', "a", '"\\q"', '"\\x1"', '"\\UFFFFFFFF"', '"a"b"', '"\\777"'])
+def test_bad_quotes(text: str) -> None:
+    """A malformed value must not be written."""
+    with pytest.raises(QuotingError):
+        unquote(text)
+
+
+def test_lines_are_cut_into_words_as_etcdctl_cuts_them() -> None:
+    """Single quotes have no escapes, double quotes do."""
+    assert split(r"""put 'a b\n' "c \"d\"\x41"  e""") == ["put", r"a b\n", 'c "d"A', "e"]
+
+
+@pytest.mark.parametrize(
+    ("line", "compare"),
+    [
+        ('value("a b") = "c"', Compare(result="EQUAL", target="VALUE", key=b"a b", value=b"c")),
+        ('mod("a") > "0"', Compare(result="GREATER", target="MOD", key=b"a", mod_revision=0)),
+        ('c("a") != "7"', Compare(result="NOT_EQUAL", target="CREATE", key=b"a", create_revision=7)),
+        ('lease("a") < "1f"', Compare(result="LESS", target="LEASE", key=b"a", lease=31)),
+    ],
+)
+def test_compares(line: str, compare: Compare) -> None:
+    """The names are etcdctl's. Lease ids are hexadecimal."""
+    assert parse_compare(line) == compare
+
+
+@pytest.mark.parametrize(
+    "line", ["", 'value("a")', 'value(a) = "b"', 'size("a") = "1"', 'mod("a") = "x"', 'mod("a") ~ "1"']
+)
+def test_bad_compares(line: str) -> None:
+    """A condition that cannot be parsed must not count as true."""
+    with pytest.raises(CommandError) as refused:
+        parse_compare(line)
+    assert refused.value.exit_code == 3
+
+
+def test_requests_of_a_transaction() -> None:
+    """Requests have the flags of the commands. Surplus arguments are rejected, where etcdctl ignores them."""
+    put = PutRequest(key=b"a", value=b"b c", lease=16, prev_kv=True)
+    assert parse_request('put a "b c" --lease=10 --prev-kv') == RequestOp(request_put=put)
+    for line in ("put a b c", "put a", "watch a", "get a --endpoints=b", "get --help", 'put a "\\q"'):
+        with pytest.raises(CommandError, match=r"invalid txn request|put command needs"):
+            parse_request(line)
+
+
+def test_a_start_loads_only_the_client() -> None:
+    """Users wait for each start, so it does not import the server, its store, its configuration or other commands."""
+    code = "import sys; from actcd.cli.client import program; program.load('put'); print(*sorted(sys.modules))"
+    loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
+    heavy = (
+        *("yaml", "structlog", "plyvel", "cryptography", "pykka", "actcd.config.schema", "actcd.core", "actcd.net"),
+        *("actcd.services", "actcd.cli.client.lease"),
+    )
+    light = {"actcd.core", "actcd.core.printable", "actcd.net", "actcd.net.dialing", "actcd.net.http_proxy"}
+    assert not [name for name in loaded if name.startswith(heavy) and name not in light]
+
+
+def test_an_unknown_command_is_rejected() -> None:
+    """The error lists all commands."""
+    with pytest.raises(BadArguments, match="compaction"):
+        split_command(["-w", "json", "nope"], [])

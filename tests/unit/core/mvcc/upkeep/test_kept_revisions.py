@@ -1,0 +1,45 @@
+"""The work of a hash follows the number of keys or that of the changes since the compaction, whichever is smaller."""
+
+import google_crc32c
+import pytest
+
+from actcd.core.mvcc.backend import MemoryBackend
+from actcd.core.mvcc.key_encoding import CURRENT, HISTORY
+from actcd.core.mvcc.store import Store
+from actcd.core.mvcc.upkeep.hashing import hash_kv
+
+KEYS_COUNT = 1000
+
+
+class CountingBackend(MemoryBackend):
+    """Counts the live rows and the rows of the history that are scanned."""
+
+    scanned_count = 0
+
+    def scan_keys(self, start, stop, *, reverse=False):
+        for key in super().scan_keys(start, stop, reverse=reverse):
+            self.scanned_count += key[:1] in {CURRENT, HISTORY}
+            yield key
+
+
+def put(store, count):
+    for number in range(count):
+        transaction = store.transaction()
+        transaction.put(b"%d" % (number % KEYS_COUNT), b"v")
+        transaction.end()
+    store.flush()
+
+
+@pytest.mark.parametrize(
+    ("changes_count", "back", "rows_max"),
+    [(1, 0, 5), (20, 0, 25), (20, 10, 35), (5 * KEYS_COUNT, 0, KEYS_COUNT + 5), (5 * KEYS_COUNT, 10, KEYS_COUNT + 35)],
+)
+def test_a_hash_scans_the_fewer_rows(changes_count, back, rows_max):
+    backend = CountingBackend()
+    store = Store.open(backend)
+    put(store, KEYS_COUNT)
+    store.begin_compaction(store.revision)
+    put(store, changes_count)
+    backend.scanned_count = 0
+    hash_kv(store.view(), store.revision - back, google_crc32c.extend)
+    assert 0 < backend.scanned_count <= rows_max

@@ -1,0 +1,169 @@
+"""Starting a member from its configuration and its data."""
+
+from __future__ import annotations
+
+from random import Random
+from typing import TYPE_CHECKING
+
+import pytest
+import structlog
+
+from actcd.config.schema import Config
+from actcd.config.urls import parse_initial_cluster, parse_urls
+from actcd.core.apply.conf_state import encode_conf_state
+from actcd.core.membership.change import add_member_change
+from actcd.core.membership.member import Member
+from actcd.core.mvcc.key_encoding import Bucket, record_key
+from actcd.core.mvcc.record import tagged
+from actcd.core.raft.messages import ConfState, Entry, EntryType, HardState
+from actcd.core.types import Index, MemberId, Term
+from actcd.daemon.bootstrap.datadir import DataDirectory, take
+from actcd.daemon.bootstrap.existing_cluster import RemoteCluster
+from actcd.daemon.bootstrap.storage import BootstrapEnv, BootstrapError, BootstrappedServer, bootstrap_storage
+from actcd.files.filesystem import PosixFileSystem
+from actcd.storage.leveldb import open_leveldb
+from actcd.wal.codec import encode_conf_change
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+TOKEN = "etcd-cluster"
+
+
+def configured(*, force: bool = False, learners_max: int = 1) -> Config:
+    """Return the configuration of member a in the cluster of a, b and c."""
+    config = Config()
+    cluster = parse_initial_cluster("a=http://m1:1,b=http://m2:1,c=http://m3:1")
+    clustering = config.clustering._replace(
+        initial_cluster=cluster, initial_advertise_peer_urls=parse_urls("http://m1:1")
+    )
+    return config._replace(
+        member=config.member._replace(name="a"),
+        clustering=clustering,
+        features=config.features._replace(max_learners=learners_max),
+        unsafe=config.unsafe._replace(force_new_cluster=force),
+    )
+
+
+def booted(root: Path, config: Config, found: RemoteCluster | None = None) -> tuple[BootstrappedServer, DataDirectory]:
+    logger = structlog.get_logger()
+    directory = take(root, root / "member" / "wal", logger)
+    try:
+        return bootstrap_storage(
+            config, directory, BootstrapEnv(PosixFileSystem(), open_leveldb, Random(1), found=found), logger
+        ), directory
+    except BaseException:
+        directory.close()
+        raise
+
+
+def stopped(start: tuple[BootstrappedServer, DataDirectory]) -> None:
+    node, directory = start
+    node.wal.close()
+    node.applier.store.backend.close()
+    directory.close()
+
+
+def id_of(name: str, url: str) -> MemberId:
+    return Member.new(name, [url], TOKEN).id
+
+
+def test_a_forced_member_starts_alone_and_its_log_says_so(tmp_path: Path) -> None:
+    """The log records the decision, so the next start has the same result with the setting and without it."""
+    start = booted(tmp_path, configured())
+    start[0].wal.append([Entry(Term(1), Index(4), EntryType.NORMAL, b"")], HardState(Term(1), MemberId(0), Index(3)))
+    stopped(start)
+    for force in (True, True, False):
+        start = booted(tmp_path, configured(force=force))
+        raft, applier = start[0].raft, start[0].applier
+        assert (raft.commit, raft.log.last) == (6, 6)  # three additions, the entry, and two removals
+        applier.apply(raft.log.entries(1, 7), Term(1))
+        assert applier.conf_state == ConfState((id_of("a", "http://m1:1"),))
+        assert [member.name for member in applier.cluster.members] == ["a"]
+        stopped(start)
+
+
+def test_without_data_nothing_is_forced(tmp_path: Path) -> None:
+    """In an empty directory the setting has no effect: the member starts a new cluster, as in etcd."""
+    start = booted(tmp_path, configured(force=True))
+    assert (start[0].raft.commit, start[0].raft.log.last) == (3, 3)
+    stopped(start)
+
+
+def test_a_removed_member_cannot_be_forced(tmp_path: Path) -> None:
+    """The error says what to do instead."""
+    own, other = id_of("a", "http://m1:1"), id_of("b", "http://m2:1")
+    start = booted(tmp_path, configured())
+    store = start[0].applier.store
+    store.bucket_put(Bucket.MEMBERS_REMOVED, f"{own:x}".encode(), b"removed")
+    store.bucket_put(Bucket.META, b"confState", encode_conf_state(ConfState((other,))))
+    for entry in start[0].raft.log.entries(1, 4):
+        store.advance(entry.index, entry.term)
+    store.flush(sync=True)
+    stopped(start)
+    with pytest.raises(BootstrapError, match=f"cannot force a new cluster: member {own:x} was removed"):
+        booted(tmp_path, configured(force=True))
+
+
+def test_more_learners_than_are_allowed(tmp_path: Path) -> None:
+    """Each member decides about a new learner when it applies the change, so all must have the same limit."""
+    learners = [
+        add_member_change(Member(MemberId(number), (f"http://m{number}:1",), is_learner=True)) for number in (4, 5)
+    ]
+    start = booted(tmp_path, configured(learners_max=2))
+    applier = start[0].applier
+    applier.apply(start[0].raft.log.entries(1, 4), Term(1))
+    changes = [
+        Entry(Term(1), Index(index), EntryType.CONF_CHANGE, encode_conf_change(change))
+        for index, change in enumerate(learners, 4)
+    ]
+    applier.apply(changes, Term(1))
+    assert len(applier.cluster.members) == 5
+    applier.store.flush(sync=True)
+    start[0].wal.append(changes, HardState(Term(1), MemberId(0), Index(5)))
+    stopped(start)
+    with pytest.raises(BootstrapError, match="membership: too many learner members in cluster"):
+        booted(tmp_path, configured())
+    stopped(booted(tmp_path, configured(learners_max=2)))
+
+
+def test_joining_a_cluster_with_more_learners_than_are_allowed(tmp_path: Path) -> None:
+    """The error comes before anything is written."""
+    own = Member(MemberId(7), ("http://m1:1",))
+    others = [Member(MemberId(number), (f"http://m{number}:1",), is_learner=True, name="n") for number in (2, 3)]
+    config = configured()
+    config = config._replace(clustering=config.clustering._replace(initial_cluster_state="existing"))
+    found = RemoteCluster(9, (own, *others))
+    with pytest.raises(BootstrapError, match="too many learner members"):
+        booted(tmp_path, config, found)
+
+
+def test_a_partly_replaced_store_is_rejected(tmp_path: Path) -> None:
+    """The snapshot's file is missing, so the replacement cannot continue. The partial store would look complete."""
+    start = booted(tmp_path, configured())
+    start[0].applier.store.backend.write([(record_key(2, 0), tagged(b"a"))])
+    stopped(start)
+    with pytest.raises(BootstrapError, match="is incomplete: the process ended while it installed a snapshot"):
+        booted(tmp_path, configured())
+
+
+@pytest.mark.parametrize(
+    ("bucket", "key", "value", "text"),
+    [
+        (Bucket.CLUSTER, b"clusterVersion", b"99.0.0", "invalid downgrade; server version is lower than determined"),
+        (Bucket.CLUSTER, b"clusterVersion", b"new", "the store contains an invalid cluster version: new"),
+        (Bucket.MEMBERS, b"1", b"{", "is inconsistent: .*Restore it from a backup"),
+        (Bucket.LEASE, b"lease", b"\xff", "is inconsistent"),
+        (Bucket.META, b"confState", b"{}}", "is inconsistent"),
+    ],
+)
+def test_unusable_data_has_a_clear_error(tmp_path: Path, bucket: Bucket, key: bytes, value: bytes, text: str) -> None:
+    """The data may be of a newer version, or damaged. No file stays open, so that it can be repaired."""
+    start = booted(tmp_path, configured())
+    start[0].applier.store.bucket_put(bucket, key, value)
+    start[0].applier.store.advance(1, 1)
+    start[0].applier.store.flush(sync=True)
+    stopped(start)
+    for _ in range(2):
+        with pytest.raises(BootstrapError, match=text):
+            booted(tmp_path, configured())

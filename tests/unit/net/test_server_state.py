@@ -1,0 +1,37 @@
+"""The end of a loop's turn: its responses are sent, but only for a limited time."""
+
+from __future__ import annotations
+
+from actcd.net.server_state import FLUSH_S
+from tests.unit.net.harness import FakeLoop, World
+
+
+class Full:
+    """A connection whose responses take time to send."""
+
+    def __init__(self, loop: FakeLoop, sent: list[Full], took_s: float) -> None:
+        self._loop = loop
+        self._sent = sent
+        self._took_s = took_s
+
+    def flush(self) -> None:
+        self._loop.now_s += self._took_s
+        self._sent.append(self)
+
+
+def test_large_responses_are_sent_in_several_turns() -> None:
+    """A mebibyte for each of a thousand clients takes the loop a second. Raft's heartbeats cannot wait that long."""
+    world, sent = World(), list[Full]()
+    connections = [Full(world.loop, sent, FLUSH_S / 2) for _ in range(10)]
+    for connection in connections:
+        world.commons.flush_later(connection)
+    turns = 0
+    while world.loop.soon:
+        before = len(sent)
+        callbacks, world.loop.soon = world.loop.soon, []
+        for callback in callbacks:
+            callback()
+        assert len(sent) - before <= 3
+        turns += 1
+    assert turns >= 4
+    assert sent == connections
