@@ -12,7 +12,7 @@ COMPILE_BEHIND = $(BIN)/python -m tools.compiled background
 # Earlier versions put compiled modules next to their sources, where Python prefers them even if they are outdated.
 REMOVE_OLD = find $(addprefix actcd/,actors/ core/ net/ services/ storage/ wal/) -name '*.so' -delete
 
-.PHONY: run cluster pure compiled test test-busy test-archive test-client test-console test-programs test-pythons test-torchrun check lint types fast proto lock reference interop examples bench profile fuzz fuzz-decoders fuzz-wire sim nemesis clean
+.PHONY: run cluster pure compiled test test-busy test-archive test-client test-console test-extended test-programs test-pythons test-torchrun check lint types fast proto lock reference interop examples bench profile fuzz fuzz-decoders fuzz-wire sim nemesis clean
 
 # ACTCD_PURE skips compiling during the installation; "make run" and "make test" compile later (tools/compiled.py).
 $(VENV)/run.stamp: pyproject.toml constraints.txt
@@ -47,7 +47,11 @@ pure:
 # workers, because they mostly wait.
 test: $(VENV)/dev.stamp
 	$(MAKE) --no-print-directory --jobs 3 --output-sync lint types compiled fast
-	$(BIN)/pytest -n 5 --dist worksteal -m e2e
+	$(BIN)/pytest -n 5 --dist worksteal -m 'e2e and not extended'
+
+# Runs the slow tests that "make test" leaves out, which has a sample of each kind.
+test-extended: compiled
+	$(BIN)/pytest -n 4 --dist worksteal -m extended -k '$(ONLY)'
 
 compiled: $(VENV)/dev.stamp
 	-$(BIN)/python -m tools.compiled build
@@ -57,7 +61,7 @@ check: $(VENV)/dev.stamp
 	$(MAKE) --no-print-directory --jobs 2 --output-sync lint types fast
 
 fast: $(VENV)/dev.stamp
-	$(BIN)/pytest -n 2 --dist worksteal -m 'not e2e'
+	$(BIN)/pytest -n 2 --dist worksteal -m 'not e2e and not extended'
 
 # Repeats the tests with processes with twice the workers, which reveals races and timeouts that are too short:
 # make test-busy RUNS=10, make test-busy ONLY=archive.

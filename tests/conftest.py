@@ -42,7 +42,7 @@ settings.load_profile("unhurried")
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     """Do not import modules whose tests the option -m excludes, for `make check` and the other half of `make test`."""
-    match config.option.markexpr:
+    match config.option.markexpr.removesuffix(" and not extended"):
         case "not e2e":
             return collection_path in {E2E, CONSOLE} or None
         case "e2e":

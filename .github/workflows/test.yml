@@ -14,6 +14,7 @@ jobs:
         with:
           python-version: "3.11"
       - run: make test
+      - run: make test-extended
   console:
     runs-on: ubuntu-24.04
     steps:

@@ -100,6 +100,7 @@ def write_application(folder: Path) -> None:
     (folder / "secrets" / "test_secrets.py").write_text(SECRETS)
 
 
+@pytest.mark.extended
 @pytest.mark.long
 def test_an_application_and_actcd_share_an_environment(tmp_path: Path) -> None:
     """Both can use the same versions of protobuf and grpcio, and their files and names do not collide."""

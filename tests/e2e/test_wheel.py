@@ -80,7 +80,9 @@ def modules_compiled(folder: Path, *environment: str) -> int:
 @pytest.mark.long
 @pytest.mark.timeout(COMPILE_TIMEOUT_S)
 @pytest.mark.skipif(bool(missing_requirement()), reason=missing_requirement())
-@pytest.mark.parametrize("source", [checkout, sdist, git_url])
+@pytest.mark.parametrize(
+    "source", [checkout, *(pytest.param(each, marks=pytest.mark.extended) for each in (sdist, git_url))]
+)
 def test_every_installation_is_compiled(source: Callable[[Path], str], tmp_path: Path) -> None:
     """From any source, actcd is compiled. It runs as plain Python if ACTCD_PURE is set or a file was edited."""
     wheel = install(tmp_path, {}, source(tmp_path), is_isolated=source is sdist)
