@@ -13,6 +13,7 @@ from actcd.actors.messages.common import Reply, SoftState, Tick
 from actcd.actors.messages.compactor import CompactorMessage
 from actcd.actors.messages.raft import ObserveRole, Propose
 from actcd.actors.messages.serve import Completed, ProposalsDropped
+from actcd.actors.messages.state_questions import CurrentRevision
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.core.errors import Compacted, EtcdError, RequestTimeout
 from actcd.core.types import MemberId, Term
@@ -26,7 +27,6 @@ if TYPE_CHECKING:
     from actcd.actors.messages.apply import ApplyMessage
     from actcd.actors.messages.raft import RaftMessage
     from actcd.actors.runtime.address import Address
-    from actcd.core.apply.applier import Applier
     from actcd.core.clock import Clock
     from actcd.core.mvcc.upkeep.auto_compaction import Schedule
     from actcd.core.request_id import RequestIds
@@ -85,7 +85,7 @@ class CompactorActor(NodeActor[CompactorMessage]):
                     self._end(RequestTimeout())
                 if message.now_s >= self._next_s:
                     self._next_s = message.now_s + self._schedule.interval_s
-                    self._ask_revision()
+                    self._apply.tell(LocalQuery(0, CurrentRevision(), self.actor_ref))
             case Reply():
                 assert isinstance(message.outcome, int), message
                 self._compact_if_due(message.outcome)
@@ -98,14 +98,6 @@ class CompactorActor(NodeActor[CompactorMessage]):
                     self._end(message.error)
             case SoftState():
                 self._role = message
-
-    def _ask_revision(self) -> None:
-        reply_to = self.actor_ref
-
-        def answer(applier: Applier) -> None:
-            reply_to.tell(Reply(0, applier.store.revision))
-
-        self._apply.tell(LocalQuery(answer))
 
     def _compact_if_due(self, revision: int) -> None:
         now_s = self._clock.monotonic_s()

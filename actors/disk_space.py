@@ -12,7 +12,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, final
 
-from actcd.actors.messages.apply import LocalQuery
+from actcd.actors.messages.apply import ReportStoreSize
 from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.disk_space import (
     DiskFullUpdate,
@@ -22,7 +22,7 @@ from actcd.actors.messages.disk_space import (
     UnappliedEntries,
 )
 from actcd.actors.messages.metrics import Collect, Collected
-from actcd.actors.messages.raft import LogSpaceUpdate, QueryRaft
+from actcd.actors.messages.raft import LogSpaceUpdate, ReportUnapplied
 from actcd.actors.messages.serve import DiskSpaceUpdate
 from actcd.actors.messages.wal import ObserveDiskFull
 from actcd.actors.messages.worker import Work
@@ -38,8 +38,6 @@ if TYPE_CHECKING:
 
     from actcd.actors.runtime.address import Address
     from actcd.core.alarms.disk_space import DiskSpaceMonitor
-    from actcd.core.apply.applier import Applier
-    from actcd.core.raft.node import RaftNode
     from actcd.storage.ballast import BallastFile
 
 
@@ -60,8 +58,8 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         log_free_bytes: Callable[[], int],
         is_published: Callable[[], bool],
         wal: Address[ObserveDiskFull],
-        apply: Address[LocalQuery],
-        raft: Address[QueryRaft | LogSpaceUpdate],
+        apply: Address[ReportStoreSize],
+        raft: Address[ReportUnapplied | LogSpaceUpdate],
         worker: Address[Work],
         logger: structlog.stdlib.BoundLogger,
     ) -> None:
@@ -115,8 +113,8 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
 
     def _measure(self, *, is_scarce: bool) -> None:
         # Each actor measures its own part and sends the result back.
-        self._apply.tell(LocalQuery(partial(report_store_size, self.actor_ref, is_scarce)))
-        self._raft.tell(QueryRaft(partial(report_unapplied, self.actor_ref)))
+        self._apply.tell(ReportStoreSize(self.actor_ref, is_scarce))
+        self._raft.tell(ReportUnapplied(self.actor_ref))
 
     def _update(self, unapplied: UnappliedEntries) -> None:
         measured = None if self._reserving else self._reserve.measure()
@@ -175,18 +173,3 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         share = now._replace(growth_bytes=now.growth_bytes // max(1, len(self._observers)))
         for observer in self._observers:
             observer.tell(share)
-
-
-def report_store_size(address: Address[StoreSizeUpdate], is_scarce: bool, applier: Applier) -> None:
-    """Report the size of the store.
-
-    If space is scarce, measure it now, because fast writes fill a disk within a second.
-    """
-    backend = applier.store.backend
-    sizes = (backend.size_bytes(), backend.rewriting_bytes()) if is_scarce else (applier.allocated_bytes, 0)
-    address.tell(StoreSizeUpdate(*sizes, applier.lacks_space))
-
-
-def report_unapplied(address: Address[UnappliedEntries], node: RaftNode) -> None:
-    """Report the size of the log's entries that are not in the store yet."""
-    address.tell(UnappliedEntries(node.log.bytes_after(node.applied), alone=node.conf_state.voters == (node.id,)))

@@ -16,7 +16,9 @@ from actcd.actors.messages.membership import ChangeMembers, MembershipMessage, M
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.peer_transport import ObserveActivity, PeerRequest, PeerResponse, SetPromotionHandler
 from actcd.actors.messages.raft import AdvanceTicks, ObserveRole, Propose, ProposeConfChange, TransferLeader
+from actcd.actors.messages.raft_questions import IsLearnerReady
 from actcd.actors.messages.serve import Completed, ProposalsDropped
+from actcd.actors.messages.state_questions import AppliedTerm, CurrentCluster, EncodedMembers
 from actcd.actors.pending_replies import PendingReplies
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.core.errors import (
@@ -52,16 +54,12 @@ if TYPE_CHECKING:
     from actcd.actors.messages.peer_transport import PeerTransportMessage
     from actcd.actors.messages.raft import RaftMessage
     from actcd.actors.runtime.address import Address, AnyDelivery
-    from actcd.core.apply.applier import Applier
     from actcd.core.clock import Clock
-    from actcd.core.raft.node import RaftNode
+    from actcd.core.membership.cluster import Cluster
     from actcd.core.request_id import RequestIds
     from actcd.core.types import RequestId
 
     Then = Callable[[object], None]
-
-READY_SHARE = 0.9
-"""Part of the leader's log that a learner must have to be promoted (etcd's value)."""
 
 VERSIONS_CHECK_S = 5.0
 """Interval in which the leader requests the members' versions (etcd's interval)."""
@@ -206,25 +204,24 @@ class MembershipActor(NodeActor[MembershipMessage]):
         change = ConfChange(asked.change.type, asked.change.node_id, request_id, asked.change.context)
         deadline_s = self._clock.monotonic_s() + self._timeout_s
 
-        def with_verdict(refusal: object) -> None:
-            if isinstance(refusal, EtcdError):
+        def with_cluster(cluster: Cluster) -> None:
+            refusal = self._refusal(cluster, change)
+            if refusal is not None:
                 asked.reply_to.tell(Reply(asked.token, refusal))
                 return
             self._pending[request_id] = _Pending(asked.token, change, asked.reply_to, deadline_s)
             self._propose(request_id)
 
-        self._replies.query(lambda applier: self._refusal(applier, change), with_verdict)
+        self._replies.query(CurrentCluster(), with_cluster)
 
-    def _refusal(self, applier: Applier, change: ConfChange) -> EtcdError | None:
-        """Return the reason to reject *change*, or None. Runs on ApplyActor's thread without changing anything."""
+    def _refusal(self, cluster: Cluster, change: ConfChange) -> EtcdError | None:
+        """Return the reason to reject *change*, or None."""
         now_s, since_s = self._clock.monotonic_s(), self._activity.since_s
         steady = [member for member, since in since_s.items() if now_s - since >= HEALTHY_AFTER_S]
         try:
-            applier.cluster.validate(change)
+            cluster.validate(change)
             if self._strict:
-                check_strict_reconfig(
-                    applier.cluster, change, local=self._local, connected=since_s.keys(), steady=steady
-                )
+                check_strict_reconfig(cluster, change, local=self._local, connected=since_s.keys(), steady=steady)
         except EtcdError as error:
             return without_traceback(error)
         return None
@@ -241,13 +238,14 @@ class MembershipActor(NodeActor[MembershipMessage]):
         if pending is None:
             return
 
-        def with_verdict(refusal: object) -> None:
-            if isinstance(refusal, EtcdError) and self._pending.pop(request_id, None) is not None:
+        def with_cluster(cluster: Cluster) -> None:
+            refusal = self._refusal(cluster, pending.change)
+            if refusal is not None and self._pending.pop(request_id, None) is not None:
                 pending.reply_to.tell(Reply(pending.token, refusal))
             else:
                 self._propose(request_id)
 
-        self._replies.query(lambda applier: self._refusal(applier, pending.change), with_verdict)
+        self._replies.query(CurrentCluster(), with_cluster)
 
     def _refused(self, request_id: RequestId, error: EtcdError) -> None:
         if request_id == self._version_attempt:
@@ -271,10 +269,7 @@ class MembershipActor(NodeActor[MembershipMessage]):
         self._logger.info(
             "changed the members", change=pending.change.type.name.lower(), changed_id=f"{pending.change.node_id:x}"
         )
-        self._replies.query(
-            lambda applier: applier.encoded_members(),
-            lambda members: pending.reply_to.tell(Reply(pending.token, members)),
-        )
+        self._replies.query(EncodedMembers(), lambda members: pending.reply_to.tell(Reply(pending.token, members)))
 
     # -- promotion ---------------------------------------------------------------------------------------------------
 
@@ -301,7 +296,7 @@ class MembershipActor(NodeActor[MembershipMessage]):
                 self._change(change)
 
         is_connected = asked.member in self._activity.since_s
-        self._replies.query_raft(self._raft, lambda node: is_ready(node, asked.member, is_connected), with_readiness)
+        self._replies.query_raft(self._raft, IsLearnerReady(asked.member, is_connected), with_readiness)
 
     def _count_promotion(self, outcome: object) -> None:
         if isinstance(outcome, EtcdError):
@@ -392,9 +387,9 @@ class MembershipActor(NodeActor[MembershipMessage]):
         if not self._role.is_leader or (settled and not downgrading) or now_s < self._versions_due_s:
             return
         self._versions_due_s = now_s + (self._downgrade_check_s if downgrading else VERSIONS_CHECK_S)
-        self._replies.query(lambda applier: Term(applier.store.applied_term), self._ask_versions)
+        self._replies.query(AppliedTerm(), self._ask_versions)
 
-    def _ask_versions(self, applied_term: Term) -> None:
+    def _ask_versions(self, applied_term: int) -> None:
         if applied_term < self._role.term:
             # The latest changes by earlier leaders may not be applied here yet. etcd also waits for the first entry of
             # its term.
@@ -465,16 +460,3 @@ class MembershipActor(NodeActor[MembershipMessage]):
         self._peers.tell(
             PeerRequest(self._replies.expect(then), member, method, path, b"", self.actor_ref, ASK_TIMEOUT_S)
         )
-
-
-def is_ready(node: RaftNode, learner: MemberId, is_connected: bool = True) -> bool:
-    """Whether *learner* responds, and has nearly all of the leader's log.
-
-    Also True if it is not a learner, or if *node* is not leader.
-
-    The checks of the change itself find these cases, which have errors of their own.
-    """
-    progress = node.progress.get(learner)
-    if progress is None or learner not in node.conf_state.learners:
-        return True
-    return is_connected and (progress.active or progress.was_active) and progress.match >= node.log.last * READY_SHARE

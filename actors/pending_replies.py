@@ -5,13 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from actcd.actors.messages.apply import LocalQuery
-from actcd.actors.messages.common import Reply
 from actcd.actors.messages.raft import QueryRaft
 from actcd.actors.messages.worker import Work
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from actcd.actors.messages.common import Question, Reply
     from actcd.actors.runtime.address import Address
     from actcd.core.apply.applier import Applier
     from actcd.core.raft.node import RaftNode
@@ -39,17 +39,13 @@ class PendingReplies:
         """Call the function that waits for *token*."""
         self._waiting.pop(token)(outcome)
 
-    def query(self, question: Callable[[Applier], T], then: Callable[[T], None]) -> None:
-        """Run *question* on ApplyActor's thread and state, and call *then* with its result."""
-        token, requester = self.expect(then), self._requester
-        self._apply.tell(LocalQuery(lambda applier: requester.tell(Reply(token, question(applier)))))
+    def query(self, question: Question[Applier, T], then: Callable[[T], None]) -> None:
+        """Send *question* to ApplyActor, and call *then* with the answer."""
+        self._apply.tell(LocalQuery(self.expect(then), question, self._requester))
 
-    def query_raft(
-        self, raft: Address[QueryRaft], question: Callable[[RaftNode], T], then: Callable[[T], None]
-    ) -> None:
-        """Run *question* on RaftActor's thread, where it must not change anything, and call *then* with its result."""
-        token, requester = self.expect(then), self._requester
-        raft.tell(QueryRaft(lambda node: requester.tell(Reply(token, question(node)))))
+    def query_raft(self, raft: Address[QueryRaft], question: Question[RaftNode, T], then: Callable[[T], None]) -> None:
+        """Send *question* to RaftActor, and call *then* with the answer."""
+        raft.tell(QueryRaft(self.expect(then), question, self._requester))
 
     def run_in_worker(self, worker: Address[Work], job: Callable[[], T], then: Callable[[T], None]) -> None:
         """Run *job* on the thread of *worker*, and call *then* with its result.

@@ -10,17 +10,15 @@ from __future__ import annotations
 import heapq
 from typing import TYPE_CHECKING, Final, Generic, TypeVar
 
-from actcd.actors.messages.apply import LocalQuery
-from actcd.actors.messages.lease import AppliedIndex
+from actcd.actors.messages.apply import ReportApplied
 from actcd.actors.messages.raft import ReadIndex
-from actcd.core.types import Index
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from actcd.actors.messages.lease import AppliedIndex
     from actcd.actors.messages.serve import ReadIndexResult
     from actcd.actors.runtime.address import Address
-    from actcd.core.apply.applier import Applier
 
 R = TypeVar("R")
 
@@ -35,7 +33,7 @@ class ReadIndexQueue(Generic[R]):
         self,
         raft: Address[ReadIndex],
         reader: Address[ReadIndexResult | AppliedIndex],
-        apply: Address[LocalQuery] | None = None,
+        apply: Address[ReportApplied] | None = None,
     ) -> None:
         """*apply* is queried for the applied index, if *reader* is not notified after each batch in any case."""
         self._raft = raft
@@ -121,11 +119,5 @@ class ReadIndexQueue(Generic[R]):
         self._raft.tell(ReadIndex(self._context, self._reader))
 
     def _ask_applied(self) -> None:
-        if self._apply is None or not self._confirmed:
-            return
-        reader = self._reader
-
-        def answer(applier: Applier) -> None:
-            reader.tell(AppliedIndex(Index(applier.store.view().applied_index)))
-
-        self._apply.tell(LocalQuery(answer))
+        if self._apply is not None and self._confirmed:
+            self._apply.tell(ReportApplied(self._reader))

@@ -27,8 +27,12 @@ from actcd.actors.messages.apply import (
     Defragment,
     InstallSnapshot,
     LocalQuery,
+    MarkForRebuild,
+    ReportApplied,
+    ReportStoreSize,
 )
 from actcd.actors.messages.common import Reply, Tick
+from actcd.actors.messages.lease import AppliedIndex
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.raft import Applied, ConfChangeApplied, Propose, SnapshotInstalled
 from actcd.actors.messages.serve import TokensUsed
@@ -40,6 +44,7 @@ from actcd.core.alarms.alarm_store import ALARM_NAMES
 from actcd.core.apply.metrics import ApplyMetrics
 from actcd.core.auth.tokens import TokensDropped
 from actcd.core.metrics import Sample
+from actcd.core.mvcc.upkeep.rebuild import mark_for_rebuild
 from actcd.core.tuples import make_tuple
 from actcd.core.types import Index, RequestId
 from actcd.files.errors import finds_space
@@ -187,7 +192,14 @@ class ApplyActor(NodeActor[_Message]):
             case _WriteDue():
                 self._writer.due()
             case LocalQuery():
-                message.question(self._applier)
+                message.reply_to.tell(Reply(message.token, message.question.answer(self._applier)))
+            case ReportApplied():
+                message.reply_to.tell(AppliedIndex(Index(self._applier.store.view().applied_index)))
+            case ReportStoreSize():
+                self._maintenance.report_size(message)
+            case MarkForRebuild():
+                mark_for_rebuild(self._applier.store.backend)
+                message.reply_to.tell(Reply(message.token, None))
             case Reply():
                 self._replies.take(message.token, message.outcome)
             case TokensUsed():

@@ -6,6 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.actors.messages.common import Reply
+from actcd.actors.messages.disk_space import StoreSizeUpdate
 from actcd.files.errors import finds_space
 
 if TYPE_CHECKING:
@@ -13,7 +14,7 @@ if TYPE_CHECKING:
 
     import structlog
 
-    from actcd.actors.messages.apply import Defragment
+    from actcd.actors.messages.apply import Defragment, ReportStoreSize
     from actcd.actors.messages.worker import Work
     from actcd.actors.pending_replies import PendingReplies
     from actcd.actors.runtime.address import Address
@@ -84,6 +85,11 @@ class StoreMaintenance:
         """Defragment the store, and reply when it is done."""
         self._wanting_space.append(asked)
         self._defragment_unless_read()
+
+    def report_size(self, asked: ReportStoreSize) -> None:
+        applier, backend = self._applier, self._applier.store.backend
+        sizes = (backend.size_bytes(), backend.rewriting_bytes()) if asked.is_scarce else (applier.allocated_bytes, 0)
+        asked.reply_to.tell(StoreSizeUpdate(sizes[0], sizes[1], applier.lacks_space))
 
     def _purge(self, now_s: float) -> None:
         # Checking all files of a large store takes milliseconds, and deleting some of them may take longer, so this

@@ -21,7 +21,7 @@ from actcd.actors.corruption.initial import CorruptionError, InitialCheck
 from actcd.actors.corruption.leader import CompactionCheck, PeriodicCheck
 from actcd.actors.corruption.own_store import OWN, OWN_S, OwnStoreCheck
 from actcd.actors.corruption.removed_alarms import RemovedAlarms
-from actcd.actors.messages.apply import ObserveCluster
+from actcd.actors.messages.apply import MarkForRebuild, ObserveCluster
 from actcd.actors.messages.common import MembershipUpdate, Reply, SoftState, Tick
 from actcd.actors.messages.corruption import CorruptionMessage
 from actcd.actors.messages.lease import AppliedIndex
@@ -101,7 +101,16 @@ class CorruptionActor(NodeActor[CorruptionMessage]):
         self._findings = findings = Findings(replies, raft, self.actor_ref, clock, logger)
         self._initial = InitialCheck(local, first_timeout_s, may_serve, replies, hashes, findings, clock, logger)
         own_first_s = clock.monotonic_s() + (0.0 if checks.initial else checks.own_s)
-        self._own = OwnStoreCheck(local, checks.own_s, own_first_s, replies, dispatcher.scheduler, findings, clock)
+        self._own = OwnStoreCheck(
+            local,
+            checks.own_s,
+            own_first_s,
+            replies,
+            dispatcher.scheduler,
+            findings,
+            clock,
+            lambda token: apply.tell(MarkForRebuild(token, self.actor_ref)),
+        )
         self._removed_alarms = RemovedAlarms(replies, raft, self.actor_ref, logger)
         self._has_leader = False
         self._leader_checks = (
@@ -149,6 +158,6 @@ class CorruptionActor(NodeActor[CorruptionMessage]):
         self._initial.tick(now_s)
         self._own.tick(now_s)
         if self._has_leader and self._hashes.cluster is not None and self._hashes.cluster.removed:
-            self._removed_alarms.tick(now_s)
+            self._removed_alarms.tick(now_s, self._hashes.cluster.removed)
         for check in self._leader_checks:
             check.tick(now_s)

@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from actcd.actors.messages.raft import Propose
+from actcd.actors.messages.state_questions import ActiveAlarms
 from actcd.core.apply.applier import encode_activation
 from actcd.core.metrics import Sample
 from actcd.core.types import MemberId, RequestId
@@ -79,7 +80,7 @@ class Findings:
     def tick(self) -> None:
         """Check whether the raised alarms are active."""
         if self._raising:
-            self._replies.query(lambda applier: applier.active_alarms(), self._follow_alarms)
+            self._replies.query(ActiveAlarms(), self._follow_alarms)
 
     def samples(self) -> list[Sample]:
         return [Sample("actcd_corruption_checks_total", count, key) for key, count in sorted(self._counts.items())]

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 import google_crc32c
 
 from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse
+from actcd.actors.messages.state_questions import PinnedView
 from actcd.actors.runtime.scheduler import UPKEEP
 from actcd.core.alarms.corruption import PeerHashError
 from actcd.core.mvcc.upkeep.hashing import HashKv, hash_kv_steps
@@ -59,7 +60,7 @@ class MemberHashes:
         def with_view(view: View) -> None:
             self._scheduler.run(hash_kv_steps(view, 0, google_crc32c.extend), then, UPKEEP)
 
-        self._replies.query(lambda applier: applier.store.view().pin(), with_view)
+        self._replies.query(PinnedView(), with_view)
 
     def request(
         self,

@@ -9,6 +9,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from actcd.actors.corruption.hashes import HASH_TIMEOUT_S
+from actcd.actors.messages.state_questions import CurrentRevision
 from actcd.core.alarms.corruption import compare
 from actcd.core.membership.lost_data import RECOVERING
 
@@ -88,7 +89,7 @@ class InitialCheck:
         self._under_way = True
         self._rounds += 1
         if self._own is None:
-            self._replies.query(lambda applier: applier.store.view().revision, self._hash_own)
+            self._replies.query(CurrentRevision(), self._hash_own)
         else:
             self._compare(self._own)
 

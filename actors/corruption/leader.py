@@ -9,6 +9,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from actcd.actors.corruption.initial import RETRY_S_MIN
+from actcd.actors.messages.state_questions import HashesOfCompactions
 from actcd.core.alarms.corruption import compaction_verdict, periodic_verdict
 from actcd.core.types import MemberId, Term
 
@@ -148,7 +149,7 @@ class CompactionCheck(LeaderCheck):
             ]
             self._check_next(term, wanted)
 
-        self._replies.query(lambda applier: applier.compaction_hashes.newest_first(), with_hashes)
+        self._replies.query(HashesOfCompactions(), with_hashes)
 
     def _check_next(self, term: Term, hashes: Sequence[HashKv]) -> None:
         if self._term != term:

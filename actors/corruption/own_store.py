@@ -9,13 +9,15 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from actcd.actors.messages.state_questions import PinnedView
 from actcd.actors.runtime.scheduler import UPKEEP
 from actcd.core.alarms.corruption import Verdict
 from actcd.core.mvcc.upkeep.hashing import HashKv
 from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
-from actcd.core.mvcc.upkeep.rebuild import mark_for_rebuild
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from actcd.actors.corruption.findings import Findings
     from actcd.actors.pending_replies import PendingReplies
     from actcd.actors.runtime.scheduler import Scheduler
@@ -41,8 +43,12 @@ class OwnStoreCheck:
         scheduler: Scheduler,
         findings: Findings,
         clock: Clock,
+        mark_for_rebuild: Callable[[int], None],
     ) -> None:
-        """Check from *first_s* on, *every_s*; 0 disables the check."""
+        """Check from *first_s* on, *every_s*; 0 disables the check.
+
+        *mark_for_rebuild* sends that request with a token.
+        """
         self._local = local
         self._every_s = every_s
         self._due_s = first_s
@@ -50,13 +56,14 @@ class OwnStoreCheck:
         self._scheduler = scheduler
         self._findings = findings
         self._clock = clock
+        self._mark_for_rebuild = mark_for_rebuild
         self._busy = False
 
     def tick(self, now_s: float) -> None:
         """Start the check if it is due."""
         if self._every_s and now_s >= self._due_s and not self._busy:
             self._busy = True
-            self._replies.query(lambda applier: applier.store.view().pin(), self._begin)
+            self._replies.query(PinnedView(), self._begin)
 
     def _begin(self, view: View) -> None:
         at = HashKv(0, view.revision, view.compact_revision)
@@ -70,7 +77,4 @@ class OwnStoreCheck:
             return
         advice = "restart this member, which then derives the data that it serves from its records again"
         self._findings.report(OWN, at, Verdict([(self._local, f"{fault}: {advice}")]))
-        # A mark beside the state, for the next start only.
-        self._replies.query(
-            lambda applier: mark_for_rebuild(applier.store.backend), lambda _: self._findings.raise_alarm(self._local)
-        )
+        self._mark_for_rebuild(self._replies.expect(lambda _: self._findings.raise_alarm(self._local)))

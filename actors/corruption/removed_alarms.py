@@ -6,9 +6,11 @@ leader may be an etcd.
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from actcd.actors.messages.raft import Propose
+from actcd.actors.messages.state_questions import ActiveAlarms
 from actcd.core.types import RequestId
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest, RequestHeader
 from actcd.proto.rpc_pb2 import AlarmRequest, AlarmType
@@ -21,7 +23,6 @@ if TYPE_CHECKING:
     from actcd.actors.messages.serve import ProposalsDropped
     from actcd.actors.pending_replies import PendingReplies
     from actcd.actors.runtime.address import Address
-    from actcd.core.apply.applier import Applier
     from actcd.core.types import MemberId
 
 CHECK_S: Final = 1.0
@@ -42,20 +43,15 @@ class RemovedAlarms:
         self._logger = logger
         self._due_s = 0.0
 
-    def tick(self, now_s: float) -> None:
-        """Call it only while there is a leader, and a member that was removed."""
+    def tick(self, now_s: float, removed: Sequence[MemberId]) -> None:
+        """Call it only while there is a leader, and a member that was *removed*."""
         if now_s >= self._due_s:
             self._due_s = now_s + CHECK_S
-            self._replies.query(_removed_and_corrupt, self._disarm)
+            self._replies.query(ActiveAlarms(), partial(self._disarm, removed))
 
-    def _disarm(self, removed: Sequence[MemberId]) -> None:
-        for member in removed:
+    def _disarm(self, removed: Sequence[MemberId], alarms: Sequence[tuple[MemberId, int]]) -> None:
+        for member in [member for member, kind in alarms if kind == AlarmType.CORRUPT and member in removed]:
             self._logger.info("disarming the CORRUPT alarm of a removed member", corrupt_id=f"{member:x}")
             alarm = AlarmRequest(action=AlarmRequest.DEACTIVATE, memberID=member, alarm=AlarmType.CORRUPT)
             data = InternalRaftRequest(header=RequestHeader(), alarm=alarm).SerializeToString()
             self._raft.tell(Propose([(RequestId(0), data)], self._proposer))
-
-
-def _removed_and_corrupt(applier: Applier) -> list[MemberId]:
-    corrupt = [member for member, alarm in applier.active_alarms() if alarm == AlarmType.CORRUPT]
-    return [member for member in corrupt if applier.cluster.is_removed(member)]

@@ -9,8 +9,11 @@ from actcd.actors.messages.metrics import Collect
 from actcd.actors.messages.serve import TokensUsed
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Sequence
 
+    from actcd.actors.messages.common import Question
+    from actcd.actors.messages.disk_space import StoreSizeUpdate
+    from actcd.actors.messages.lease import AppliedIndex
     from actcd.actors.messages.raft import RaftMessage
     from actcd.actors.messages.serve import AuthEvent, Completed, CompletionDeferred, Published
     from actcd.actors.messages.watch import Restored, RevisionsApplied
@@ -78,13 +81,32 @@ class ObserveCluster(NamedTuple):
 
 
 class LocalQuery(NamedTuple):
-    """Run *question* on the state machine, on this actor's thread. It sends the response by itself.
+    """Reply with the answer to *question*, which is one of state_questions.py."""
 
-    For rare queries that a view cannot answer (keys of a lease, members). It must not change anything. It may run
-    between the steps of an entry, which only the store's view and its revision hide.
-    """
+    token: int
+    question: Question[Applier, object]
+    reply_to: Address[Reply]
 
-    question: Callable[[Applier], None]
+
+class ReportApplied(NamedTuple):
+    """Send the applied index to *reply_to*, after all messages that result from the entries up to it."""
+
+    reply_to: Address[AppliedIndex]
+
+
+class ReportStoreSize(NamedTuple):
+    """Send the size of the store to *reply_to*."""
+
+    reply_to: Address[StoreSizeUpdate]
+    is_scarce: bool
+    """Whether the disk has little space. The files are then measured now, because fast writes fill it in a second."""
+
+
+class MarkForRebuild(NamedTuple):
+    """Mark the store durably, so that the next start derives its rows from the records again. Then reply."""
+
+    token: int
+    reply_to: Address[Reply]
 
 
 class Defragment(NamedTuple):
@@ -97,5 +119,16 @@ class Defragment(NamedTuple):
 Subscription = ObserveView | ObserveOutcomes | ObserveChanges | ObserveLeases | ObserveCluster | ObserveAuth
 
 ApplyMessage = (
-    ApplyEntries | InstallSnapshot | Subscription | LocalQuery | Defragment | Reply | TokensUsed | Tick | Collect
+    ApplyEntries
+    | InstallSnapshot
+    | Subscription
+    | LocalQuery
+    | ReportApplied
+    | ReportStoreSize
+    | MarkForRebuild
+    | Defragment
+    | Reply
+    | TokensUsed
+    | Tick
+    | Collect
 )

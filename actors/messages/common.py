@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeVar
 
 from actcd.core.membership.downgrade import Downgrade
 
@@ -15,6 +15,9 @@ if TYPE_CHECKING:
 
 
 NO_DOWNGRADE = Downgrade()
+
+S_contra = TypeVar("S_contra", contravariant=True)
+A_co = TypeVar("A_co", covariant=True)
 
 
 class Tick(NamedTuple):
@@ -33,6 +36,13 @@ class ConfigUpdate(NamedTuple):
     """From ReloadActor: a setting that can be reloaded has changed. All others have their values from the start."""
 
     config: Config
+
+
+class Question(Protocol[S_contra, A_co]):
+    """A value from state_questions.py or raft_questions.py. mypy takes the type of its reply from `answer`."""
+
+    def answer(self, state: S_contra, /) -> A_co:
+        """Return the answer. Only the owner of *state* calls this method."""
 
 
 class Reply(NamedTuple):

@@ -8,9 +8,10 @@ from actcd.actors.messages.common import Tick
 from actcd.actors.messages.metrics import Collect
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Sequence
 
-    from actcd.actors.messages.common import SoftState
+    from actcd.actors.messages.common import Question, Reply, SoftState
+    from actcd.actors.messages.disk_space import UnappliedEntries
     from actcd.actors.messages.peer_transport import PeerRequest, Send
     from actcd.actors.messages.serve import ProposalsDropped, ReadIndexResult
     from actcd.actors.runtime.address import Address, AnyDelivery
@@ -88,14 +89,17 @@ class AdvanceTicks(NamedTuple):
 
 
 class QueryRaft(NamedTuple):
-    """Run *question* on the core, on this actor's thread.
+    """Reply with the answer to *question*, which is one of raft_questions.py."""
 
-    It sends the response by itself, and must not change anything.
+    token: int
+    question: Question[RaftNode, object]
+    reply_to: Address[Reply]
 
-    For rare queries, such as the progress of a learner.
-    """
 
-    question: Callable[[RaftNode], None]
+class ReportUnapplied(NamedTuple):
+    """Send the size of the log's entries that are not in the store yet to *reply_to*."""
+
+    reply_to: Address[UnappliedEntries]
 
 
 class Stable(NamedTuple):
@@ -152,6 +156,7 @@ RaftMessage = (
     | SetTransport
     | AdvanceTicks
     | QueryRaft
+    | ReportUnapplied
     | Stable
     | DiskStallUpdate
     | LogSpaceUpdate

@@ -29,6 +29,7 @@ from actcd.actors.messages.peer_transport import (
 )
 from actcd.actors.messages.raft import SetTransport, Step, Unreachable
 from actcd.actors.messages.serve import Drain, KeepAliveResults, ReadIndexResult, StartServing
+from actcd.actors.messages.state_questions import CurrentCluster, HashSource, LeaseKeys
 from actcd.actors.peer_transport.incoming_snapshots import IncomingSnapshots, Receiving
 from actcd.actors.peer_transport.outgoing_snapshots import OutgoingSnapshots
 from actcd.actors.pending_replies import PendingReplies
@@ -329,7 +330,7 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
 
     @override
     def members_json(self, then: Callable[[bytes], None]) -> None:
-        self._replies.query(lambda applier: applier.cluster.to_json(), then)
+        self._replies.query(CurrentCluster(), lambda cluster: then(cluster.to_json()))
 
     @override
     def catch_up(self, then: Callable[[], None]) -> None:
@@ -354,7 +355,7 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
 
     @override
     def lease_keys(self, lease: LeaseId, then: Callable[[SortedKeys], None]) -> None:
-        self._replies.query(lambda applier: applier.lease_keys(lease), then)
+        self._replies.query(LeaseKeys(lease), then)
 
     @override
     def run(self, steps: Steps[bytes], then: Callable[[bytes], None]) -> None:
@@ -370,7 +371,7 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
             else:
                 self._dispatcher.scheduler.run(hash_at_revision(view, revision), then, UPKEEP)
 
-        self._replies.query(lambda applier: applier.hash_question(revision), with_view)
+        self._replies.query(HashSource(revision), with_view)
 
     # -- messages, snapshots and requests to members -----------------------------------------------------------------
 

@@ -10,6 +10,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from actcd.actors.messages.raft import Step
+from actcd.actors.messages.raft_questions import AwaitsSnapshot
 from actcd.core.membership import v2store
 from actcd.core.membership.member import MalformedMember
 from actcd.storage.received_snapshot import CorruptSnapshotError, SnapshotFile, discard_snapshot, snapshot_path
@@ -71,7 +72,7 @@ class IncomingSnapshots:
             if not fault:
                 self._raft.tell(Step((message,)))
                 then = partial(self._discard_unless, index, file)
-                self._replies.query_raft(self._raft, lambda node: node.awaits_snapshot(index), then)
+                self._replies.query_raft(self._raft, AwaitsSnapshot(index), then)
             answer(fault)
 
         self._replies.run_in_worker(self._worker, partial(_keep, file, snapshot.data), with_verdict)

@@ -11,6 +11,7 @@ from http import HTTPStatus
 from typing import TYPE_CHECKING, Any, Final
 
 from actcd.actors.messages.raft import SnapshotStatus
+from actcd.actors.messages.state_questions import RaftSnapshot
 from actcd.core.errors import without_traceback
 from actcd.core.snapshot_metrics import SnapshotMetrics
 from actcd.net.rafthttp.client import PeerUnreachable
@@ -25,7 +26,6 @@ if TYPE_CHECKING:
     from actcd.actors.messages.worker import Work
     from actcd.actors.pending_replies import PendingReplies
     from actcd.actors.runtime.address import Address
-    from actcd.core.apply.applier import Applier
     from actcd.core.clock import Clock
     from actcd.core.mvcc.view import View
     from actcd.core.raft.messages import Message, Snapshot
@@ -123,15 +123,10 @@ class OutgoingSnapshots:
 
     async def _export_store(self) -> tuple[Snapshot, Export]:
         """Return the raft snapshot of the current store and its export, which holds the only reference to the view."""
-        snapshot, view = await self._query_applier(
-            lambda applier: (applier.raft_snapshot(), applier.store.view().pin())
-        )
+        future: asyncio.Future[tuple[Snapshot, View]] = asyncio.get_running_loop().create_future()
+        self._replies.query(RaftSnapshot(), partial(resolve, future))
+        snapshot, view = await future
         return snapshot, self._make_export(view)
-
-    async def _query_applier(self, question: Callable[[Applier], Any]) -> Any:
-        future: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
-        self._replies.query(question, partial(resolve, future))
-        return await future
 
     async def _run_in_worker(self, job: Callable[[], Any]) -> Any:
         """Run *job* on the worker's thread and return its result. Raises OSError."""

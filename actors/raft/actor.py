@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, final
 
 from actcd.actors.messages.apply import ApplyEntries, InstallSnapshot, LocalQuery
 from actcd.actors.messages.common import Reply, SoftState, Tick
+from actcd.actors.messages.disk_space import UnappliedEntries
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.peer_transport import Send
 from actcd.actors.messages.raft import (
@@ -25,6 +26,7 @@ from actcd.actors.messages.raft import (
     QueryRaft,
     RaftMessage,
     ReadIndex,
+    ReportUnapplied,
     SetTransport,
     SnapshotInstalled,
     SnapshotStatus,
@@ -242,13 +244,20 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
                 message.reply_to.tell(Collected(message.round, self._samples()))
                 return
             case QueryRaft():
-                message.question(self._node)
+                message.reply_to.tell(Reply(message.token, message.question.answer(self._node)))
+                return
+            case ReportUnapplied():
+                message.reply_to.tell(self._unapplied())
                 return
             case ObserveRole():
                 self._observers.append(message.observer)
                 message.observer.tell(self._role)
                 return
         self._schedule_drain()
+
+    def _unapplied(self) -> UnappliedEntries:
+        node = self._node
+        return UnappliedEntries(node.log.bytes_after(node.applied), alone=node.conf_state.voters == (node.id,))
 
     def _count_late(self, now_s: float) -> None:
         # A leader sends its heartbeats on ticks. If one is late, followers may start an election.

@@ -21,6 +21,7 @@ from http import HTTPStatus
 from typing import TYPE_CHECKING, Final
 
 from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse
+from actcd.actors.messages.state_questions import CurrentCluster
 from actcd.core.membership.lost_data import emptied, founded_again, outlived, publications_in
 from actcd.core.raft.bootstrap import BOOTSTRAP_TERM
 from actcd.core.raft.confchange import members
@@ -36,7 +37,7 @@ if TYPE_CHECKING:
     from actcd.actors.messages.common import Reply
     from actcd.actors.pending_replies import PendingReplies
     from actcd.actors.runtime.address import Address
-    from actcd.core.apply.applier import Applier
+    from actcd.core.membership.cluster import Cluster
     from actcd.core.raft.messages import Message
     from actcd.core.raft.node import RaftNode
     from actcd.core.types import MemberId
@@ -135,7 +136,7 @@ class HistoryCheck:
         if self.is_new:
             self._get(peer, MEMBERS_PATH, self._judge_as_new)
         else:  # before the request, so that the answer is younger than the publication
-            self._replies.query(self._has_published, partial(self._ask_as_established, peer))
+            self._replies.query(CurrentCluster(), partial(self._ask_as_established, peer))
 
     def _judge_as_new(self, peer: MemberId, published: dict[MemberId, bool] | None) -> None:
         if not self.is_new:
@@ -150,11 +151,8 @@ class HistoryCheck:
         else:
             self._accept(peer)
 
-    def _has_published(self, applier: Applier) -> bool:
-        return any(member.id == self._node.id and member.client_urls for member in applier.cluster.members)
-
-    def _ask_as_established(self, peer: MemberId, has_published: bool) -> None:
-        if has_published:
+    def _ask_as_established(self, peer: MemberId, cluster: Cluster) -> None:
+        if any(member.id == self._node.id and member.client_urls for member in cluster.members):
             self._get(peer, MEMBERS_PATH, self._judge_as_established)
         else:
             self._accept(peer)

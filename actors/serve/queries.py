@@ -9,6 +9,15 @@ from actcd.actors.messages.apply import Defragment
 from actcd.actors.messages.lease import KeepAlive, ListLeases, TimeToLive
 from actcd.actors.messages.membership import ChangeMembers, MoveLeader, PromoteMember
 from actcd.actors.messages.metrics import Gather
+from actcd.actors.messages.raft_questions import RaftStatus
+from actcd.actors.messages.state_questions import (
+    ActiveAlarms,
+    EncodedMembers,
+    HashSource,
+    LeasedKeys,
+    LeaseKeys,
+    StoreSizes,
+)
 from actcd.core.alarms.alarm_store import Alarm
 
 if TYPE_CHECKING:
@@ -26,7 +35,6 @@ if TYPE_CHECKING:
     from actcd.core.mvcc.upkeep.hashing import HashKv
     from actcd.core.mvcc.view import View
     from actcd.core.raft.messages import ConfChange
-    from actcd.core.raft.node import RaftNode
     from actcd.core.types import LeaseId, MemberId
     from actcd.services.extension_routes import ExtensionRoutes
     from actcd.services.server import LeaseTimes, ReplyTarget
@@ -73,10 +81,10 @@ class ServerQueries:
         self._refs.lease.tell(TimeToLive(self._replies.expect(then), lease, self._listener))
 
     def lease_keys(self, lease: LeaseId, then: Callable[[SortedKeys], None]) -> None:
-        self._replies.query(lambda applier: applier.lease_keys(lease), then)
+        self._replies.query(LeaseKeys(lease), then)
 
     def leased_keys(self, then: Callable[[Iterable[bytes]], None]) -> None:
-        self._replies.query(lambda applier: applier.leases.all_keys(), then)
+        self._replies.query(LeasedKeys(), then)
 
     def list_leases(self, then: Callable[[dict[LeaseId, float]], None]) -> None:
         self._refs.lease.tell(ListLeases(self._replies.expect(then), self._listener))
@@ -84,7 +92,7 @@ class ServerQueries:
     # -- members -----------------------------------------------------------------------------------------------------
 
     def members(self, then: Callable[[Sequence[bytes]], None]) -> None:
-        self._replies.query(lambda applier: applier.encoded_members(), then)
+        self._replies.query(EncodedMembers(), then)
 
     def change_members(self, change: ConfChange, then: Callable[[Sequence[bytes] | EtcdError], None]) -> None:
         self._refs.membership.tell(ChangeMembers(self._replies.expect(then), change, self._listener))
@@ -99,13 +107,13 @@ class ServerQueries:
 
     def alarms(self, then: Callable[[Sequence[tuple[MemberId, int]]], None]) -> None:
         mine = ((self._member_id, int(Alarm.NOSPACE)),) if self._writes.refuses_growth else ()
-        self._replies.query(lambda applier: sorted({*applier.active_alarms(), *mine}, key=itemgetter(1, 0)), then)
+        self._replies.query(ActiveAlarms(), lambda active: then(sorted({*active, *mine}, key=itemgetter(1, 0))))
 
     def sizes(self, then: Callable[[tuple[int, int]], None]) -> None:
-        self._replies.query(lambda applier: applier.sizes(), then)
+        self._replies.query(StoreSizes(), then)
 
     def hash_question(self, revision: int, then: Callable[[tuple[View, HashKv | None]], None]) -> None:
-        self._replies.query(lambda applier: applier.hash_question(revision), then)
+        self._replies.query(HashSource(revision), then)
 
     def defragment(self, then: Callable[[object], None]) -> None:
         self._refs.apply.tell(Defragment(self._replies.expect(then), self._listener))
@@ -113,7 +121,7 @@ class ServerQueries:
     # -- for operators -----------------------------------------------------------------------------------------------
 
     def raft_status(self, then: Callable[[Mapping[str, object]], None]) -> None:
-        self._replies.query_raft(self._refs.raft, status, then)
+        self._replies.query_raft(self._refs.raft, RaftStatus(), then)
 
     def describe_extensions(self, then: Callable[[Sequence[Mapping[str, object]]], None]) -> None:
         self._additions.describe(then)
@@ -123,24 +131,3 @@ class ServerQueries:
 
     def profile(self, answer: ReplyTarget, job: Callable[[], bytes]) -> None:
         self._replies.run_in_worker(self._profiler, job, answer.reply)
-
-
-def status(node: RaftNode) -> dict[str, object]:
-    """Return the state of *node* and, on a leader, of its replication to each member, with etcd's names."""
-    return {
-        "id": f"{node.id:x}",
-        "term": node.term,
-        "vote": f"{node.vote:x}",
-        "commit": node.commit,
-        "lead": f"{node.leader_id:x}",
-        "raftState": f"State{node.role.value.title().replace('-', '')}",
-        "applied": node.applied,
-        "progress": {
-            f"{member:x}": {
-                "match": progress.match,
-                "next": progress.next,
-                "state": f"State{progress.state.value.title()}",
-            }
-            for member, progress in node.progress.items()
-        },
-    }

@@ -73,6 +73,11 @@ class Cluster:
         cluster.downgrade = Downgrade.from_json(agreed.get(DOWNGRADE_KEY, b""))
         return cluster
 
+    def copy(self) -> Cluster:
+        copied = Cluster(self._members.values(), self._removed, self.version, learners_max=self._learners_max)
+        copied.downgrade = self.downgrade
+        return copied
+
     @property
     def members(self) -> list[Member]:
         """All members, sorted by id."""

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
 import structlog
 
+from actcd.actors.messages.common import Reply
 from actcd.actors.runtime.actor import Mailbox, deliver
 from actcd.actors.runtime.scheduler import Scheduler
 from tests.fakes import FakeClock
@@ -142,6 +143,11 @@ class TestDispatcher:
     def logged(self, message: str) -> list[dict[str, Any]]:
         """Return the log entries with this message."""
         return [dict(entry) for entry in self.log.entries if entry["event"] == message]
+
+
+def answer_query(query: Any, state: Any) -> None:
+    """Reply to a LocalQuery or a QueryRaft, as the owner of *state* does."""
+    query.reply_to.tell(Reply(query.token, query.question.answer(state)))
 
 
 class Later:

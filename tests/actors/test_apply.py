@@ -18,15 +18,21 @@ from actcd.actors.messages.apply import (
     Defragment,
     InstallSnapshot,
     LocalQuery,
+    MarkForRebuild,
     ObserveAuth,
     ObserveChanges,
     ObserveLeases,
     ObserveOutcomes,
     ObserveView,
+    ReportApplied,
+    ReportStoreSize,
 )
 from actcd.actors.messages.common import Reply, Tick
+from actcd.actors.messages.disk_space import StoreSizeUpdate
+from actcd.actors.messages.lease import AppliedIndex
 from actcd.actors.messages.raft import Applied, ConfChangeApplied, Propose, SnapshotInstalled
 from actcd.actors.messages.serve import AuthUpdate, Completed, CompletionDeferred, Published
+from actcd.actors.messages.state_questions import CurrentRevision, PinnedView
 from actcd.actors.messages.wal import SaveSnapshot
 from actcd.actors.messages.watch import RevisionsApplied
 from actcd.actors.messages.worker import Work
@@ -38,6 +44,7 @@ from actcd.core.membership.member import Member
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.range_reader import read_range
 from actcd.core.mvcc.store import Store
+from actcd.core.mvcc.upkeep.rebuild import needs_rebuild
 from actcd.core.mvcc.watch.history import History
 from actcd.core.raft.messages import ConfChange, ConfChangeType
 from actcd.core.steps import Meter
@@ -199,11 +206,11 @@ def test_a_large_deletion_is_invisible_until_its_last_step(machine, monkeypatch,
         log.request(**deletion)[0],
         log.put(b"d"),
     )
-    answers = []
-    machine.actor.handle(LocalQuery(lambda applier: answers.append(applier.store.view().pin())))
+    answers = Told()
+    machine.actor.handle(LocalQuery(0, PinnedView(), answers))
     machine.actor.handle(_WriteDue())
     assert machine.writer.messages == []
-    for view in (answers[0], machine.of(Published)[-1].view):
+    for view in (answers.messages[0].outcome, machine.of(Published)[-1].view):
         assert (view.applied_index, len(view.range(b"a", b"z")), len(list(view.revisions()))) == (10, 9, 9)
     if stops:
         machine.applier.close()
@@ -466,13 +473,13 @@ def test_a_snapshot_that_is_due_among_waiting_entries_waits_for_the_current_writ
 def test_other_messages_are_handled_between_the_slices_of_a_large_batch(machine: Machine) -> None:
     machine.dispatcher.pause_after_each_step()
     entries = [machine.log.put(b"%d" % number) for number in range(6)]
-    seen = []
+    seen = Told()
     machine.tell(
         ApplyEntries(entries[:5], Term(1), Index(5), machine.raft),
         ApplyEntries(entries[5:], Term(1), Index(6), machine.raft),
-        LocalQuery(lambda applier: seen.append(applier.store.applied_index)),
+        ReportApplied(seen),
     )
-    assert seen == [1]
+    assert seen.messages == [AppliedIndex(Index(1))]
     assert [applied.index for applied in machine.of(Applied)] == [1, 2, 3, 4, 5, 6]
 
 
@@ -842,8 +849,21 @@ def test_a_slow_batch_is_logged(machine: Machine) -> None:
 def test_questions_are_answered_between_batches(machine: Machine) -> None:
     """They see the state between two entries, and no other thread accesses it."""
     machine.apply(machine.log.put(b"a"))
-    machine.tell(LocalQuery(lambda applier: machine.listener.tell(applier.store.revision)))
-    assert machine.journal[-1] == 2
+    machine.tell(LocalQuery(7, CurrentRevision(), machine.listener))
+    assert machine.journal[-1] == Reply(7, 2)
+
+
+def test_the_files_are_measured_on_request_only_while_space_is_scarce(machine: Machine) -> None:
+    machine.apply(machine.log.put(b"a"))
+    machine.write()
+    machine.applier.allocated_bytes = 1
+    machine.tell(ReportStoreSize(machine.listener, is_scarce=False), ReportStoreSize(machine.listener, is_scarce=True))
+    assert [update.size_bytes for update in machine.of(StoreSizeUpdate)] == [1, machine.backend.size_bytes()]
+
+
+def test_the_store_is_marked_for_a_rebuild_on_request(machine: Machine) -> None:
+    machine.tell(MarkForRebuild(7, machine.listener))
+    assert (needs_rebuild(machine.backend), machine.journal[-1]) == (True, Reply(7, None))
 
 
 def test_defragmentation_has_a_thread_of_its_own(machine: Machine) -> None:

@@ -14,7 +14,7 @@ from actcd.core.mvcc.upkeep.auto_compaction import RevisionSchedule
 from actcd.core.request_id import RequestIds
 from actcd.core.types import MemberId, RequestId, Term
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
-from tests.actors.dispatcher import TestDispatcher
+from tests.actors.dispatcher import TestDispatcher, answer_query
 from tests.entries import make_applier
 from tests.fakes import Told
 
@@ -53,7 +53,7 @@ class Compactor:
         self.dispatcher.tell(self.actor, Tick(self.dispatcher.clock.now_s))
         for asked in self.apply.take():
             assert isinstance(asked, LocalQuery)
-            asked.question(self.applier)
+            answer_query(asked, self.applier)
         self.dispatcher.run()
         return self.raft.of(Propose)
 

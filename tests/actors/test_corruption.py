@@ -9,8 +9,9 @@ import google_crc32c
 import pytest
 
 from actcd.actors.corruption.actor import OWN, OWN_S, CheckSchedule, CorruptionActor, CorruptionError
-from actcd.actors.messages.apply import LocalQuery
+from actcd.actors.messages.apply import MarkForRebuild, ReportApplied
 from actcd.actors.messages.common import MembershipUpdate, Reply, SoftState, Tick
+from actcd.actors.messages.lease import AppliedIndex
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse
 from actcd.actors.messages.raft import Propose, ReadIndex
@@ -21,12 +22,12 @@ from actcd.core.membership.member import Member
 from actcd.core.mvcc.key_encoding import CURRENT
 from actcd.core.mvcc.upkeep.hashing import HashKv, hash_kv
 from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
-from actcd.core.mvcc.upkeep.rebuild import needs_rebuild
+from actcd.core.mvcc.upkeep.rebuild import mark_for_rebuild, needs_rebuild
 from actcd.core.types import Index, MemberId, Term
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.proto.rpc_pb2 import AlarmRequest, AlarmType
 from actcd.services.http.peer_requests import HASH_PATH
-from tests.actors.dispatcher import TestDispatcher
+from tests.actors.dispatcher import TestDispatcher, answer_query
 from tests.entries import Log, make_applier
 from tests.fakes import Told
 from tests.large_revisions import make_steps_small
@@ -72,8 +73,13 @@ class Member1:
         self.dispatcher.tell(self.actor, *messages)
         while self.apply.messages:
             for asked in self.apply.take():
-                assert isinstance(asked, LocalQuery), asked
-                asked.question(self.applier)
+                if isinstance(asked, ReportApplied):
+                    asked.reply_to.tell(AppliedIndex(Index(self.applier.store.applied_index)))
+                elif isinstance(asked, MarkForRebuild):
+                    mark_for_rebuild(self.applier.store.backend)
+                    asked.reply_to.tell(Reply(asked.token, None))
+                else:
+                    answer_query(asked, self.applier)
             self.dispatcher.run()
 
     def pass_time(self, by_s: float) -> None:

@@ -3,23 +3,19 @@
 from __future__ import annotations
 
 from pathlib import Path
-from types import SimpleNamespace
-from typing import Any
 
 import pytest
 
 from actcd.actors.disk_space import DiskSpaceActor
 from actcd.actors.messages.common import Reply, Tick
-from actcd.actors.messages.disk_space import DiskFullUpdate, ObserveDiskSpace
+from actcd.actors.messages.disk_space import DiskFullUpdate, ObserveDiskSpace, StoreSizeUpdate, UnappliedEntries
 from actcd.actors.messages.metrics import Collect, Collected
-from actcd.actors.messages.raft import LogSpaceUpdate, QueryRaft
+from actcd.actors.messages.raft import LogSpaceUpdate, ReportUnapplied
 from actcd.actors.messages.serve import DiskSpaceUpdate
 from actcd.actors.messages.wal import ObserveDiskFull
 from actcd.actors.messages.worker import Work
 from actcd.core.alarms.disk_space import BOUNDLESS_BYTES, DiskSpaceMonitor
 from actcd.core.metrics import Sample
-from actcd.core.raft.messages import ConfState
-from actcd.core.types import MemberId
 from actcd.storage.ballast import BallastFile
 from tests.actors.dispatcher import TestDispatcher
 from tests.fakes import Told
@@ -86,20 +82,12 @@ class Disk:
 
     def answer(self, *, works: bool = True) -> None:
         """Answer as the raft core and the store, and run the worker's jobs if it *works*."""
-        for question in self.apply.take():
-            applier: Any = SimpleNamespace(
-                allocated_bytes=self.measured_bytes,
-                lacks_space=self.lacks_space,
-                store=SimpleNamespace(
-                    backend=SimpleNamespace(size_bytes=lambda: self.store_bytes, rewriting_bytes=lambda: 0)
-                ),
-            )
-            question.question(applier)
-        for asked in self.raft.of(QueryRaft):
-            log = SimpleNamespace(bytes_after=lambda _: self.unapplied_bytes)
-            core: Any = SimpleNamespace(id=1, applied=7, log=log, conf_state=ConfState((MemberId(1),)))
-            asked.question(core)
-        self.raft.messages = [each for each in self.raft.messages if not isinstance(each, QueryRaft)]
+        for asked in self.apply.take():
+            size_bytes = self.store_bytes if asked.is_scarce else self.measured_bytes
+            asked.reply_to.tell(StoreSizeUpdate(size_bytes, 0, self.lacks_space))
+        for asked in self.raft.of(ReportUnapplied):
+            asked.reply_to.tell(UnappliedEntries(self.unapplied_bytes, alone=True))
+        self.raft.messages = [each for each in self.raft.messages if not isinstance(each, ReportUnapplied)]
         self.dispatcher.run()
         for work in self.worker.take() if works else ():
             assert isinstance(work, Work)

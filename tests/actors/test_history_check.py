@@ -54,7 +54,7 @@ class Checked(Raft):
         self.tell(Step([message]))
         for query in [each for each in self.apply.messages if hasattr(each, "question")]:
             self.apply.messages.remove(query)
-            query.question(self)
+            query.reply_to.tell(Reply(query.token, self.cluster))
         self.dispatcher.run()
 
     def answer(self, response, path="/members", peer=2):

@@ -7,7 +7,7 @@ from math import inf
 import pytest
 
 from actcd.actors.lease import EXPIRY_CHECK_S, REVOKES_PER_CHECK_MAX, LeaseActor
-from actcd.actors.messages.apply import LocalQuery, ObserveAuth, ObserveLeases, ObserveOutcomes
+from actcd.actors.messages.apply import ObserveAuth, ObserveLeases, ObserveOutcomes, ReportApplied
 from actcd.actors.messages.common import Reply, SoftState, Tick
 from actcd.actors.messages.lease import AppliedIndex, KeepAlive, ListLeases, TimeToLive
 from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse, SetPeerClient
@@ -154,9 +154,9 @@ def test_lost_rounds_are_repeated(leases: Leases) -> None:
     leases.pass_time(ROUND_RETRY_S + 0.1)
     assert [read.context for read in leases.raft.of(ReadIndex)] == [1, 1]
     leases.catch_up(applied=6)
-    asked = len(leases.apply.of(LocalQuery))
+    asked = len(leases.apply.of(ReportApplied))
     leases.pass_time(0.1)
-    assert len(leases.apply.of(LocalQuery)) == asked + 1
+    assert len(leases.apply.of(ReportApplied)) == asked + 1
 
 
 def test_a_former_leader_does_not_report_a_lease_as_gone(leases: Leases) -> None:

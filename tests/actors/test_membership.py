@@ -36,7 +36,7 @@ from actcd.core.request_id import RequestIds
 from actcd.core.types import MemberId, Term
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.wal.codec import decode_conf_change
-from tests.actors.dispatcher import TestDispatcher
+from tests.actors.dispatcher import TestDispatcher, answer_query
 from tests.fakes import Told
 
 if TYPE_CHECKING:
@@ -122,9 +122,9 @@ class Membership:
         while len(self.apply.of(LocalQuery)) + len(self.raft.of(QueryRaft)):
             inspections, asked = self.apply.pick(LocalQuery), self.raft.pick(QueryRaft)
             for inspection in inspections:
-                inspection.question(self.applier)
+                answer_query(inspection, self.applier)
             for question in asked:
-                question.question(self.node)
+                answer_query(question, self.node)
             self.dispatcher.run()
 
     def pass_time(self, by_s: float) -> None:

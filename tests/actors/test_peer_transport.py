@@ -25,7 +25,7 @@ from actcd.files.filesystem import DISK
 from actcd.net.rafthttp.headers import Identity
 from actcd.net.rpc import HttpRequest
 from actcd.storage.bbolt.export import export
-from tests.actors.dispatcher import TestDispatcher
+from tests.actors.dispatcher import TestDispatcher, answer_query
 from tests.entries import CLUSTER, MEMBER, make_applier
 from tests.fakes import Told
 from tests.unit.core.raft.nodes import make_node
@@ -162,7 +162,7 @@ class Transport:
         """Answer the queries as the state machine."""
         applier = make_applier()
         for inspect in self.apply.of(LocalQuery):
-            inspect.question(applier)
+            answer_query(inspect, applier)
         self.turn(lambda: None)
 
 
@@ -257,7 +257,7 @@ def let_raft_work(transport: Transport, node: RaftNode) -> None:
             for each in message.messages:
                 node.step(each)
         elif isinstance(message, QueryRaft):
-            message.question(node)
+            answer_query(message, node)
     transport.turn(lambda: None)
 
 

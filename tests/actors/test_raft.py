@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from actcd.actors.messages.apply import ApplyEntries
 from actcd.actors.messages.common import SoftState, Tick
+from actcd.actors.messages.disk_space import UnappliedEntries
 from actcd.actors.messages.peer_transport import Send
 from actcd.actors.messages.raft import (
     Applied,
@@ -18,12 +19,14 @@ from actcd.actors.messages.raft import (
     ProposeConfChange,
     QueryRaft,
     ReadIndex,
+    ReportUnapplied,
     SetTransport,
     SnapshotStatus,
     Stable,
     Step,
     Unreachable,
 )
+from actcd.actors.messages.raft_questions import RaftStatus
 from actcd.actors.messages.serve import ProposalsDropped, ReadIndexResult
 from actcd.actors.messages.wal import Append, ObserveStalls
 from actcd.actors.raft import actor as raft_module
@@ -479,8 +482,10 @@ def test_a_follower_ignores_a_lost_message() -> None:
 def test_questions_are_answered_on_the_actors_own_thread() -> None:
     """No other thread may access the raft core."""
     raft, answer = alone(), Told()
-    raft.tell(QueryRaft(lambda node: answer.tell(node.commit)))
-    assert answer.messages == [raft.node.commit]
+    raft.tell(QueryRaft(7, RaftStatus(), answer), ReportUnapplied(answer))
+    status, unapplied = answer.messages
+    assert (status.token, status.outcome["commit"]) == (7, raft.node.commit)
+    assert unapplied == UnappliedEntries(raft.node.log.bytes_after(raft.node.applied), alone=True)
 
 
 def test_an_applied_change_changes_the_configuration() -> None:

@@ -51,7 +51,7 @@ from actcd.proto.rpc_pb2 import AlarmType, LeaseGrantRequest, PutRequest
 from actcd.services.server import ApiLimits
 from actcd.services.tokens.passwords import Passwords
 from actcd.services.tokens.provider import SimpleTokenProvider
-from tests.actors.dispatcher import TestDispatcher
+from tests.actors.dispatcher import TestDispatcher, answer_query
 from tests.entries import CLUSTER, MEMBER, make_applier
 from tests.fakes import FakeCall, FakeStream, Told
 
@@ -457,7 +457,7 @@ def test_a_nearly_full_disk_is_reported_as_an_alarm_of_this_member(listener: Lis
 
     def ask() -> None:
         listener.turn(lambda: listener.actor.queries.alarms(told.append))
-        listener.apply.of(LocalQuery)[-1].question(listener.applier)
+        answer_query(listener.apply.of(LocalQuery)[-1], listener.applier)
         listener.turn()
 
     own, other = (MEMBER, AlarmType.NOSPACE), (MemberId(1), AlarmType.CORRUPT)
@@ -647,7 +647,7 @@ def test_queries_run_in_the_state_machine(listener: Listener) -> None:
     listener.turn(lambda: actor.queries.lease_keys(LeaseId(5), received.append))
     assert received == []
     for inspect in listener.apply.of(LocalQuery):
-        inspect.question(listener.applier)
+        answer_query(inspect, listener.applier)
     listener.turn()
     *lists, leased, keys = received
     assert (lists, list(leased), len(keys)) == ([[], [], listener.applier.sizes()], [], 0)

@@ -10,6 +10,7 @@ from actcd.actors.messages.lease import AppliedIndex, KeepAlive, TimeToLive
 from actcd.actors.messages.membership import PromoteMember
 from actcd.actors.messages.peer_transport import PeerResponse, SetPeerClient
 from actcd.actors.messages.serve import KeepAliveResults, ReadIndexResult
+from actcd.actors.messages.state_questions import CurrentCluster, HashSource, LeaseKeys
 from actcd.actors.peer_transport.actor import hash_at_revision
 from actcd.actors.read_index import ReadIndexQueue
 from actcd.actors.runtime.scheduler import READING, UPKEEP
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from actcd.actors.messages.apply import ApplyMessage
+    from actcd.actors.messages.common import Question
     from actcd.actors.messages.lease import LeaseMessage
     from actcd.actors.messages.peer_transport import PeerRequest
     from actcd.actors.runtime.address import Address
@@ -118,7 +120,7 @@ class SimPages:
         return self._peers.cluster.downgrade.enabled
 
     def members_json(self, then: Callable[[bytes], None]) -> None:
-        self._inspect(then, lambda applier: applier.cluster.to_json())
+        self._inspect(lambda cluster: then(cluster.to_json()), CurrentCluster())
 
     def catch_up(self, then: Callable[[], None]) -> None:
         self._reads.add(then, self._clock.monotonic_s())
@@ -138,7 +140,7 @@ class SimPages:
         self._lease.tell(TimeToLive(self._token(then), lease, self, may_forward=False))
 
     def lease_keys(self, lease: LeaseId, then: Callable[..., None]) -> None:
-        self._inspect(then, lambda applier: applier.lease_keys(lease))
+        self._inspect(then, LeaseKeys(lease))
 
     def run(self, steps, then):
         self._scheduler.run(steps, then, READING)
@@ -152,11 +154,10 @@ class SimPages:
             else:
                 self._scheduler.run(hash_at_revision(view, revision), then, UPKEEP)
 
-        self._inspect(with_view, lambda applier: applier.hash_question(revision))
+        self._inspect(with_view, HashSource(revision))
 
-    def _inspect(self, then: Callable[..., None], question: Callable[[Applier], object]) -> None:
-        token = self._token(then)
-        self._apply.tell(LocalQuery(lambda applier: self.tell(Reply(token, question(applier)))))
+    def _inspect(self, then: Callable[..., None], question: Question[Applier, object]) -> None:
+        self._apply.tell(LocalQuery(self._token(then), question, self))
 
     def _token(self, then: Callable[..., None]) -> int:
         self._last_token += 1

@@ -9,6 +9,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from actcd.actors.messages.raft import SnapshotStatus
+from actcd.actors.messages.state_questions import RaftSnapshot
 from actcd.actors.peer_transport.incoming_snapshots import IncomingSnapshots
 from actcd.actors.peer_transport.outgoing_snapshots import SNAPSHOT_RETRY_S
 from actcd.actors.pending_replies import PendingReplies
@@ -79,9 +80,7 @@ class SnapshotTransfers:
 
     def send(self, message: Message) -> None:
         """Send *message* with the current store."""
-        self._replies.query(
-            lambda applier: (applier.raft_snapshot(), applier.store.view().pin()), partial(self._export, message)
-        )
+        self._replies.query(RaftSnapshot(), partial(self._export, message))
 
     def _export(self, message: Message, found: tuple[Snapshot, View]) -> None:
         snapshot, view = found

@@ -1,0 +1,106 @@
+"""Questions about the applied state, for LocalQuery. They are rare, and a view cannot answer them.
+
+Only ApplyActor calls `answer`, which changes nothing, and returns a value that the actor does not change later. It may
+do so between the steps of an entry, which only the store's view, its revision and the keys of leases hide.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from actcd.core.apply.applier import Applier
+    from actcd.core.membership.cluster import Cluster
+    from actcd.core.mvcc.index.sorted_keys import SortedKeys
+    from actcd.core.mvcc.upkeep.hashing import HashKv
+    from actcd.core.mvcc.view import View
+    from actcd.core.raft.messages import Snapshot
+    from actcd.core.types import LeaseId, MemberId
+
+
+class CurrentRevision(NamedTuple):
+    def answer(self, applier: Applier) -> int:
+        return applier.store.view().revision
+
+
+class AppliedTerm(NamedTuple):
+    """The term of the last applied entry."""
+
+    def answer(self, applier: Applier) -> int:
+        return applier.store.applied_term
+
+
+class PinnedView(NamedTuple):
+    """The current view, which stays readable on any thread."""
+
+    def answer(self, applier: Applier) -> View:
+        return applier.store.view().pin()
+
+
+class RaftSnapshot(NamedTuple):
+    """The raft snapshot of the applied state, and a pinned view of the same state."""
+
+    def answer(self, applier: Applier) -> tuple[Snapshot, View]:
+        return applier.raft_snapshot(), applier.store.view().pin()
+
+
+class HashSource(NamedTuple):
+    """A pinned view for hashing the keys at *revision*, and the hash if a compaction there has computed it."""
+
+    revision: int
+
+    def answer(self, applier: Applier) -> tuple[View, HashKv | None]:
+        return applier.hash_question(self.revision)
+
+
+class HashesOfCompactions(NamedTuple):
+    """The hashes that compactions have computed, the newest first."""
+
+    def answer(self, applier: Applier) -> list[HashKv]:
+        return applier.compaction_hashes.newest_first()
+
+
+class StoreSizes(NamedTuple):
+    """The size of the store's files and the part of it that is in use, in bytes."""
+
+    def answer(self, applier: Applier) -> tuple[int, int]:
+        return applier.sizes()
+
+
+class LeaseKeys(NamedTuple):
+    """A copy of the keys that are attached to *lease*."""
+
+    lease: LeaseId
+
+    def answer(self, applier: Applier) -> SortedKeys:
+        return applier.lease_keys(self.lease)
+
+
+class LeasedKeys(NamedTuple):
+    """The keys that are attached to any lease, unsorted. They can be iterated once."""
+
+    def answer(self, applier: Applier) -> Iterable[bytes]:
+        return applier.leases.all_keys()
+
+
+class ActiveAlarms(NamedTuple):
+    """Pairs of member and type of alarm."""
+
+    def answer(self, applier: Applier) -> list[tuple[MemberId, int]]:
+        return applier.active_alarms()
+
+
+class CurrentCluster(NamedTuple):
+    """A copy of the members, the removed members and the cluster's version."""
+
+    def answer(self, applier: Applier) -> Cluster:
+        return applier.cluster.copy()
+
+
+class EncodedMembers(NamedTuple):
+    """Each member as an encoded field of MemberListResponse."""
+
+    def answer(self, applier: Applier) -> list[bytes]:
+        return applier.encoded_members()
