@@ -23,6 +23,8 @@ from actcd.actors.messages.extension import (
     MakeCall,
     Metrics,
     OpenStream,
+    Outcome,
+    PageResponse,
     PublishMetrics,
     ReportActors,
     SendResponse,
@@ -72,7 +74,6 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.clock import Clock
     from actcd.core.metrics import Sample
-    from actcd.net.rpc import Call, HttpResponder
 
 M = TypeVar("M", bound="Message")
 
@@ -117,6 +118,8 @@ class NodeApi:
         self._last_token = 0
         self._calls = 0
         self._streams: set[int] = set()
+        self._decoders: dict[int, Callable[[bytes | Status], object]] = {}
+        """For the token of each pending call and open stream, the function that turns an Outcome into a message."""
         self._role = SoftState(Term(0), MemberId(0), is_leader=False)
         self._self: Address[object] | None = None
 
@@ -170,8 +173,8 @@ class NodeApi:
         """Call a unary method of the API, given its full path, such as ``/etcdserverpb.Cluster/MemberList``."""
         _check_method(method)
         token = self._question()
-        wrap = partial(_answer, token, response)
-        self._supervisor.tell(MakeCall(self._life, token, method, request.SerializeToString(), wrap, caller))
+        self._decoders[token] = partial(_answer, token, response)
+        self._supervisor.tell(MakeCall(self._life, token, method, request.SerializeToString(), caller))
         return token
 
     def metrics(self) -> int:
@@ -295,6 +298,7 @@ class NodeApi:
         """Close a watch or stream. Messages in flight may still arrive; StreamEnded does not."""
         if token in self._streams:
             self._streams.discard(token)
+            del self._decoders[token]
             self._supervisor.tell(CloseStream(self._life, token))
 
     # -- responses to requests of clients ----------------------------------------------------------------------------
@@ -314,17 +318,17 @@ class NodeApi:
         for name, value in all_headers:
             if not _HEADER_NAME.fullmatch(name) or not _HEADER_VALUE.fullmatch(value):
                 raise ValueError(f"invalid header: {name!r}: {value!r}")
-        self._answer(asked.ticket, partial(_reply_http, status, all_headers, body))
+        self._answer(asked.ticket, PageResponse(status, all_headers, body))
 
     def answer(self, called: RpcRequest, response: bytes) -> None:
         """Respond to a call with OK and an encoded response."""
         _check_bytes(response)
-        self._answer(called.ticket, partial(_reply, response))
+        self._answer(called.ticket, response)
 
     def refuse(self, called: RpcRequest, status: Status) -> None:
         """Respond to a call with an error status."""
         assert status.code, "OK is no refusal"
-        self._answer(called.ticket, partial(_fail, status))
+        self._answer(called.ticket, status)
 
     def send_to_client(self, opened: StreamOpened, message: bytes) -> None:
         """Send a message on a client's stream. The stream is closed if the client does not read for too long."""
@@ -333,7 +337,7 @@ class NodeApi:
 
     def finish(self, opened: StreamOpened, status: Status = OK) -> None:
         """Close a client's stream."""
-        self._supervisor.tell(SendStreamMessage(self._life, opened.ticket, b"", status))
+        self._supervisor.tell(SendStreamMessage(self._life, opened.ticket, status))
 
     # -- time --------------------------------------------------------------------------------------------------------
 
@@ -349,6 +353,14 @@ class NodeApi:
     def set_address(self, address: Address[object]) -> None:
         """Set the extension's own address."""
         self._self = address
+
+    def decode(self, message: object) -> object:
+        """Return the message that the extension receives for one from the member, or None."""
+        if not isinstance(message, Outcome):
+            return message
+        token = message.token
+        decoder = self._decoders.get(token) if token in self._streams else self._decoders.pop(token, None)
+        return None if decoder is None else decoder(message.content)
 
     def note(self, message: object) -> None:
         """Update the counters and the leader before *message* is handled."""
@@ -383,10 +395,11 @@ class NodeApi:
             raise TooManyRequests
         token = self._token()
         self._streams.add(token)
-        self._supervisor.tell(OpenStream(self._life, token, method, partial(wrap, token), caller, batched))
+        self._decoders[token] = partial(wrap, token)
+        self._supervisor.tell(OpenStream(self._life, token, method, caller, batched))
         return token
 
-    def _answer(self, ticket: int, answer: Callable[[Call | HttpResponder], None]) -> None:
+    def _answer(self, ticket: int, answer: bytes | Status | PageResponse) -> None:
         self._supervisor.tell(SendResponse(self._life, ticket, answer))
 
     def _token(self) -> int:
@@ -462,16 +475,3 @@ def _watched(token: int, outcome: bytes | Status) -> WatchUpdate | StreamEnded:
 
 def _said(token: int, outcome: bytes | Status) -> StreamMessage | StreamEnded:
     return StreamEnded(token, outcome) if isinstance(outcome, Status) else StreamMessage(token, outcome)
-
-
-def _reply(response: bytes, call: Any) -> None:  # the call that belongs to the ticket
-    call.reply(response)
-
-
-def _fail(status: Status, call: Any) -> None:
-    call.fail(status)
-
-
-def _reply_http(status: int, headers: Sequence[tuple[str, str]], body: bytes, responder: Any) -> None:
-    if not responder.done:
-        responder.reply(status, headers, body)

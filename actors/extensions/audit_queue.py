@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from actcd.actors.extensions.dispatcher import ExtensionDispatcher, TrackedMessage
-from actcd.actors.messages.extension import ObservedCalls
+from actcd.actors.messages.extension import ObservedCalls, TrackedMessage
 
 if TYPE_CHECKING:
+    from actcd.actors.extensions.dispatcher import ExtensionDispatcher
     from actcd.services.interceptors.audit import AuditEvent
 
 QUEUED_MAX: Final = 10_000
@@ -46,7 +46,7 @@ class AuditQueue:
             observed = self._in_transit = ObservedCalls(tuple(self._calls), self._lost)
             self._calls.clear()
             self._calls_bytes = self._lost = 0
-            dispatcher.tell(TrackedMessage(lambda: observed))
+            dispatcher.tell(TrackedMessage(observed))
 
     def acknowledge(self) -> None:
         """Record that the extension has processed the last message."""

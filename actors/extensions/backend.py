@@ -1,39 +1,76 @@
-"""The way of clients' requests from the listeners to the extensions."""
+"""The part of a listener that exchanges messages with the ExtensionSupervisor.
+
+Calls and streams never leave their listener's thread. The supervisor knows each of them by a token.
+"""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from functools import partial
+from itertools import count
+from typing import TYPE_CHECKING, Any, Final
 
 from actcd.actors.extensions.inprocess import PEER
+from actcd.actors.extensions.outgoing_calls import OutgoingCalls
 from actcd.actors.messages.extension import (
+    Ack,
     CallEnded,
     CallReceived,
     ClientLeft,
     ClientMessage,
+    CloseStream,
     Describe,
     HttpRequestReceived,
+    LifeBegan,
+    LifeEnded,
+    MakeCall,
+    OpenStream,
+    PageResponse,
+    PauseClient,
+    Requester,
+    Respond,
+    SendToClient,
+    SendToStream,
     SlowRequestEnded,
     StreamReceived,
-    SupervisorMessage,
 )
+from actcd.net.rpc import Code, Routes, Status
 from actcd.override import override
 from actcd.services.extension_routes import ExtensionBackend
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
+    from actcd.actors.messages.extension import ListenerMessage, SupervisorMessage
+    from actcd.actors.messages.serve import FromExtensions
     from actcd.actors.runtime.address import Address
     from actcd.core.auth.rules import AuthInfo, AuthRules
-    from actcd.net.rpc import Call, HttpRequest, HttpResponder, Status, Stream
+    from actcd.net.rpc import Call, HttpRequest, HttpResponder, Stream
     from actcd.services.interceptors.audit import AuditEvent
     from actcd.services.interceptors.slow_requests import SlowRequest
 
+UNREAD_BYTES_MAX: Final = 4 << 20
+"""A client's stream is closed if the client has not read more than this."""
+
+PLAIN: Final = (("content-type", "text/plain; charset=utf-8"),)
+
 
 class SupervisorBackend(ExtensionBackend):
-    """Sends requests from the listeners to the supervisor, which runs on the same loop; see ExtensionBackend."""
+    """Belongs to one ServeActor; see ExtensionBackend."""
 
-    def __init__(self, supervisor: Address[SupervisorMessage]) -> None:
+    def __init__(self, supervisor: Address[SupervisorMessage], listener: Address[FromExtensions]) -> None:
         self._supervisor = supervisor
+        self._listener = listener
+        self._tokens = count(1)
+        self._waiting: dict[int, Callable[[Any], None]] = {}
+        """The functions that receive the outcomes of Respond, by token."""
+        self._streams: dict[int, Stream] = {}
+        """The streams of clients, by their tokens."""
+        self._stream_requesters: dict[int, Requester] = {}
+        """How the supervisor knows each of these streams, by the stream's id()."""
+        self._outgoing: dict[int, OutgoingCalls] = {}
+        """The calls of extensions, by life. Only the listener without a socket has any."""
+
+    # -- to the supervisor -------------------------------------------------------------------------------------------
 
     @override
     def ask_page(
@@ -47,23 +84,31 @@ class SupervisorBackend(ExtensionBackend):
         rules: AuthRules,
         is_local: bool,
     ) -> None:
-        self._supervisor.tell(HttpRequestReceived(number, request, identity, responder, rules, is_local))
+        requester = self._expect(partial(_answer_page, responder))
+        self._supervisor.tell(HttpRequestReceived(number, request, identity, requester, rules, is_local))
 
     @override
     def ask_method(self, number: int, call: Call, payload: bytes, identity: AuthInfo, /) -> None:
-        self._supervisor.tell(CallReceived(number, call, payload, identity))
+        requester = self._expect(partial(_answer_call, call))
+        self._supervisor.tell(CallReceived(number, requester, call.method, call.peer, payload, identity))
 
     @override
     def open_stream(self, number: int, stream: Stream, identity: AuthInfo, /) -> None:
-        self._supervisor.tell(StreamReceived(number, stream, identity))
+        requester = self._stream_requesters[id(stream)] = Requester(self._listener, next(self._tokens))
+        self._streams[requester.token] = stream
+        self._supervisor.tell(StreamReceived(number, requester, stream.method, stream.peer, identity))
 
     @override
     def client_said(self, stream: Stream, message: bytes | None, /) -> None:
-        self._supervisor.tell(ClientMessage(stream, message))
+        requester = self._stream_requesters.get(id(stream))
+        if requester is not None:
+            self._supervisor.tell(ClientMessage(requester, message))
 
     @override
     def client_left(self, stream: Stream, status: Status, /) -> None:
-        self._supervisor.tell(ClientLeft(stream, status))
+        requester = self._stream_requesters.pop(id(stream))
+        del self._streams[requester.token]
+        self._supervisor.tell(ClientLeft(requester, status))
 
     @override
     def saw(self, seen: AuditEvent, /) -> None:
@@ -76,4 +121,63 @@ class SupervisorBackend(ExtensionBackend):
 
     @override
     def describe(self, then: Callable[[Sequence[dict[str, object]]], None], /) -> None:
-        self._supervisor.tell(Describe(then))
+        self._supervisor.tell(Describe(self._expect(then)))
+
+    def _expect(self, then: Callable[[Any], None]) -> Requester:
+        token = next(self._tokens)
+        self._waiting[token] = then
+        return Requester(self._listener, token)
+
+    # -- from the supervisor -----------------------------------------------------------------------------------------
+
+    def take(self, message: ListenerMessage, routes: Routes) -> None:
+        """Handle a message of the supervisor. Extensions may call *routes*."""
+        match message:
+            case Respond():
+                self._waiting.pop(message.token)(message.outcome)
+            case SendToClient():
+                if message.token in self._streams:
+                    _send(self._streams[message.token], message.content)
+            case PauseClient():
+                stream = self._streams.get(message.token)
+                if stream is not None and message.is_paused:
+                    stream.pause_reading()
+                elif stream is not None:
+                    stream.resume_reading()
+            case LifeBegan():
+                self._outgoing[message.life] = OutgoingCalls(message.extension)
+            case LifeEnded():
+                self._outgoing.pop(message.life).cancel_all()
+            case MakeCall():
+                self._outgoing[message.life].call(message, routes)
+            case OpenStream():
+                self._outgoing[message.life].open(message, routes)
+            case SendToStream():
+                self._outgoing[message.life].send(message)
+            case CloseStream():
+                self._outgoing[message.life].close(message)
+            case Ack():
+                self._outgoing[message.life].acknowledge(message.token, message.size_bytes)
+
+
+def _answer_page(responder: HttpResponder, outcome: PageResponse | Status) -> None:
+    if isinstance(outcome, Status):
+        outcome = PageResponse(503, PLAIN, outcome.message.encode() + b"\n")
+    if not responder.done:
+        responder.reply(*outcome)
+
+
+def _answer_call(call: Call, outcome: bytes | Status) -> None:
+    if isinstance(outcome, Status):
+        call.fail(outcome)
+    else:
+        call.reply(outcome)
+
+
+def _send(stream: Stream, content: bytes | Status) -> None:
+    if isinstance(content, Status):
+        stream.finish(content)
+        return
+    stream.send(content)
+    if stream.unsent_bytes > UNREAD_BYTES_MAX:
+        stream.finish(Status(Code.RESOURCE_EXHAUSTED, "the client does not read its messages"))

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pykka._envelope import Envelope  # Pykka does not export this class
 
-from actcd.actors.messages.extension import Ack, ExtensionEnded, ExtensionStarted
+from actcd.actors.messages.extension import Ack, ExtensionEnded, ExtensionStarted, TrackedMessage
 from actcd.actors.runtime.actor import Dispatcher, Mailbox
 from actcd.override import override
 
@@ -23,14 +23,6 @@ if TYPE_CHECKING:
     from actcd.actors.messages.extension import SupervisorMessage
     from actcd.actors.runtime.actor import M, NodeActor
     from actcd.actors.runtime.address import Address
-
-
-class TrackedMessage(NamedTuple):
-    """A message from the member to an extension: decoded and handled on its thread, then acknowledged."""
-
-    open: Callable[[], object]
-    token: int = 0
-    size_bytes: int = 0
 
 
 class Stop(NamedTuple):
@@ -128,7 +120,7 @@ class ExtensionDispatcher(Dispatcher):
             actor.on_stop()
             return False
         if type(message) is TrackedMessage:
-            opened = message.open()
+            opened = actor.node.decode(message.message)
             if opened is not None:
                 actor.node.note(opened)
                 actor.on_receive(opened)

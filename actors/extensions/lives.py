@@ -6,9 +6,8 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
 from actcd.actors.extensions.audit_queue import AuditQueue
-from actcd.actors.extensions.dispatcher import TrackedMessage
 from actcd.actors.extensions.incoming_requests import IncomingRequests
-from actcd.actors.extensions.outgoing_calls import OutgoingCalls
+from actcd.actors.messages.extension import TrackedMessage
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -20,8 +19,6 @@ if TYPE_CHECKING:
     from actcd.core.metrics import Sample
 
 BACK_OFF_FIRST_S: Final = 0.5
-
-STOPPED: Final = "the extension has stopped"
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +42,6 @@ class Life:
         self.started = False
         self.samples: Sequence[Sample] = ()
         """Metrics that it has published."""
-        self.outgoing = OutgoingCalls(dispatcher)
         self.incoming = IncomingRequests(dispatcher)
         self._role_in_transit = False
         self._role_next: SoftState | None = None
@@ -56,7 +52,7 @@ class Life:
             self._role_next = role
         else:
             self._role_in_transit, self._role_next = True, None
-            self.dispatcher.tell(TrackedMessage(lambda: role))
+            self.dispatcher.tell(TrackedMessage(role))
 
     def acknowledge_role(self) -> None:
         """Record that it has processed the last notification, and send the next one if there is any."""
@@ -95,9 +91,3 @@ def extension_status(extension: Extension) -> dict[str, object]:
         "mailbox_depth": 0 if extension.life is None else extension.life.dispatcher.depth,
         "calls_lost": extension.audit.lost_in_all,
     }
-
-
-def end_life(life: Life) -> None:
-    """End all requests of a life, in both directions."""
-    life.incoming.reject_all(STOPPED)
-    life.outgoing.cancel_all()

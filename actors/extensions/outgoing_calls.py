@@ -2,34 +2,34 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING
 
-from actcd.actors.extensions.dispatcher import ExtensionDispatcher, TrackedMessage
 from actcd.actors.extensions.inprocess import InProcessCall, InProcessStream
+from actcd.actors.messages.extension import Outcome, TrackedMessage
 from actcd.actors.messages.watch import BATCHED
 from actcd.net.rpc import Code, Routes, Status
 
 if TYPE_CHECKING:
     from actcd.actors.messages.extension import CloseStream, MakeCall, OpenStream, SendToStream
+    from actcd.actors.runtime.address import Address
 
 
 class OutgoingCalls:
-    """The pending calls and open streams. Belongs to ExtensionSupervisor."""
+    """The pending calls and open streams. Belongs to the listener without a socket."""
 
-    def __init__(self, dispatcher: ExtensionDispatcher) -> None:
-        self._dispatcher = dispatcher
+    def __init__(self, extension: Address[TrackedMessage]) -> None:
+        self._extension = extension
         self._calls: dict[int, InProcessCall] = {}
         self._streams: dict[int, InProcessStream] = {}
         """Both by the extension's tokens."""
 
     def call(self, message: MakeCall, routes: Routes) -> None:
         """Make a unary call. The extension receives its response or its error status."""
-        token, wrap = message.token, message.wrap
+        token = message.token
 
         def then(outcome: bytes | Status) -> None:
             self._calls.pop(token, None)
-            self._dispatcher.tell(TrackedMessage(partial(wrap, outcome)))
+            self._extension.tell(TrackedMessage(Outcome(token, outcome)))
 
         unary = routes.unary.get(message.method)
         if unary is None:
@@ -40,11 +40,11 @@ class OutgoingCalls:
 
     def open(self, message: OpenStream, routes: Routes) -> None:
         """Open a stream. The extension receives each message, and finally the status."""
-        token, wrap = message.token, message.wrap
+        token = message.token
 
         def then(outcome: bytes | Status) -> None:
             size_bytes = len(outcome) if isinstance(outcome, bytes) else 0
-            self._dispatcher.tell(TrackedMessage(partial(wrap, outcome), token, size_bytes))
+            self._extension.tell(TrackedMessage(Outcome(token, outcome), token, size_bytes))
 
         method = routes.streams.get(message.method)
         if method is None:

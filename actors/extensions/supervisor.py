@@ -1,8 +1,7 @@
 """ExtensionSupervisor: runs the extensions of a member, and transports all messages between them and the member.
 
-It runs on the loop of the listeners, so it can keep references to their calls. A listener without a socket serves the
-requests of extensions. Faults of an extension do not spread beyond this actor: after a crash, it is logged and
-restarted with a back-off, and the number of pending requests to it is limited.
+A listener without a socket serves the requests of extensions. Faults of an extension do not spread beyond this actor:
+after a crash, it is logged and restarted with a back-off, and the number of pending requests to it is limited.
 """
 
 from __future__ import annotations
@@ -12,9 +11,9 @@ from collections import deque
 from typing import TYPE_CHECKING, Final, final
 
 from actcd.actors.extensions.api import NodeApi
-from actcd.actors.extensions.dispatcher import ExtensionDispatcher, Stop, TrackedMessage
-from actcd.actors.extensions.incoming_requests import IncomingRequests, reject
-from actcd.actors.extensions.lives import BACK_OFF_FIRST_S, Extension, ExtensionSpec, Life, end_life, extension_status
+from actcd.actors.extensions.dispatcher import ExtensionDispatcher, Stop
+from actcd.actors.extensions.incoming_requests import IncomingRequests, unavailable
+from actcd.actors.extensions.lives import BACK_OFF_FIRST_S, Extension, ExtensionSpec, Life, extension_status
 from actcd.actors.messages.common import Reply, SoftState
 from actcd.actors.messages.extension import (
     Ack,
@@ -29,6 +28,8 @@ from actcd.actors.messages.extension import (
     ExtensionStarted,
     GatherMetrics,
     HttpRequestReceived,
+    LifeBegan,
+    LifeEnded,
     MakeCall,
     Metrics,
     ObservedCalls,
@@ -39,7 +40,7 @@ from actcd.actors.messages.extension import (
     SendResponse,
     SendStreamMessage,
     SendToStream,
-    SetRoutes,
+    SetListener,
     SlowRequestEnded,
     StartExtensions,
     StillStarting,
@@ -48,13 +49,14 @@ from actcd.actors.messages.extension import (
     StopTimeout,
     StreamReceived,
     SupervisorMessage,
+    TrackedMessage,
 )
 from actcd.actors.messages.metrics import Collect, Collected, Gather
 from actcd.actors.messages.raft import ObserveRole
+from actcd.actors.messages.serve import FromExtensions
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
 from actcd.core.metrics import Sample
-from actcd.net.rpc import Code, Routes, Status
 from actcd.override import override
 
 if TYPE_CHECKING:
@@ -62,6 +64,7 @@ if TYPE_CHECKING:
 
     import structlog
 
+    from actcd.actors.messages.extension import Requester
     from actcd.actors.messages.metrics import MetricsMessage
     from actcd.actors.messages.raft import RaftMessage
     from actcd.actors.runtime.actor_report import ActorReport
@@ -92,8 +95,8 @@ class _Flush:
 class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
     """Runs the extensions.
 
-    Owns: their lives; their calls and streams, and requests to them. Tells: extensions. Fails when: a service raises an
-    error that is not an EtcdError; never because of an extension.
+    Owns: their lives, and the requests to them. Tells: extensions, listeners. Fails when: never by itself, nor because
+    of an extension.
     """
 
     def __init__(
@@ -124,10 +127,11 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
         self._later = later
         self._launch = launch
         self._logger = logger
-        self._routes = Routes({}, {})
+        self._listener: Address[FromExtensions]
+        """Serves the calls of extensions. It is set before they start."""
         self._lives: dict[int, Extension] = {}
-        self._serving: dict[int, tuple[IncomingRequests, int]] = {}
-        """For each client's stream, by its id(): the requests of the extension that serves it, and its ticket."""
+        self._serving: dict[Requester, tuple[IncomingRequests, int]] = {}
+        """For each client's stream: the requests of the extension that serves it, and its ticket."""
         self._last_life = 0
         self._role: SoftState | None = None
         self._flushing = False
@@ -178,20 +182,20 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
             case StreamReceived():
                 self._serve(message)
             case ClientMessage():
-                if id(message.stream) in self._serving:
-                    requests, ticket = self._serving[id(message.stream)]
+                if message.requester in self._serving:
+                    requests, ticket = self._serving[message.requester]
                     requests.forward(ticket, message)
             case ClientLeft():
-                if id(message.stream) in self._serving:
-                    requests, ticket = self._serving.pop(id(message.stream))
+                if message.requester in self._serving:
+                    requests, ticket = self._serving.pop(message.requester)
                     requests.forget(ticket, message)
             case SoftState():
                 self._role = message
                 for extension in self._extensions:
                     if extension.life is not None:
                         extension.life.tell_role(message)
-            case SetRoutes():
-                self._routes = message.routes
+            case SetListener():
+                self._listener = message.listener
             case StartExtensions():
                 for extension in self._extensions:
                     self._start(extension)
@@ -212,7 +216,7 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
             case StopTimeout():
                 self._abandon_running()
             case Describe():
-                message.then(self._statuses())
+                message.requester.respond(self._statuses())
             case Collect():
                 message.reply_to.tell(Collected(message.round, self._samples()))
 
@@ -230,6 +234,7 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
         self._lives[number] = extension
         if self._role is not None:
             extension.life.tell_role(self._role)
+        self._listener.tell(FromExtensions(LifeBegan(number, dispatcher)))
         self._launch(dispatcher)
         self._later(START_SLOW_S, Delivery(self.actor_ref, StillStarting(number)))
 
@@ -254,7 +259,7 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
         life, name = extension.life, extension.kind.info.name
         assert life is not None, name
         extension.life = None
-        end_life(life)
+        self._end_requests(life)
         extension.audit.end_life()
         if message.error is not None:
             extension.last_error = type(message.error).__name__
@@ -282,6 +287,11 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
         )
         again = RestartExtension(self._extensions.index(extension))
         self._later(wait_s, Delivery(self.actor_ref, again))
+
+    def _end_requests(self, life: Life) -> None:
+        """End all requests of a life, in both directions."""
+        life.incoming.reject_all("the extension has stopped")
+        self._listener.tell(FromExtensions(LifeEnded(life.number)))
 
     def _begin_stop(self, message: StopExtensions) -> None:
         """Stop the extensions one by one in reverse order, but do not let a slow one delay the others."""
@@ -321,7 +331,7 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
                 "an extension did not stop in time and is abandoned", extension=extension.kind.info.name
             )
             del self._lives[life.number]
-            end_life(life)
+            self._end_requests(life)
             extension.life = None
         self._end_stop()
 
@@ -337,23 +347,17 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
         message: MakeCall | OpenStream | SendToStream | CloseStream | SendResponse | SendStreamMessage,
     ) -> None:
         match message:
-            case MakeCall():
-                life.outgoing.call(message, self._routes)
-            case OpenStream():
-                life.outgoing.open(message, self._routes)
-            case SendToStream():
-                life.outgoing.send(message)
-            case CloseStream():
-                life.outgoing.close(message)
             case SendResponse():
                 life.incoming.answer(message)
             case SendStreamMessage():
                 life.incoming.send(message)
+            case _:
+                self._listener.tell(FromExtensions(message))
 
     def _answer(self, number: int, answer: Metrics | Actors) -> None:
         life = self._life_of(number)
         if life is not None:
-            life.dispatcher.tell(TrackedMessage(lambda: answer))
+            life.dispatcher.tell(TrackedMessage(answer))
 
     def _acknowledge(self, message: Ack) -> None:
         extension = self._lives.get(message.life)
@@ -363,7 +367,7 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
         if message.token < 0:
             life.incoming.acknowledge(-message.token, message.size_bytes)
         elif message.token:
-            life.outgoing.acknowledge(message.token, message.size_bytes)
+            self._listener.tell(FromExtensions(message))
         elif message.kind is SoftState:
             life.acknowledge_role()
         elif message.kind is ObservedCalls:
@@ -381,8 +385,7 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
             return
         else:
             refusal = "has too many pending requests"
-        requester = message.responder if isinstance(message, HttpRequestReceived) else message.call
-        reject(requester, f"the extension {extension.kind.info.name} {refusal}")
+        message.requester.respond(unavailable(f"the extension {extension.kind.info.name} {refusal}"))
 
     def _serve(self, message: StreamReceived) -> None:
         extension = self._extensions[message.number]
@@ -390,10 +393,10 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
         if life is not None and life.started:
             ticket = life.incoming.open(message)
             if ticket is not None:
-                self._serving[id(message.stream)] = life.incoming, ticket
+                self._serving[message.requester] = life.incoming, ticket
                 return
             refusal = "has too many pending requests"
-        message.stream.finish(Status(Code.UNAVAILABLE, f"the extension {extension.kind.info.name} {refusal}"))
+        message.requester.send(unavailable(f"the extension {extension.kind.info.name} {refusal}"))
 
     def _audit(self, call: AuditEvent) -> None:
         for extension in self._extensions:

@@ -1,4 +1,4 @@
-"""Messages to extensions, and messages from extensions and listeners to the ExtensionSupervisor.
+"""Messages to extensions, to the ExtensionSupervisor, and from the supervisor to the listeners.
 
 The response to each request of an extension is one of the messages in the first group, and arrives on its own thread.
 """
@@ -9,17 +9,18 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from actcd.actors.messages.common import Reply, SoftState
 from actcd.actors.messages.metrics import Collect
+from actcd.actors.messages.serve import FromExtensions
 from actcd.core.auth.rules import NO_RULES
 from actcd.services.http.access_control import host_in, is_cross_site
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Mapping, Sequence
 
     from actcd.actors.runtime.actor_report import ActorReport
-    from actcd.actors.runtime.address import AnyDelivery
+    from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.auth.rules import AuthInfo, AuthRules
     from actcd.core.metrics import Sample
-    from actcd.net.rpc import Call, HttpRequest, HttpResponder, Routes, Status, Stream
+    from actcd.net.rpc import HttpRequest, Status
     from actcd.proto.rpc_pb2 import WatchResponse
     from actcd.services.interceptors.audit import AuditEvent
     from actcd.services.interceptors.slow_requests import SlowRequest
@@ -176,6 +177,22 @@ ExtensionMessage = (
     | SoftState
 )
 
+
+class Outcome(NamedTuple):
+    """From a listener: a response or the status of the call or stream *token*. The extension's thread decodes it."""
+
+    token: int
+    content: bytes | Status
+
+
+class TrackedMessage(NamedTuple):
+    """Carries a message from the member to an extension, whose thread sends an Ack when it has handled the message."""
+
+    message: ExtensionMessage | Outcome
+    token: int = 0
+    size_bytes: int = 0
+
+
 # -- to the ExtensionSupervisor ------------------------------------------------------------------------------------
 
 
@@ -189,10 +206,10 @@ class StopExtensions(NamedTuple):
     after: AnyDelivery
 
 
-class SetRoutes(NamedTuple):
-    """The methods that extensions may call. They run on the loop that the supervisor shares with the listeners."""
+class SetListener(NamedTuple):
+    """The calls and streams of extensions go to *listener*, which has no socket."""
 
-    routes: Routes
+    listener: Address[FromExtensions]
 
 
 class MakeCall(NamedTuple):
@@ -202,7 +219,6 @@ class MakeCall(NamedTuple):
     token: int
     method: str
     payload: bytes
-    wrap: Callable[[bytes | Status], object]
     caller: Caller | None = None
     """None: the extension itself."""
 
@@ -213,7 +229,6 @@ class OpenStream(NamedTuple):
     life: int
     token: int
     method: str
-    wrap: Callable[[bytes | Status], object]
     caller: Caller | None = None
     is_batched: bool = False
 
@@ -260,12 +275,18 @@ class Ack(NamedTuple):
     kind: type
 
 
+class PageResponse(NamedTuple):
+    status: int
+    headers: Sequence[tuple[str, str]]
+    body: bytes
+
+
 class SendResponse(NamedTuple):
     """An extension responds to a request."""
 
     life: int
     ticket: int
-    answer: Callable[[Call | HttpResponder], None]
+    outcome: bytes | Status | PageResponse
 
 
 class ExtensionStarted(NamedTuple):
@@ -303,55 +324,74 @@ class StopTimeout(NamedTuple):
     """The total time for stopping is over."""
 
 
+class Requester(NamedTuple):
+    """Identifies a client's request or stream: its listener, and its token there."""
+
+    listener: Address[FromExtensions]
+    token: int
+
+    def respond(self, outcome: object) -> None:
+        self.listener.tell(FromExtensions(Respond(self.token, outcome)))
+
+    def send(self, content: bytes | Status) -> None:
+        self.listener.tell(FromExtensions(SendToClient(self.token, content)))
+
+    def pause(self, *, is_paused: bool) -> None:
+        self.listener.tell(FromExtensions(PauseClient(self.token, is_paused)))
+
+
 class HttpRequestReceived(NamedTuple):
-    """A listener on the same loop has received a request for a page of the extension *number*."""
+    """A listener has received a request for a page of the extension *number*."""
 
     number: int
     request: HttpRequest
     identity: AuthInfo
-    responder: HttpResponder
+    requester: Requester
     rules: AuthRules = NO_RULES
     is_local: bool = False
 
 
 class CallReceived(NamedTuple):
-    """A listener on the same loop has received a call to a method of the extension *number*."""
+    """A listener has received a call to a method of the extension *number*."""
 
     number: int
-    call: Call
+    requester: Requester
+    method: str
+    peer: str
     payload: bytes
     identity: AuthInfo
 
 
 class StreamReceived(NamedTuple):
-    """A client has opened a stream of the extension *number* at a listener on the same loop."""
+    """A client has opened a stream of the extension *number* at a listener."""
 
     number: int
-    stream: Stream
+    requester: Requester
+    method: str
+    peer: str
     identity: AuthInfo
 
 
 class ClientMessage(NamedTuple):
     """The client of a stream has sent a message. None: it will send no more."""
 
-    stream: Stream
+    requester: Requester
     message: bytes | None
 
 
 class ClientLeft(NamedTuple):
     """A stream that a client has opened has ended."""
 
-    stream: Stream
+    requester: Requester
     status: Status
 
 
 class SendStreamMessage(NamedTuple):
-    """An extension sends a message on a client's stream. A *status* ends the stream."""
+    """An extension sends a message on a client's stream. A Status ends the stream."""
 
     life: int
     ticket: int
-    message: bytes
-    status: Status | None = None
+    content: bytes | Status
 
 
 class PublishMetrics(NamedTuple):
@@ -368,21 +408,21 @@ class CallEnded(NamedTuple):
 
 
 class SlowRequestEnded(NamedTuple):
-    """A listener on the same loop has answered a slow request."""
+    """A listener has answered a slow request."""
 
     request: SlowRequest
 
 
 class Describe(NamedTuple):
-    """Call *then* with the state of the extensions, on the loop that the supervisor shares with the listeners."""
+    """Respond with the states of the extensions."""
 
-    then: Callable[[Sequence[dict[str, object]]], None]
+    requester: Requester
 
 
 SupervisorMessage = (
     StartExtensions
     | StopExtensions
-    | SetRoutes
+    | SetListener
     | MakeCall
     | OpenStream
     | GatherMetrics
@@ -410,4 +450,54 @@ SupervisorMessage = (
     | SoftState
     | Collect
     | Reply
+)
+
+# -- to a listener, inside FromExtensions --------------------------------------------------------------------------
+
+
+class Respond(NamedTuple):
+    """The outcome of the listener's request *token*: a Status if it has failed."""
+
+    token: int
+    outcome: object
+
+
+class SendToClient(NamedTuple):
+    """Send a message on the client's stream *token*. A Status ends the stream."""
+
+    token: int
+    content: bytes | Status
+
+
+class PauseClient(NamedTuple):
+    """Stop reading from the client's stream *token*, or continue."""
+
+    token: int
+    is_paused: bool
+
+
+class LifeBegan(NamedTuple):
+    """Send the outcomes of the calls and streams of *life* to *extension*."""
+
+    life: int
+    extension: Address[TrackedMessage]
+
+
+class LifeEnded(NamedTuple):
+    """Cancel the calls and streams of *life*. No message about it follows."""
+
+    life: int
+
+
+ListenerMessage = (
+    Respond
+    | SendToClient
+    | PauseClient
+    | LifeBegan
+    | LifeEnded
+    | MakeCall
+    | OpenStream
+    | SendToStream
+    | CloseStream
+    | Ack
 )

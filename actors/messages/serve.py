@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply, SoftState, Tick
 from actcd.actors.messages.metrics import Collect
@@ -113,6 +113,13 @@ class KeepAliveResults(NamedTuple):
     """Pairs of the requester's token and the granted TTL in seconds, 0 if the lease does not exist."""
 
 
+class FromExtensions(NamedTuple):
+    """From ExtensionSupervisor."""
+
+    content: Any
+    """A ListenerMessage of extension.py, which only a member with extensions loads."""
+
+
 class Drain(NamedTuple):
     """Stop accepting connections, wait up to *timeout_s* for pending calls, fail the rest, then send *after*."""
 
@@ -145,6 +152,7 @@ ServeMessage = (
     | MembershipUpdate
     | PeerActivityUpdate
     | Tick
+    | FromExtensions
     | StartServing
     | Drain
     | Barrier

@@ -23,6 +23,7 @@ from actcd.actors.messages.serve import (
     CompletionDeferred,
     DiskSpaceUpdate,
     Drain,
+    FromExtensions,
     KeepAliveResults,
     ProposalsDropped,
     Published,
@@ -77,6 +78,8 @@ if TYPE_CHECKING:
 
     import structlog
 
+    from actcd.actors.extensions.backend import SupervisorBackend
+    from actcd.actors.runtime.address import Address
     from actcd.actors.serve.options import ActorRefs, ServerOptions, Workers
     from actcd.core.apply.header import ResponseHeaders
     from actcd.core.auth.rules import AuthInfo, AuthRules
@@ -122,9 +125,10 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         clock: Clock,
         logger: structlog.stdlib.BoundLogger,
         additions: ExtensionRoutes = NO_ADDITIONS,
+        make_backend: Callable[[Address[FromExtensions]], SupervisorBackend] | None = None,
         trace: StartSpan | None = None,
     ) -> None:
-        """*additions* are routes of extensions, *trace* starts spans."""
+        """*additions* are routes of extensions, whose supervisor *make_backend* connects to. *trace* starts spans."""
         super().__init__(dispatcher)
         me, self._now_s = self.actor_ref, clock.monotonic_s
         self._refs = refs
@@ -133,6 +137,9 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         self._ids = request_ids
         self._make_engine = make_engine
         self._clock = clock
+        self._extensions = None if make_backend is None else make_backend(me)
+        if self._extensions is not None:
+            additions = additions._replace(carrier=self._extensions)
         self._additions = additions
         self._trace = trace
 
@@ -272,6 +279,9 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
                 self._leadership.connected_since_s = message.since_s
             case Tick():
                 self._tick(message.now_s)
+            case FromExtensions():
+                assert self._extensions is not None
+                self._extensions.take(message.content, self._routes)
             case StartServing():
                 self._tasks.run(self._engine.start())
             case Drain():

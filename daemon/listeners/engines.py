@@ -22,9 +22,7 @@ if TYPE_CHECKING:
 
     import structlog
 
-    from actcd.actors.messages.extension import SetRoutes
     from actcd.actors.runtime.actor import FatalHook
-    from actcd.actors.runtime.address import Address
     from actcd.config.schema import Config
     from actcd.config.urls import Url
     from actcd.daemon.tls.load import MemberTls
@@ -184,14 +182,9 @@ class NativeEngine(Engine):
 
 
 class InProcessEngine(Engine):
-    """The Engine of the listener that extensions call.  It has no socket, and sends its routes to *gate*."""
+    """The Engine of the listener that extensions call.  It has no socket: calls arrive as messages."""
 
     delivering = False
-
-    def __init__(self, gate: Address[SetRoutes], routes: Routes) -> None:
-        from actcd.actors.messages import extension  # only needed with extensions
-
-        gate.tell(extension.SetRoutes(routes))
 
     @override
     async def start(self) -> None:

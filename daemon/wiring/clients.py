@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from actcd.config.urls import Url
     from actcd.daemon.wiring.environment import Wiring
     from actcd.daemon.wiring.storage import StorageActors
-    from actcd.net.rpc import Engine, Routes
+    from actcd.net.rpc import Engine
     from actcd.services.interceptors.tracing import StartSpan
     from actcd.services.tokens.provider import TokenProvider
 
@@ -55,6 +55,12 @@ def spawn_listeners(
         env.random.randbytes,
         logger,
     )
+
+    make_backend = None
+    if extensions is not None:
+        from actcd.actors.extensions.backend import SupervisorBackend  # only needed with extensions
+
+        make_backend = partial(SupervisorBackend, extensions)
 
     def spawn(
         role: ListenerRole,
@@ -89,6 +95,7 @@ def spawn_listeners(
             clock=env.clock,
             logger=logger,
             additions=additions,
+            make_backend=make_backend,
             trace=trace,
         )
 
@@ -105,8 +112,8 @@ def spawn_listeners(
     ]
     if extensions is None:
         return clients, []
+    from actcd.actors.messages.extension import SetListener  # only needed with extensions
 
-    def make_engine(routes: Routes, _http: object, _on_batch_end: object) -> Engine:
-        return InProcessEngine(extensions, routes)
-
-    return clients, [spawn(ListenerRole.GRPC, make_engine, InternalTokenProvider(), additions.for_extensions())]
+    inside = spawn(ListenerRole.GRPC, lambda *_: InProcessEngine(), InternalTokenProvider(), additions.for_extensions())
+    extensions.tell(SetListener(inside))
+    return clients, [inside]

@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from actcd.actors.extensions.api import ExtensionInfo
-from actcd.actors.extensions.backend import SupervisorBackend
 from actcd.actors.extensions.dispatcher import ExtensionDispatcher
 from actcd.actors.extensions.lives import ExtensionSpec
 from actcd.actors.extensions.supervisor import ExtensionSupervisor
@@ -59,7 +58,6 @@ def spawn_extensions(
         logger=env.log_of("extensions"),
     )
     return supervisor, ExtensionRoutes(
-        carrier=SupervisorBackend(supervisor),
         clock=env.clock,
         methods={path: number for number, each in enumerate(extensions) for path in each.make.methods},
         streams={path: number for number, each in enumerate(extensions) for path in each.make.streams},

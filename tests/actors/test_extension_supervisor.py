@@ -8,6 +8,7 @@ import pytest
 
 from actcd.actors.extensions.api import CALLS_MAX, ExtensionActor, ExtensionInfo
 from actcd.actors.extensions.audit_queue import QUEUED_MAX
+from actcd.actors.extensions.backend import SupervisorBackend
 from actcd.actors.extensions.incoming_requests import ASKED_MAX
 from actcd.actors.extensions.inprocess import InternalTokenProvider
 from actcd.actors.extensions.supervisor import (
@@ -23,30 +24,25 @@ from actcd.actors.messages.extension import (
     Actors,
     CallEnded,
     Caller,
-    CallReceived,
     CallResult,
-    ClientLeft,
-    ClientMessage,
     ClientStreamClosed,
-    Describe,
-    HttpRequestReceived,
     Metrics,
     ObservedCalls,
     PageRequest,
     RequestMessage,
     RequestsEnded,
-    SetRoutes,
+    SetListener,
     SlowRequestEnded,
     StartExtensions,
     StopExtensions,
     StreamEnded,
     StreamMessage,
     StreamOpened,
-    StreamReceived,
     WatchUpdate,
 )
 from actcd.actors.messages.metrics import Collect, Collected, Gather
 from actcd.actors.messages.raft import ObserveRole
+from actcd.actors.runtime.actor import NodeActor
 from actcd.actors.runtime.actor_report import ActorReport
 from actcd.actors.runtime.address import Delivery
 from actcd.core.auth.rules import ANONYMOUS, NO_RULES, AuthInfo
@@ -139,6 +135,18 @@ class Page:
         self.answer = answer
 
 
+class Listener(NodeActor[Any]):
+    """The part of a ServeActor that concerns extensions."""
+
+    def __init__(self, dispatcher: Any, supervisor: Any, routes: Routes) -> None:
+        super().__init__(dispatcher)
+        self.backend = SupervisorBackend(supervisor, self.actor_ref)
+        self._routes = routes
+
+    def handle(self, message: Any) -> None:
+        self.backend.take(message.content, self._routes)
+
+
 class House:
     """An ExtensionSupervisor with extensions whose threads the test runs."""
 
@@ -188,7 +196,9 @@ class House:
                 ("/etcdserverpb.Watch/Watch", "/etcdserverpb.Lease/LeaseKeepAlive", "/a.B/Stream"), self.open
             ),
         )
-        self.tell(SetRoutes(routes), StartExtensions())
+        listener = self.dispatcher.spawn(Listener, self.gate.actor_ref, routes)
+        self.backend = listener.backend
+        self.tell(SetListener(listener.actor_ref), StartExtensions())
         self.run()
 
     def open(self, stream: Stream) -> Streaming:
@@ -226,7 +236,8 @@ class House:
 
     def state(self) -> dict[str, Any]:
         told: list[Any] = []
-        self.tell(Describe(told.extend))
+        self.backend.describe(told.extend)
+        self.tell()
         return dict(told[0])
 
 
@@ -431,17 +442,19 @@ def test_clients_get_a_response_even_if_the_extension_crashes() -> None:
     house = House()
     page, call = Page(), FakeCall()
     request = HttpRequest("GET", "/x", "", {}, b"", "192.0.2.1:1", secure=False, common_name=None)
-    house.tell(HttpRequestReceived(0, request, ANONYMOUS, page))
+    house.backend.ask_page(0, request, ANONYMOUS, page, rules=NO_RULES, is_local=False)
     house.run()
     asked = house.probe().of(PageRequest)[0]
     house.probe().node.answer_http(asked, 200, b"yes")
     house.run()
     assert page.answer == (200, [("content-type", "text/plain; charset=utf-8")], b"yes")
-    house.tell(CallReceived(0, call, b"", ANONYMOUS))
+    house.backend.ask_method(0, call, b"", ANONYMOUS)
+    house.tell()
     house.crash(RuntimeError("end"))
     assert call.status == Status(Code.UNAVAILABLE, "the extension has stopped")
     late = Page()
-    house.tell(HttpRequestReceived(0, request, ANONYMOUS, late))
+    house.backend.ask_page(0, request, ANONYMOUS, late, rules=NO_RULES, is_local=False)
+    house.tell()
     assert late.answer[0] == 503
 
 
@@ -450,7 +463,8 @@ def test_requests_to_an_extension_are_bounded() -> None:
     house = House()
     calls = [FakeCall() for _ in range(ASKED_MAX + 1)]
     for call in calls:
-        house.tell(CallReceived(0, call, b"", ANONYMOUS))
+        house.backend.ask_method(0, call, b"", ANONYMOUS)
+        house.tell()
     assert [call.done for call in calls] == [False] * ASKED_MAX + [True]
     assert calls[-1].status == Status(Code.UNAVAILABLE, "the extension probe0 has too many pending requests")
 
@@ -459,10 +473,12 @@ def test_a_client_streams_with_an_extension_at_the_pace_of_the_slower() -> None:
     """Neither a client nor an extension can make the other's messages pile up."""
     house = House()
     stream = FakeStream()
-    house.tell(StreamReceived(0, stream, ANONYMOUS))
+    house.backend.open_stream(0, stream, ANONYMOUS)
     house.run()
     opened = house.probe().of(StreamOpened)[0]
-    house.tell(*[ClientMessage(stream, b"x" * 100_000) for _ in range(11)])
+    for _ in range(11):
+        house.backend.client_said(stream, b"x" * 100_000)
+    house.tell()
     reading = [stream.reading]
     house.run()
     assert [*reading, stream.reading] == [False, True]
@@ -476,7 +492,9 @@ def test_a_client_streams_with_an_extension_at_the_pace_of_the_slower() -> None:
     house.run()
     assert stream.status is not None
     assert stream.status.code is Code.RESOURCE_EXHAUSTED
-    house.tell(ClientMessage(stream, None), ClientLeft(stream, stream.status), ClientMessage(stream, b"late"))
+    house.backend.client_said(stream, None)
+    house.backend.client_left(stream, stream.status)
+    house.backend.client_said(stream, b"late")
     house.run()
     assert house.probe().told[-2:] == [RequestsEnded(opened.ticket), ClientStreamClosed(opened.ticket, stream.status)]
     node.send_to_client(opened, b"nobody there")
@@ -487,9 +505,12 @@ def test_streams_of_clients_end_with_an_extension_that_crashes() -> None:
     """Otherwise they would wait forever."""
     house = House()
     streams = [FakeStream(), FakeStream()]
-    house.tell(StreamReceived(0, streams[0], ANONYMOUS))
+    house.backend.open_stream(0, streams[0], ANONYMOUS)
+    house.tell()
     house.crash(RuntimeError("end"))
-    house.tell(ClientLeft(streams[0], OK), StreamReceived(0, streams[1], ANONYMOUS))
+    house.backend.client_left(streams[0], OK)
+    house.backend.open_stream(0, streams[1], ANONYMOUS)
+    house.tell()
     assert [stream.status for stream in streams] == [
         Status(Code.UNAVAILABLE, "the extension has stopped"),
         Status(Code.UNAVAILABLE, "the extension probe0 is not running"),
