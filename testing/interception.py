@@ -151,8 +151,7 @@ class _ActorSystem(FailpointActorSystem):
         """Spawn an actor, wrapped if the interception has to see its calls or messages."""
         given: dict[str, Any] = kwargs
         if make is ServeActor:
-            given["additions"] = additions = _RefusableRoutes(*given["additions"])
-            additions.around = self._around
+            given["additions"] = _refusable(given["additions"], self._around)
         elif make is WalActor:
             self._around.syncer = given["syncer"]
         spawned = super().spawn(dispatcher, make, *args, **kwargs)
@@ -168,11 +167,12 @@ class _ActorSystem(FailpointActorSystem):
         return found
 
 
-class _RefusableRoutes(ExtensionRoutes):
-    """The routes of a listener, including those of extensions, wrapped by the interception."""
+def _refusable(additions: ExtensionRoutes, around: Interception) -> ExtensionRoutes:
+    """Return *additions* that wrap the routes of a listener, including those of extensions, by the interception."""
 
-    around: Interception
+    class Refusable(ExtensionRoutes):
+        @override
+        def routes(self, node: EtcdServer, routes: Routes) -> Routes:
+            return around.refusable(super().routes(node, routes))
 
-    @override
-    def routes(self, node: EtcdServer, routes: Routes) -> Routes:
-        return self.around.refusable(super().routes(node, routes))
+    return Refusable(*additions)
