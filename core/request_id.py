@@ -15,19 +15,13 @@ from __future__ import annotations
 from typing import Final
 
 from actcd.core.types import MemberId, RequestId
+from actcd.core.wire import tags
 from actcd.core.wire.varint import field, varint
 
 OWNER_BITS: Final = 4
 OWNERS_MAX: Final = 1 << OWNER_BITS
 COUNTER_BITS: Final = 44
 _SUFFIX_MASK: Final = (1 << 48) - 1
-
-
-_REQUEST_HEADER_TAG: Final = b"\xa2\x06"
-"""Tag of the field `header` (100) of InternalRaftRequest."""
-_USER_TAG: Final = b"\x12"
-_AUTH_REVISION_TAG: Final = b"\x18"
-"""Tags of the fields 2 and 3 of RequestHeader."""
 
 
 class RequestIds:
@@ -61,15 +55,15 @@ class RequestIds:
             self._high_bytes = varint(high)
         low = bytes((request_id & 0x7F | 0x80, request_id >> 7 & 0x7F | 0x80))
         length = 3 + len(self._high_bytes)
-        return request_id, b"%b%c\x08%b%b" % (_REQUEST_HEADER_TAG, length, low, self._high_bytes)
+        return request_id, b"%b%c\x08%b%b" % (tags.ENTRY_HEADER, length, low, self._high_bytes)
 
     def make_with_identity(self, user: str, auth_revision: int) -> tuple[RequestId, bytes]:
         """Return the next id, and the encoded ``header`` field with the id and the user, who may be empty."""
         self._next += 1
         request_id = RequestId(self._prefix | (self._next << OWNER_BITS & _SUFFIX_MASK) | self.owner)
-        name = field(_USER_TAG, user.encode()) if user else b""
-        revision = _AUTH_REVISION_TAG + varint(auth_revision) if auth_revision else b""
-        return request_id, field(_REQUEST_HEADER_TAG, b"\x08%b%b%b" % (varint(request_id), name, revision))
+        name = field(tags.REQUEST_HEADER_USERNAME, user.encode()) if user else b""
+        revision = tags.REQUEST_HEADER_AUTH_REVISION + varint(auth_revision) if auth_revision else b""
+        return request_id, field(tags.ENTRY_HEADER, b"\x08%b%b%b" % (varint(request_id), name, revision))
 
 
 def owner_of(request_id: RequestId, member: MemberId) -> int | None:

@@ -7,8 +7,9 @@ from typing import TYPE_CHECKING, Final, TypeVar
 from google.protobuf.message import DecodeError, Message
 from google.protobuf.message_factory import GetMessageClass
 
+from actcd.core.apply.entry_kinds import ENTRY_FIELDS
 from actcd.core.errors import TXN_LEVELS_MAX, EtcdError, NestedTooDeeply
-from actcd.core.wire.varint import field, varint
+from actcd.core.wire.varint import field
 from actcd.proto.descriptor_pool import find
 from actcd.proto.nesting_pb2 import TxnLevel
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
@@ -23,8 +24,6 @@ if TYPE_CHECKING:
 M = TypeVar("M", bound=Message)
 
 _ENTRY: Final = InternalRaftRequest.DESCRIPTOR
-ENTRY_FIELDS: Final = {varint(each.number << 3 | 2): each.name for each in _ENTRY.fields}
-"""Names of InternalRaftRequest's message fields, by wire tag."""
 
 
 def decode(call: Call, kind: type[M], payload: bytes, check: Callable[[M], None] | None = None) -> M | None:

@@ -38,7 +38,8 @@ MODULES: Final = {
     "actors/serve": "actor authenticator proposal_queue queries reads watch_streams writes",
     "core": "metrics request_id steps tuples types",
     "core/alarms": "alarm_store quota",
-    "core/apply": "applier cost effects fast_path header kv lease_moves metrics range txn validation",
+    "core/apply": "applier cost effects entry_kinds fast_path header kv lease_moves metrics operations"
+    " range txn validation",
     "core/lease": "lease_store",
     "core/mvcc": "key_encoding range_reader record record_parts staged_rows store view write_buffer write_txn",
     "core/mvcc/index": "block_list churn key_block key_index past_keys predecessors sorted_keys",
@@ -46,7 +47,7 @@ MODULES: Final = {
     "core/mvcc/watch": "event history hub large_delivery messages replay streams watcher_group",
     "core/raft": "candidate election follower leader log messages node quorum read_index ready replication role"
     " tracker",
-    "core/wire": "varint",
+    "core/wire": "tags varint",
     "net": "fair_queue rpc_counters server_state timer_wheel",
     "net/http1": "parser response",
     "net/http2": "connection flood_protection frame_handler frames grpc_framing grpc_stream grpc_unary headers"

@@ -25,7 +25,7 @@ from actcd.core.raft.messages import (
     SnapshotMetadata,
 )
 from actcd.core.types import Index, MemberId, Term
-from actcd.core.wire.varint import varint
+from actcd.core.wire.varint import read_varint, varint
 from actcd.proto import etcdserver_pb2, raft_pb2, snap_pb2, wal_pb2
 
 if TYPE_CHECKING:
@@ -50,24 +50,15 @@ class SnapshotRecord(NamedTuple):
     conf_state: ConfState | None
 
 
-def read_varint(data: bytes, at: int) -> tuple[int, int]:
+def read_uint64(data: bytes, at: int) -> tuple[int, int]:
     """Return the varint at *at* and the position after it. Raises ValueError if it is cut off or exceeds 64 bits."""
-    if at < len(data) and (number := data[at]) < 0x80:
-        return number, at + 1
-    number = shift = 0
-    size = len(data)
-    while at < size:
-        byte = data[at]
-        at += 1
-        number |= (byte & 0x7F) << shift
-        if byte < 0x80:
-            if number > _UINT64_MAX:
-                break
-            return number, at
-        shift += 7
-        if shift > 63:
-            break
-    raise ValueError("a varint without an end")
+    try:
+        number, at = read_varint(data, at)
+    except IndexError:
+        raise ValueError("a varint without an end") from None
+    if number > _UINT64_MAX:
+        raise ValueError("a varint of more than 64 bits")
+    return number, at
 
 
 def entry_prefix(term: int, kind: int) -> bytes:
@@ -89,17 +80,17 @@ def decode_entry(data: bytes) -> Entry:
     while at < size:
         tag = data[at]
         if tag == 0x22:
-            length, start = read_varint(data, at + 1)
+            length, start = read_uint64(data, at + 1)
             at = start + length
             if at > size:
                 raise ValueError("an entry with incomplete data")
             content = data[start:at]
         elif tag == 0x18:
-            index, at = read_varint(data, at + 1)
+            index, at = read_uint64(data, at + 1)
         elif tag == 0x10:
-            term, at = read_varint(data, at + 1)
+            term, at = read_uint64(data, at + 1)
         elif tag == 0x08:
-            kind, at = read_varint(data, at + 1)
+            kind, at = read_uint64(data, at + 1)
         else:
             raise ValueError(f"an entry with the unknown field tag {tag}")
     if kind >= len(_ENTRY_TYPES):
@@ -120,7 +111,7 @@ def decode_hard_state(data: bytes) -> HardState:
         tag = data[at]
         if tag not in {0x08, 0x10, 0x18}:
             raise ValueError(f"a hard state with the unknown field tag {tag}")
-        numbers[tag >> 3], at = read_varint(data, at + 1)
+        numbers[tag >> 3], at = read_uint64(data, at + 1)
     _, term, vote, commit = numbers
     return HardState(Term(term), MemberId(vote), Index(commit))
 

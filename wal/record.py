@@ -16,7 +16,7 @@ from google_crc32c import extend
 
 from actcd.core.wire.varint import INNER, varint
 from actcd.files.filesystem import SECTOR_SIZE_BYTES
-from actcd.wal.codec import entry_prefix, read_varint
+from actcd.wal.codec import entry_prefix, read_uint64
 from actcd.wal.errors import WalCorrupt
 
 if TYPE_CHECKING:
@@ -246,11 +246,11 @@ def _parse(data: bytes, at: int, end: int) -> tuple[int, int, int, int]:
     while at < end:
         tag = data[at]
         if tag == 0x08:
-            kind, at = read_varint(data, at + 1)
+            kind, at = read_uint64(data, at + 1)
         elif tag == 0x10:
-            crc, at = read_varint(data, at + 1)
+            crc, at = read_uint64(data, at + 1)
         elif tag == 0x1A:
-            length, data_start = read_varint(data, at + 1)
+            length, data_start = read_uint64(data, at + 1)
             at = data_end = data_start + length
         else:
             raise ValueError(f"the unknown field tag {tag}")
@@ -264,9 +264,9 @@ def _parse_head(data: bytes, at: int, end: int) -> tuple[int, int]:
     while at < end:
         tag = data[at] if at < len(data) else -1
         if tag == 0x1A:
-            length, data_start = read_varint(data, at + 1)
+            length, data_start = read_uint64(data, at + 1)
             return data_start, data_start + length
         if tag not in {0x08, 0x10}:
             raise ValueError(f"the unknown field tag {tag}")
-        _, at = read_varint(data, at + 1)
+        _, at = read_uint64(data, at + 1)
     return at, at

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from actcd.actors.messages.raft import Propose
 from actcd.core.metrics import Sample
 from actcd.core.tuples import make_tuple
+from actcd.core.wire import tags
 from actcd.services.errors import status_of
 
 if TYPE_CHECKING:
@@ -34,7 +35,7 @@ the limit of memory at full speed, and then wait for seconds."""
 SLOWED_MOST_BYTES = 128 << 20
 PAUSE_S_MAX = 0.1
 """The pause grows from zero to this between the two sizes."""
-_KEY_CHANGES = frozenset(b"\x22\x2a\x32")
+_KEY_CHANGES = frozenset(tags.ENTRY_PUT + tags.ENTRY_DELETE_RANGE + tags.ENTRY_TXN)
 """The first bytes of puts, deletions and transactions.  All else is small, and leases and members must not wait."""
 
 

@@ -14,12 +14,11 @@ from actcd.core.apply.cost import deletion_cost
 from actcd.core.auth.rules import ANONYMOUS, AuthInfo
 from actcd.core.errors import NoSpace, RequestTooLarge, TooManyRequests, UserEmpty
 from actcd.core.types import LeaseId, MemberId, RequestId
+from actcd.core.wire import tags
 from actcd.core.wire.varint import field
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.proto.rpc_pb2 import AlarmRequest, AlarmType
 from actcd.services.interceptors.auth import refuse
-from actcd.services.rpc.auth import AUTH_STATUS_TAG
-from actcd.services.rpc.lease import REVOKE_TAG
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -171,11 +170,11 @@ class ServerWrites:
 
     def _unapplied_max(self, tag: bytes) -> int:
         # Revocations free space. Their higher limit helps a member to recover when it is behind.
-        first = self._options.revokes_first and tag == REVOKE_TAG
+        first = self._options.revokes_first and tag == tags.ENTRY_LEASE_REVOKE
         return COMMIT_APPLY_GAP_MAX_OF_REVOKES if first else COMMIT_APPLY_GAP_MAX
 
     def _propose_as(self, call: Call, tag: bytes, body: bytes, identity: AuthInfo) -> None:
-        if identity == ANONYMOUS and tag != AUTH_STATUS_TAG:
+        if identity == ANONYMOUS and tag != tags.ENTRY_AUTH_STATUS:
             # The request would be rejected when it is applied, but anonymous clients must not fill the log.
             self._reads.read(call, lambda _view: self._reject_anonymous(call, tag, body))
             return

@@ -32,6 +32,7 @@ from actcd.core.mvcc.store import Store
 from actcd.core.raft.confchange import members as raft_members
 from actcd.core.raft.messages import ConfState, EntryType
 from actcd.core.version import CLUSTER_VERSION, STORAGE_VERSION
+from actcd.core.wire import tags
 from actcd.daemon.bootstrap.datadir import DIRECTORY_MODE
 from actcd.files.datasync import sync_path
 from actcd.files.filesystem import PosixFileSystem
@@ -51,8 +52,6 @@ if TYPE_CHECKING:
     from actcd.wal.codec import Metadata
 
 _CLUSTER_VERSION = b"clusterVersion"
-_VERSION_TAG = b"\xa2\x51"
-"""Tag of the field cluster_version_set in InternalRaftRequest."""
 _SNAPSHOT_FILES = ("*.snap", "*.snap.db")
 
 KEPT_BBOLT = "etcd.db"
@@ -187,7 +186,7 @@ def _cover_higher_version(store: Store, log: MemberLog, wal_dir: Path, snap_dir:
 
 def _version_in(entry: Entry) -> str:
     """Return the cluster version that *entry* sets; empty if it sets none."""
-    if entry.type is not EntryType.NORMAL or _VERSION_TAG not in entry.data:
+    if entry.type is not EntryType.NORMAL or tags.ENTRY_CLUSTER_VERSION_SET not in entry.data:
         return ""
     try:
         return decode_request(entry.data).cluster_version_set.ver

@@ -10,7 +10,7 @@ raft_internal.proto; buckets as in etcd.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from google.protobuf.message import DecodeError
 
@@ -18,11 +18,13 @@ from actcd.core.alarms.alarm_store import Alarm, AlarmStore
 from actcd.core.apply.auth import AuthApplier
 from actcd.core.apply.cost import put_cost, surely_fits_bytes, txn_cost
 from actcd.core.apply.effects import Effects, ScheduledCompaction
-from actcd.core.apply.fast_path import FastPathGrant, FastPathTxn, parse_entry
+from actcd.core.apply.entry_kinds import ENTRY_FIELDS
+from actcd.core.apply.fast_path import parse_entry
 from actcd.core.apply.foreign_entry import decode_like_go, flatten
 from actcd.core.apply.kv import KvExecutor
 from actcd.core.apply.lease_moves import LeaseMoves
 from actcd.core.apply.membership import MembershipApplier
+from actcd.core.apply.operations import Txn
 from actcd.core.apply.v2_request import v2_request
 from actcd.core.errors import EtcdError, LeaseExists, NoSpace, without_traceback
 from actcd.core.lease.lease_events import Checkpointed, Granted, Promote, Revoked
@@ -36,6 +38,7 @@ from actcd.core.raft.messages import ConfChange, ConfChangeV2, EntryType, Snapsh
 from actcd.core.steps import finish
 from actcd.core.types import Index, LeaseId, MemberId, RequestId, Revision, Term
 from actcd.core.version import STORAGE_VERSION, UNNOTED_STORAGE_VERSION, keeps_checkpoints
+from actcd.core.wire import tags
 from actcd.core.wire.varint import field as encode_field
 from actcd.core.wire.varint import number_field
 from actcd.proto.lease_pb2 import Lease
@@ -52,9 +55,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from actcd.core.alarms.quota import Quota
-    from actcd.core.apply.fast_path import PlainRequest
     from actcd.core.apply.header import ResponseHeaders
     from actcd.core.apply.metrics import OperationCounts
+    from actcd.core.apply.operations import Put
     from actcd.core.membership.member import Member
     from actcd.core.mvcc.index.sorted_keys import SortedKeys
     from actcd.core.mvcc.upkeep.hashing import HashKv
@@ -65,22 +68,6 @@ if TYPE_CHECKING:
 
     Handler = Callable[["InternalRaftRequest"], bytes]
     LongHandler = Callable[["InternalRaftRequest"], Steps[bytes]]
-
-_MEMBERS_TAG: Final = b"\x12"
-"""Tag of the field `members` in MemberListResponse."""
-
-_KIND_BY_FIRST_BYTE: Final = {
-    0x1A: "range",
-    0x22: "put",
-    0x2A: "delete_range",
-    0x32: "txn",
-    0x3A: "compaction",
-    0x42: "lease_grant",
-    0x4A: "lease_revoke",
-    0x52: "alarm",
-}
-"""Kind of an entry by its first byte, which is a field's tag in entries that actcd and etcd write. In other entries,
-the field is searched."""
 
 
 class UnknownEntry(Exception):
@@ -168,7 +155,7 @@ class Applier:
         self._handlers: dict[str, Handler] = {
             "put": self._put,
             "compaction": self._compact,
-            "lease_grant": lambda request: self._grant(LeaseId(request.lease_grant.ID), request.lease_grant.TTL),
+            "lease_grant": self._grant,
             "lease_checkpoint": self._checkpoint,
             "alarm": self._alarm,
             **self._membership.handlers,
@@ -243,7 +230,9 @@ class Applier:
 
     def encoded_members(self) -> list[bytes]:
         """Return each member as an encoded field of MemberListResponse, in ascending order of ids."""
-        return [encode_field(_MEMBERS_TAG, encode_member(member)) for member in self.cluster.members]
+        return [
+            encode_field(tags.MEMBER_LIST_RESPONSE_MEMBERS, encode_member(member)) for member in self.cluster.members
+        ]
 
     @property
     def storage_version(self) -> str:
@@ -286,7 +275,7 @@ class Applier:
             plain = parse_entry(data)
             if plain is not None:
                 return self._apply_plain(entry, *plain)
-        kind = _KIND_BY_FIRST_BYTE.get(data[0], "")
+        kind = ENTRY_FIELDS.get(data[:1], "")  # clients' requests begin with their field; in others it is searched
         if not kind and (old := v2_request(data)) is not None:
             self._membership.apply_v2(old)
             return None
@@ -309,16 +298,12 @@ class Applier:
             self._effects.outcomes.append((request_id, outcome))
         return None
 
-    def _apply_plain(self, entry: Entry, request: PlainRequest, request_id: RequestId) -> Steps[None] | None:
-        if isinstance(request, FastPathTxn):
+    def _apply_plain(self, entry: Entry, request: Put | Txn, request_id: RequestId) -> Steps[None] | None:
+        if isinstance(request, Txn):
             return self._run(entry, request_id, self._kv.txn(request))
         outcome: bytes | EtcdError
         try:
-            if isinstance(request, FastPathGrant):
-                outcome = self._grant(LeaseId(request.lease), request.ttl_s)
-            else:
-                key, value, lease = request
-                outcome = self._kv.put(key, value, lease)
+            outcome = self._kv.put(request.key, request.value, request.lease)
         except EtcdError as error:
             outcome = without_traceback(error)
         self._effects.outcomes.append((request_id, outcome))
@@ -389,11 +374,13 @@ class Applier:
 
     # -- leases ------------------------------------------------------------------------------------------------------
 
-    def _grant(self, lease: LeaseId, asked_ttl_s: int) -> bytes:
+    def _grant(self, request: InternalRaftRequest) -> bytes:
         self.alarms.check_growth()
+        asked = request.lease_grant
+        lease = LeaseId(asked.ID)
         if self.leases.exists(lease):
             raise LeaseExists
-        ttl_s = max(asked_ttl_s, self._minimum_ttl_s)
+        ttl_s = max(asked.TTL, self._minimum_ttl_s)
         self.leases.grant(lease, ttl_s)
         self._store_lease(lease, ttl_s)
         self._effects.leases.append(Granted([(lease, ttl_s)]))

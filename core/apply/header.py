@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Final
-
 from actcd.core.types import MemberId
+from actcd.core.wire import tags
 from actcd.core.wire.varint import varint
-
-HEADER_TAG: Final = b"\x0a"
 
 
 class ResponseHeaders:
@@ -41,7 +38,14 @@ class ResponseHeaders:
         number = varint(revision) if revision else b""
         length = len(prefix) + len(suffix) + len(number) + (1 if number else 0)
         # The content has at most 11 + 11 + 11 + 11 bytes, so its length takes a single byte.
-        self._last = b"%b%c%b%b%b%b" % (HEADER_TAG, length, prefix, b"\x18" if number else b"", number, suffix)
+        self._last = b"%b%c%b%b%b%b" % (
+            tags.RESPONSE_HEADER,
+            length,
+            prefix,
+            b"\x18" if number else b"",
+            number,
+            suffix,
+        )
         self._last_revision = revision
         self._last_term = term
         return self._last
@@ -50,4 +54,4 @@ class ResponseHeaders:
 def operation_header(revision: int) -> bytes:
     """Return the header field of an operation's response inside a transaction, which has only a revision."""
     number = varint(revision)
-    return b"%b%c\x18%b" % (HEADER_TAG, len(number) + 1, number)
+    return b"%b%c\x18%b" % (tags.RESPONSE_HEADER, len(number) + 1, number)

@@ -7,30 +7,27 @@ Belongs to the store's thread.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import TYPE_CHECKING, Protocol
 
-from actcd.core.apply.fast_path import FastPathTxn
 from actcd.core.apply.header import ResponseHeaders, operation_header
 from actcd.core.apply.metrics import OperationCounts
-from actcd.core.apply.range import range_pieces, range_response
-from actcd.core.apply.txn import plan_fast_txn, plan_txn
+from actcd.core.apply.range import COUNT_OF_ONE, range_pieces, range_response
+from actcd.core.apply.txn import plan_txn
 from actcd.core.errors import KeyNotFound, LeaseNotFound
 from actcd.core.mvcc.record import decode_kv, tagged
 from actcd.core.mvcc.write_txn import LargeDeletion
 from actcd.core.steps import finish, joined
+from actcd.core.wire import tags
 from actcd.core.wire.varint import field, varint
 
 if TYPE_CHECKING:
+    from actcd.core.apply.operations import Put, Txn
     from actcd.core.mvcc.index.sorted_keys import SortedKeys
     from actcd.core.mvcc.store import LeaseAttachments, Store
     from actcd.core.mvcc.watch.event import RevisionEvents
     from actcd.core.mvcc.write_txn import WriteTxn
     from actcd.core.steps import Steps
-    from actcd.proto.rpc_pb2 import DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest
-
-
-_ONE_KEY: Final = b"\x20\x01"
-"""Encoded RangeResponse.count of 1."""
+    from actcd.proto.rpc_pb2 import DeleteRangeRequest, RangeRequest, TxnRequest
 
 
 class Leases(Protocol):
@@ -91,7 +88,7 @@ class KvExecutor:
         before = transaction.put(key, value, lease)
         self._end(transaction)
         header = self._header(transaction)
-        return header + field(b"\x12", before) if prev_kv and before is not None else header
+        return header + field(tags.PUT_RESPONSE_PREV_KV, before) if prev_kv and before is not None else header
 
     def delete_range(self, key: bytes, range_end: bytes = b"", prev_kv: bool = False) -> Steps[bytes]:
         """Apply a deletion and return its response."""
@@ -111,16 +108,13 @@ class KvExecutor:
                     yield
         self._end(transaction)
 
-    def txn(self, request: TxnRequest | FastPathTxn) -> Steps[bytes]:
+    def txn(self, request: TxnRequest | Txn) -> Steps[bytes]:
         """Apply a transaction and return its response.
 
         Raises the error of an invalid operation; then nothing has changed.
         """
         transaction = self._store.transaction(self._moves)
-        if isinstance(request, FastPathTxn):
-            plan = yield from plan_fast_txn(transaction, request)
-        else:
-            plan = yield from plan_txn(transaction, request)
+        plan = yield from plan_txn(transaction, request)
         plan.check(transaction, self._leases.exists)
         executor = _TransactionExecutor(transaction)
         fields = yield from plan.run(executor, transaction.meter)
@@ -181,9 +175,9 @@ class _TransactionExecutor:
         self.ranges += 1
         kv = self._transaction.get(key)
         header = self._operation_header()
-        return header if kv is None else header + tagged(kv) + _ONE_KEY
+        return header if kv is None else header + tagged(kv) + COUNT_OF_ONE
 
-    def put(self, request: PutRequest, /) -> bytes:
+    def put(self, request: Put, /) -> bytes:
         self.puts += 1
         if request.prev_kv or request.ignore_value or request.ignore_lease:
             self.previous += 1
@@ -193,12 +187,7 @@ class _TransactionExecutor:
             value, lease = _kept_fields(transaction, key, value, lease, request.ignore_value, request.ignore_lease)
         before = transaction.put(key, value, lease)
         header = self._operation_header()
-        return header + field(b"\x12", before) if request.prev_kv and before is not None else header
-
-    def put_plain(self, key: bytes, value: bytes, lease: int, /) -> bytes:
-        self.puts += 1
-        self._transaction.put(key, value, lease)
-        return self._operation_header()
+        return header + field(tags.PUT_RESPONSE_PREV_KV, before) if request.prev_kv and before is not None else header
 
     def delete_range(self, request: DeleteRangeRequest, /) -> Steps[list[bytes]]:
         self.deletes += 1
@@ -232,7 +221,7 @@ def _deletion_fields(transaction: WriteTxn, key: bytes, range_end: bytes, prev_k
     for deleted in transaction.delete_in_steps(key, range_end):
         count += len(deleted)
         if prev_kv:
-            pieces.append(b"".join([field(b"\x1a", before) for before in deleted]))
+            pieces.append(b"".join([field(tags.DELETE_RANGE_RESPONSE_PREV_KVS, before) for before in deleted]))
         if transaction.meter.ends_step():
             yield
-    return [b"\x10" + varint(count), *pieces] if count else []
+    return [tags.DELETE_RANGE_RESPONSE_DELETED + varint(count), *pieces] if count else []

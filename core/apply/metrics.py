@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING, Final
 
+from actcd.core.apply.entry_kinds import METRIC_LABELS
 from actcd.core.metrics import APPLY_BOUNDS_S, COMPACTION_BOUNDS_MS, PAUSE_BOUNDS_MS, SYNC_BOUNDS_S, Histogram, Sample
+from actcd.core.wire import tags
 from actcd.core.wire.varint import read_varint
 
 if TYPE_CHECKING:
@@ -15,51 +17,8 @@ if TYPE_CHECKING:
     from actcd.core.raft.messages import Entry
     from actcd.core.types import RequestId
 
-
-OPERATIONS: Final = {
-    b"\x1a": "Range",
-    b"\x22": "Put",
-    b"\x2a": "DeleteRange",
-    b"\x32": "Txn",
-    b"\x3a": "Compaction",
-    b"\x42": "LeaseGrant",
-    b"\x4a": "LeaseRevoke",
-    b"\x52": "Alarm",
-    b"\x5a": "LeaseCheckpoint",
-}
-"""Name of a request by the first byte of its entry, which is the tag of the request's field in entries of clients'
-requests to this server."""
-
-OTHER_OPERATIONS: Final = {
-    1000: "AuthEnable",
-    1011: "AuthDisable",
-    1012: "Authenticate",
-    1013: "AuthStatus",
-    1100: "AuthUserAdd",
-    1101: "AuthUserDelete",
-    1102: "AuthUserGet",
-    1103: "AuthUserChangePassword",
-    1104: "AuthUserGrantRole",
-    1105: "AuthUserRevokeRole",
-    1106: "AuthUserList",
-    1107: "AuthRoleList",
-    1200: "AuthRoleAdd",
-    1201: "AuthRoleDelete",
-    1202: "AuthRoleGet",
-    1203: "AuthRoleGrantPermission",
-    1204: "AuthRoleRevokePermission",
-    1300: "ClusterVersionSet",
-    1301: "ClusterMemberAttrSet",
-    1302: "DowngradeInfoSet",
-    9900: "DowngradeVersionTest",
-}
-"""Names of rare requests by the number of their field in an entry."""
-
 OTHER: Final = "Other"
 """An entry that this release does not know."""
-
-_ID_TAG: Final = 1 << 3
-_HEADER_TAG: Final = 100 << 3 | 2
 
 
 def operation(data: bytes) -> str:
@@ -67,15 +26,17 @@ def operation(data: bytes) -> str:
     at = 0
     try:
         while True:
-            tag, at = read_varint(data, at)
-            if tag == _ID_TAG:
+            start = at
+            _, at = read_varint(data, at)
+            tag = data[start:at]
+            if tag == tags.ENTRY_ID:
                 _, at = read_varint(data, at)
-            elif tag == _HEADER_TAG:
+            elif tag == tags.ENTRY_HEADER:
                 size, at = read_varint(data, at)
                 at += size
             else:
-                return OPERATIONS.get(bytes((tag,))) or OTHER if tag < 0x80 else OTHER_OPERATIONS.get(tag >> 3, OTHER)
-    except (IndexError, ValueError):
+                return METRIC_LABELS.get(tag, OTHER)
+    except IndexError:
         return OTHER
 
 
@@ -118,7 +79,7 @@ class ApplyMetrics:
         A single entry is applied too quickly to be worth reading the clock.
         """
         share_s = took_s / len(entries)
-        requests = [OPERATIONS.get(entry.data[:1]) or operation(entry.data) for entry in entries if entry.data]
+        requests = [METRIC_LABELS.get(entry.data[:1]) or operation(entry.data) for entry in entries if entry.data]
         if not requests:
             return
         refused = []

@@ -16,6 +16,7 @@ from actcd.core.mvcc.index.key_index import KEY_RECORDS_MAX
 from actcd.core.mvcc.range_reader import read_range
 from actcd.core.mvcc.record import key_of, tagged, untagged
 from actcd.core.steps import Meter, joined, next_rows, size_of, sorted_positions
+from actcd.core.wire import tags
 from actcd.core.wire.varint import varint
 from actcd.proto.keys_pb2 import Keys
 from actcd.proto.rpc_pb2 import RangeRequest, RangeResponse
@@ -40,8 +41,8 @@ _SORT_FIELDS: Final = {
 }
 _REVISIONS: Final = attrgetter("mod_revision", "create_revision")
 
-_COUNT_OF_ONE: Final = b"\x20\x01"
-_MORE: Final = b"\x18\x01"
+COUNT_OF_ONE: Final = tags.RANGE_RESPONSE_COUNT + b"\x01"
+MORE: Final = tags.RANGE_RESPONSE_MORE + b"\x01"
 
 _CACHED_PER_ROW: Final = 4
 """Listing this many cached keys takes about as long as reading a row."""
@@ -77,7 +78,7 @@ def range_pieces(view: View, request: RangeRequest, header: bytes, meter: Meter)
             if meter.ends_step():
                 yield
         if more:
-            pieces.append(_MORE)
+            pieces.append(MORE)
     pieces.append(count_field(found.count))
     return pieces
 
@@ -85,7 +86,7 @@ def range_pieces(view: View, request: RangeRequest, header: bytes, meter: Meter)
 def get_response(view: View, key: bytes, revision: int, header: bytes) -> bytes:
     """Return the response for a single key with its value. Raises FutureRevision or Compacted."""
     row = view.row(key, view.checked(revision))
-    return header if row is None else b"".join((header, view.reader.resolve([row])[0], _COUNT_OF_ONE))
+    return header if row is None else b"".join((header, view.reader.resolve([row])[0], COUNT_OF_ONE))
 
 
 class Chunk(NamedTuple):
@@ -131,7 +132,7 @@ def range_chunk(
 
 
 def count_field(count: int) -> bytes:
-    return b"\x20" + varint(count) if count else b""
+    return tags.RANGE_RESPONSE_COUNT + varint(count) if count else b""
 
 
 def _keys_only(found: RangeReader, limit: int, meter: Meter) -> Iterator[bytes]:

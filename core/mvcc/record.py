@@ -15,6 +15,14 @@ from typing import Final, NamedTuple
 from actcd.core.mvcc.key_encoding import revision_at
 from actcd.core.wire.varint import field, read_varint, signed, varint
 
+# Tags of the fields of KeyValue.
+KEY_TAG: Final = 0x0A
+CREATE_REVISION_TAG: Final = 0x10
+MOD_REVISION_TAG: Final = 0x18
+VERSION_TAG: Final = 0x20
+VALUE_TAG: Final = 0x2A
+LEASE_TAG: Final = 0x30
+
 RECORD_TAG: Final = 0x12
 POINTER_TAG: Final = b"\x00"
 POINTER_SIZE_BYTES: Final = 19
@@ -87,7 +95,7 @@ def succession(kv: bytes, key: bytes) -> tuple[bytes, int, int]:
     if version >= 0x80:
         version, at = read_varint(kv, at - 1)
     end = len(kv)
-    if at < end and kv[at] == 0x2A:
+    if at < end and kv[at] == VALUE_TAG:
         size, at = read_varint(kv, at + 1)
         at += size
     lease = signed(read_varint(kv, at + 1)[0]) if at < end else 0
@@ -116,14 +124,14 @@ def decode_kv(kv: bytes) -> KeyValue:
     while at < end:
         tag = kv[at]
         number, at = read_varint(kv, at + 1)
-        if tag == 0x2A:
+        if tag == VALUE_TAG:
             value = kv[at : at + number]
             at += number
-        elif tag == 0x10:
+        elif tag == CREATE_REVISION_TAG:
             create_revision = number
-        elif tag == 0x18:
+        elif tag == MOD_REVISION_TAG:
             mod_revision = number
-        elif tag == 0x20:
+        elif tag == VERSION_TAG:
             version = number
         else:
             lease = signed(number)
@@ -138,7 +146,7 @@ def number_of(kv: bytes, tag: int) -> int:
         number, at = read_varint(kv, at + 1)
         if found == tag:
             return signed(number)
-        if found in {0x0A, 0x2A}:
+        if found in {KEY_TAG, VALUE_TAG}:
             at += number
     return 0
 

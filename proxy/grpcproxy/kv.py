@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from google.protobuf.message import DecodeError, Message
 
-from actcd.core.apply.header import HEADER_TAG
 from actcd.core.errors import EtcdError
+from actcd.core.wire import tags
 from actcd.core.wire.varint import read_varint
 from actcd.net.rpc import Status
 from actcd.proto.election_pb2 import CampaignRequest, ProclaimRequest, ResignRequest
@@ -260,7 +260,7 @@ def finish(call: Call, outcome: bytes | Status) -> None:
 
 def revision_of(answer: bytes) -> int:
     """Return the revision in the header at the beginning of any response; 0 if there is none."""
-    if not answer.startswith(HEADER_TAG):
+    if not answer.startswith(tags.RESPONSE_HEADER):
         return 0
     try:
         size, at = read_varint(answer, 1)

@@ -25,6 +25,7 @@ from actcd.core.errors import (
 )
 from actcd.core.membership.member import MalformedMember, member_from_fields
 from actcd.core.mvcc.upkeep.hashing import HashKv
+from actcd.core.wire import tags
 from actcd.core.wire.varint import field
 from actcd.proto.lease_pb2 import LeaseInternalRequest, LeaseInternalResponse
 from actcd.proto.rpc_pb2 import LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest
@@ -42,7 +43,6 @@ CONFIRMED_MEMBERS_PATH = "/actcd/members"
 """The same after a linearizable read. etcd does not have it."""
 HASH_PATH = "/members/hashkv"
 
-_MEMBERS_TAG = b"\x12"
 _NOT_FOUND = "membership: ID not found"
 _NOT_LEARNER = "membership: can only promote a learner member"
 """etcd's texts between members, which differ from those for clients."""
@@ -72,7 +72,10 @@ def promote_outcome(status: int, body: bytes) -> list[bytes] | EtcdError | None:
             members = [member_from_fields(fields) for fields in json.loads(body)]
         except (ValueError, TypeError, AttributeError, MalformedMember, RecursionError):
             return None
-        return [field(_MEMBERS_TAG, encode_member(member)) for member in sorted(members, key=lambda each: each.id)]
+        return [
+            field(tags.MEMBER_LIST_RESPONSE_MEMBERS, encode_member(member))
+            for member in sorted(members, key=lambda each: each.id)
+        ]
     if status == HTTPStatus.NOT_FOUND and _NOT_FOUND in text:
         return MemberNotFound()
     if status == HTTPStatus.PRECONDITION_FAILED and _NOT_LEARNER in text:

@@ -11,10 +11,11 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from actcd.core.apply.entry_kinds import METRIC_LABELS
 from actcd.core.metrics import APPLY_BOUNDS_S, SYNC_BOUNDS_S, Distribution, Histogram, Sample
 from actcd.net.rpc import Code
 from actcd.override import override
-from actcd.services.decode import ENTRY_FIELDS, reply_with
+from actcd.services.decode import reply_with
 from actcd.services.interceptors.auth import ObservedCall
 
 if TYPE_CHECKING:
@@ -49,7 +50,6 @@ class RequestDurations:
         self._long_ended = long_ended
         self._requests: dict[tuple[str, str], Histogram] = {}
         self._ranges = tuple(Histogram(APPLY_BOUNDS_S) for _ in OUTCOMES)
-        self._names: dict[bytes, str] = {}
         self.since_s: float | None = None
         """Arrival time of the reads that are being answered, if they had to wait."""
         self.alike_s = 0.0
@@ -61,15 +61,15 @@ class RequestDurations:
         """Count writes that succeeded at *ended_s*."""
         if len(calls) == 1:
             [(_, since_s, tag, _)] = calls
-            self._histogram(self._name(tag), succeeded=True).observe(ended_s - since_s)
+            self._histogram(METRIC_LABELS[tag], succeeded=True).observe(ended_s - since_s)
             return
         for tag in {tag for _, _, tag, _ in calls}:
             durations_s = [ended_s - since_s for _, since_s, each, _ in calls if each == tag]
-            self._histogram(self._name(tag), succeeded=True).observe_all(durations_s)
+            self._histogram(METRIC_LABELS[tag], succeeded=True).observe_all(durations_s)
 
     def failed(self, call: Waited, ended_s: float) -> None:
         """Count a write that was rejected or timed out."""
-        self._histogram(self._name(call[2]), succeeded=False).observe(ended_s - call[1])
+        self._histogram(METRIC_LABELS[call[2]], succeeded=False).observe(ended_s - call[1])
 
     def answer_range(self, call: Call, request: Message, make: Callable[[], bytes]) -> None:
         """Answer *call* with the range that *make* returns, or with the EtcdError that it raises.
@@ -151,12 +151,6 @@ class RequestDurations:
         self._histogram(kind, succeeded=size_bytes > 0).observe(waited_s)
         self._long_ended(call, waited_s, ended_s, request, size_bytes)
 
-    def _name(self, tag: bytes) -> str:
-        name = self._names.get(tag)
-        if name is None:
-            name = self._names[tag] = name_of(tag)
-        return name
-
     def _histogram(self, kind: str, *, succeeded: bool) -> Histogram:
         labels = (kind, OUTCOMES[succeeded])
         found = self._requests.get(labels)
@@ -192,8 +186,3 @@ def as_in_etcd(times: Distribution) -> Distribution:
     """Return *times* with etcd's buckets."""
     short = len(SHORT_BOUNDS_S) + 1
     return Distribution(SYNC_BOUNDS_S, (sum(times.counts[:short]), *times.counts[short:]), times.total)
-
-
-def name_of(tag: bytes) -> str:
-    """Return etcd's name for the kind of request whose field in InternalRaftRequest has this *tag*."""
-    return "".join(word.capitalize() for word in ENTRY_FIELDS[tag].split("_"))

@@ -10,8 +10,10 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
+from actcd.core.apply.entry_kinds import METRIC_LABELS
 from actcd.core.errors import AuthFailed, AuthNotEnabled, EtcdError, NoPasswordUser, UserEmpty
-from actcd.core.wire.varint import field, varint
+from actcd.core.wire import tags
+from actcd.core.wire.varint import field
 from actcd.proto import rpc_pb2 as pb
 from actcd.proto.raft_internal_pb2 import InternalAuthenticateRequest
 from actcd.services.decode import decode, decode_entry, reencode
@@ -19,8 +21,6 @@ from actcd.services.errors import status_of
 from actcd.services.interceptors.auth import CallWrapper, is_root, require
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from google.protobuf.message import Message
 
     from actcd.net.rpc import Call, UnaryMethod
@@ -29,33 +29,12 @@ if TYPE_CHECKING:
 _PREFIX = "/etcdserverpb.Auth/"
 
 
-def tag(number: int) -> bytes:
-    """Return the wire tag of a message field of InternalRaftRequest."""
-    return varint(number << 3 | 2)
-
-
-AUTHENTICATE_TAG = tag(1012)
-AUTH_STATUS_TAG = tag(1013)
-USER_ADD_TAG = tag(1100)
-USER_CHANGE_PASSWORD_TAG = tag(1103)
-
-PROPOSED: Mapping[str, tuple[type[Message], int]] = {
-    "AuthEnable": (pb.AuthEnableRequest, 1000),
-    "AuthDisable": (pb.AuthDisableRequest, 1011),
-    "AuthStatus": (pb.AuthStatusRequest, 1013),
-    "UserDelete": (pb.AuthUserDeleteRequest, 1101),
-    "UserGet": (pb.AuthUserGetRequest, 1102),
-    "UserGrantRole": (pb.AuthUserGrantRoleRequest, 1104),
-    "UserRevokeRole": (pb.AuthUserRevokeRoleRequest, 1105),
-    "UserList": (pb.AuthUserListRequest, 1106),
-    "RoleList": (pb.AuthRoleListRequest, 1107),
-    "RoleAdd": (pb.AuthRoleAddRequest, 1200),
-    "RoleDelete": (pb.AuthRoleDeleteRequest, 1201),
-    "RoleGet": (pb.AuthRoleGetRequest, 1202),
-    "RoleGrantPermission": (pb.AuthRoleGrantPermissionRequest, 1203),
-    "RoleRevokePermission": (pb.AuthRoleRevokePermissionRequest, 1204),
-}
-"""Methods whose request is proposed unchanged, with the number of its field in InternalRaftRequest."""
+PROPOSED = (
+    *("AuthEnable", "AuthDisable", "AuthStatus"),
+    *("UserDelete", "UserGet", "UserGrantRole", "UserRevokeRole", "UserList"),
+    *("RoleList", "RoleAdd", "RoleDelete", "RoleGet", "RoleGrantPermission", "RoleRevokePermission"),
+)
+"""Methods whose request is proposed unchanged."""
 
 
 class AuthService:
@@ -66,8 +45,11 @@ class AuthService:
 
     def methods(self) -> dict[str, UnaryMethod]:
         """Return every method by its full path."""
+        tag_of = {label: tag for tag, label in METRIC_LABELS.items()}
+        labels = {name: "Auth" + name.removeprefix("Auth") for name in PROPOSED}
         proposed = {
-            _PREFIX + name: partial(self._propose, kind, tag(number)) for name, (kind, number) in PROPOSED.items()
+            _PREFIX + name: partial(self._propose, getattr(pb, f"{label}Request"), tag_of[label])
+            for name, label in labels.items()
         }
         return {
             **proposed,
@@ -86,7 +68,7 @@ class AuthService:
 
     def user_add(self, call: Call, payload: bytes) -> None:
         """Add a user, with or without a password."""
-        request = decode_entry(call, pb.AuthUserAddRequest, USER_ADD_TAG, payload)
+        request = decode_entry(call, pb.AuthUserAddRequest, tags.ENTRY_AUTH_USER_ADD, payload)
         if request is None:
             return
         if not request.name:
@@ -94,19 +76,19 @@ class AuthService:
         elif request.options.no_password:
             request.ClearField("password")
             request.ClearField("hashedPassword")
-            self._node.writes.propose(call, USER_ADD_TAG, reencode(request))
+            self._node.writes.propose(call, tags.ENTRY_AUTH_USER_ADD, reencode(request))
         else:
-            self._propose_hashed(call, USER_ADD_TAG, request)
+            self._propose_hashed(call, tags.ENTRY_AUTH_USER_ADD, request)
 
     def user_change_password(self, call: Call, payload: bytes) -> None:
-        request = decode_entry(call, pb.AuthUserChangePasswordRequest, USER_CHANGE_PASSWORD_TAG, payload)
+        request = decode_entry(call, pb.AuthUserChangePasswordRequest, tags.ENTRY_AUTH_USER_CHANGE_PASSWORD, payload)
         if request is None:
             return
         if self._node.passwords.takes_empty and not (request.password or request.hashedPassword):
             # An empty hash matches no password.  As in etcd, the user is locked out instead of open to everyone.
-            self._node.writes.propose(call, USER_CHANGE_PASSWORD_TAG, reencode(request))
+            self._node.writes.propose(call, tags.ENTRY_AUTH_USER_CHANGE_PASSWORD, reencode(request))
         else:
-            self._propose_hashed(call, USER_CHANGE_PASSWORD_TAG, request)
+            self._propose_hashed(call, tags.ENTRY_AUTH_USER_CHANGE_PASSWORD, request)
 
     def _propose_hashed(
         self, call: Call, field_tag: bytes, request: pb.AuthUserAddRequest | pb.AuthUserChangePasswordRequest
@@ -180,7 +162,7 @@ class _Login(CallWrapper):
         """Propose the login."""
         self._word = self._node.tokens.make_word()
         body = InternalAuthenticateRequest(name=self._name, simple_token=self._word).SerializeToString()
-        self._node.writes.propose(self, AUTHENTICATE_TAG, body, as_caller=False)
+        self._node.writes.propose(self, tags.ENTRY_AUTHENTICATE, body, as_caller=False)
 
     def reply(self, message: bytes) -> None:
         """Reply with the token.  If auth has changed since the password was verified, verify it again instead."""

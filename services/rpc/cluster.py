@@ -8,6 +8,7 @@ from actcd.core.errors import EtcdError
 from actcd.core.membership.change import add_member_change, remove_member_change, update_member_change
 from actcd.core.membership.member import Member
 from actcd.core.types import MemberId
+from actcd.core.wire import tags
 from actcd.core.wire.varint import field
 from actcd.proto.rpc_pb2 import Member as ClientMember
 from actcd.proto.rpc_pb2 import (
@@ -29,11 +30,6 @@ if TYPE_CHECKING:
     from actcd.services.server import EtcdServer
 
     WithMembers = Callable[[Sequence[bytes] | EtcdError], None]
-
-_MEMBER_TAG = b"\x12"
-"""Field 2 of MemberAddResponse.  The list of members is field 3 there, but field 2 in the other responses."""
-
-_ADDED_MEMBERS_TAG = b"\x1a"
 
 
 class ClusterService:
@@ -69,8 +65,8 @@ class ClusterService:
                 call.fail(status_of(members))
                 return
             added = ClientMember(ID=member.id, peerURLs=member.peer_urls, isLearner=member.is_learner)
-            own = field(_MEMBER_TAG, added.SerializeToString())
-            listed = b"".join(_ADDED_MEMBERS_TAG + encoded[1:] for encoded in members)
+            own = field(tags.MEMBER_ADD_RESPONSE_MEMBER, added.SerializeToString())
+            listed = b"".join(tags.MEMBER_ADD_RESPONSE_MEMBERS + encoded[1:] for encoded in members)
             call.reply(self._node.headers.encode(0, self._node.term) + own + listed)
 
         # Permissions are checked last: as in etcd, every client gets errors about the URLs.

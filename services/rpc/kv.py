@@ -7,7 +7,7 @@ steps.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from actcd.core.apply.auth import check_txn as check_txn_permission
 from actcd.core.apply.cost import put_cost, txn_cost
@@ -17,6 +17,7 @@ from actcd.core.apply.txn import read_only_txn_response
 from actcd.core.apply.validation import check_delete, check_put, check_range, check_txn, is_read_only, is_serializable
 from actcd.core.auth.permissions import READ
 from actcd.core.steps import finish
+from actcd.core.wire import tags
 from actcd.proto.rpc_pb2 import CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest
 from actcd.services.decode import decode, decode_entry, reencode
 from actcd.services.interceptors.auth import admit_read
@@ -26,12 +27,6 @@ if TYPE_CHECKING:
     from actcd.core.types import LeaseId
     from actcd.net.rpc import Call
     from actcd.services.server import EtcdServer
-
-# Tags of InternalRaftRequest's fields: number << 3 | 2.
-PUT_TAG: Final = b"\x22"
-DELETE_RANGE_TAG: Final = b"\x2a"
-TXN_TAG: Final = b"\x32"
-COMPACTION_TAG: Final = b"\x3a"
 
 
 class KvService:
@@ -46,22 +41,22 @@ class KvService:
     def put(self, call: Call, payload: bytes) -> None:
         size_bytes = len(payload)
         if size_bytes <= self._writes.fits_bytes and parse_put(payload, 0, size_bytes) is not None:
-            self._writes.propose(call, PUT_TAG, payload)
+            self._writes.propose(call, tags.ENTRY_PUT, payload)
             return
-        request = decode_entry(call, PutRequest, PUT_TAG, payload, check_put)
+        request = decode_entry(call, PutRequest, tags.ENTRY_PUT, payload, check_put)
         if request is not None and self._writes.check_quota(call, put_cost(request)):
-            self._writes.propose(call, PUT_TAG, reencode(request))
+            self._writes.propose(call, tags.ENTRY_PUT, reencode(request))
 
     def delete_range(self, call: Call, payload: bytes) -> None:
-        request = decode_entry(call, DeleteRangeRequest, DELETE_RANGE_TAG, payload, check_delete)
+        request = decode_entry(call, DeleteRangeRequest, tags.ENTRY_DELETE_RANGE, payload, check_delete)
         if request is not None and self._writes.check_deletions(call, request):
-            self._writes.propose(call, DELETE_RANGE_TAG, reencode(request))
+            self._writes.propose(call, tags.ENTRY_DELETE_RANGE, reencode(request))
 
     def compact(self, call: Call, payload: bytes) -> None:
         """Compact the history.  With ``physical``, the response is sent after it has been removed."""
-        request = decode_entry(call, CompactionRequest, COMPACTION_TAG, payload)
+        request = decode_entry(call, CompactionRequest, tags.ENTRY_COMPACTION, payload)
         if request is not None:
-            self._writes.propose(call, COMPACTION_TAG, reencode(request))
+            self._writes.propose(call, tags.ENTRY_COMPACTION, reencode(request))
 
     def range(self, call: Call, payload: bytes) -> None:
         """Read a key or a range."""
@@ -86,14 +81,14 @@ class KvService:
         size_bytes = len(payload)
         plain = parse_txn(payload, 0, size_bytes) if size_bytes <= self._writes.fits_bytes else None
         if plain is not None and plain.ops_count <= self._txn_ops_max:
-            self._writes.propose(call, TXN_TAG, payload)
+            self._writes.propose(call, tags.ENTRY_TXN, payload)
             return
-        request = decode_entry(call, TxnRequest, TXN_TAG, payload, self._check_txn)
+        request = decode_entry(call, TxnRequest, tags.ENTRY_TXN, payload, self._check_txn)
         if request is None:
             return
         if not is_read_only(request):
             if self._writes.check_quota(call, txn_cost(request)) and self._writes.check_deletions(call, request):
-                self._writes.propose(call, TXN_TAG, reencode(request))
+                self._writes.propose(call, tags.ENTRY_TXN, reencode(request))
         elif is_serializable(request):
             self._read_only_txn(call, request)
         else:

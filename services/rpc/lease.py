@@ -13,13 +13,12 @@ from typing import TYPE_CHECKING
 from google.protobuf.message import DecodeError
 
 from actcd.core.apply.cost import LEASE_COST_BYTES
-from actcd.core.apply.fast_path import parse_grant
 from actcd.core.auth.permissions import READ, WRITE
 from actcd.core.errors import EtcdError, LeaseTtlTooLarge
 from actcd.core.lease.lease_store import TTL_S_MAX
 from actcd.core.steps import next_rows
 from actcd.core.types import LeaseId
-from actcd.core.wire.varint import varint
+from actcd.core.wire import tags
 from actcd.net.rpc import OK
 from actcd.proto.rpc_pb2 import (
     LeaseGrantRequest,
@@ -45,8 +44,6 @@ if TYPE_CHECKING:
     from actcd.net.rpc import Call, Status, Stream
     from actcd.services.server import EtcdServer, LeaseTimes
 
-GRANT_TAG = b"\x42"
-REVOKE_TAG = b"\x4a"
 
 RENEWALS_WAITING_MAX = 1000
 """Requests of one keep-alive stream without a response so far, above which the stream is not read from."""
@@ -63,24 +60,19 @@ class LeaseService:
 
     def grant(self, call: Call, payload: bytes) -> None:
         """Grant a lease.  With id 0, the server chooses the id."""
-        writes, plain = self._node.writes, parse_grant(payload, 0, len(payload))
-        if plain is not None and plain.ttl_s <= TTL_S_MAX:
-            if writes.check_quota(call, LEASE_COST_BYTES):
-                lease = plain.lease or writes.make_lease_id()
-                writes.propose(call, GRANT_TAG, b"\x08%b\x10%b" % (varint(plain.ttl_s), varint(lease)))
-            return
-        request = decode_entry(call, LeaseGrantRequest, GRANT_TAG, payload, check_grant)
+        writes = self._node.writes
+        request = decode_entry(call, LeaseGrantRequest, tags.ENTRY_LEASE_GRANT, payload, check_grant)
         if request is None or not writes.check_quota(call, LEASE_COST_BYTES):
             return
         if request.ID == 0:
             request.ID = writes.make_lease_id()
-        writes.propose(call, GRANT_TAG, reencode(request))
+        writes.propose(call, tags.ENTRY_LEASE_GRANT, reencode(request))
 
     def revoke(self, call: Call, payload: bytes) -> None:
         """Revoke a lease, and delete its keys."""
-        request = decode_entry(call, LeaseRevokeRequest, REVOKE_TAG, payload)
+        request = decode_entry(call, LeaseRevokeRequest, tags.ENTRY_LEASE_REVOKE, payload)
         if request is not None:
-            self._node.writes.propose(call, REVOKE_TAG, reencode(request))
+            self._node.writes.propose(call, tags.ENTRY_LEASE_REVOKE, reencode(request))
 
     def time_to_live(self, call: Call, payload: bytes) -> None:
         """Return the remaining time of a lease and, with ``keys``, its keys."""

@@ -10,6 +10,7 @@ from actcd.core.errors import EtcdError, NoLeader, UnknownMethod
 from actcd.core.membership.downgrade import validate_downgrade_target
 from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.mvcc.upkeep.hashing import hash_all, hash_kv_steps
+from actcd.core.wire import tags
 from actcd.proto.membership_pb2 import DowngradeInfoSetRequest
 from actcd.proto.rpc_pb2 import (
     AlarmMember,
@@ -41,13 +42,6 @@ if TYPE_CHECKING:
     from actcd.core.types import MemberId
     from actcd.net.rpc import Call
     from actcd.services.server import EtcdServer
-
-ALARM_TAG = b"\x52"
-"""Field 10 of InternalRaftRequest."""
-
-
-DOWNGRADE_TAG = b"\xb2\x51"
-"""Field 1302 of InternalRaftRequest."""
 
 
 class MaintenanceService:
@@ -91,7 +85,7 @@ class MaintenanceService:
 
     def alarm(self, call: Call, payload: bytes) -> None:
         """List alarms for any user; raise or clear them through raft, for administrators only."""
-        request = decode_entry(call, AlarmRequest, ALARM_TAG, payload)
+        request = decode_entry(call, AlarmRequest, tags.ENTRY_ALARM, payload)
         if request is None:
             return
         node = self._node
@@ -104,7 +98,7 @@ class MaintenanceService:
                 lambda: node.reads.read(call, lambda _view: self._list_alarms(call, request.alarm)),
             )
         else:
-            admit(node, call, is_root, lambda: node.writes.propose(call, ALARM_TAG, reencode(request)))
+            admit(node, call, is_root, lambda: node.writes.propose(call, tags.ENTRY_ALARM, reencode(request)))
 
     def _list_alarms(self, call: Call, wanted: int) -> None:
         def answer(alarms: Sequence[tuple[MemberId, int]]) -> None:
@@ -142,7 +136,9 @@ class MaintenanceService:
         def with_view(view: View) -> None:
             if request.action == DowngradeRequest.CANCEL:
                 if node.downgrade.enabled:
-                    node.writes.propose(call, DOWNGRADE_TAG, DowngradeInfoSetRequest().SerializeToString())
+                    node.writes.propose(
+                        call, tags.ENTRY_DOWNGRADE_INFO_SET, DowngradeInfoSetRequest().SerializeToString()
+                    )
                 else:
                     answer()  # as since etcd 3.6; 3.5 returns an error
                 return
@@ -158,7 +154,7 @@ class MaintenanceService:
                 answer()
             else:
                 wanted = DowngradeInfoSetRequest(enabled=True, ver=str(target))
-                node.writes.propose(call, DOWNGRADE_TAG, wanted.SerializeToString())
+                node.writes.propose(call, tags.ENTRY_DOWNGRADE_INFO_SET, wanted.SerializeToString())
 
         if request.action in DowngradeRequest.DowngradeAction.values():
             node.reads.read(call, with_view)

@@ -12,12 +12,13 @@ from typing import TYPE_CHECKING, Final
 
 from google.protobuf.message import DecodeError
 
-from actcd.core.apply.range import Chunk, count_field, range_chunk, range_pieces
+from actcd.core.apply.range import MORE, Chunk, count_field, range_chunk, range_pieces
 from actcd.core.apply.validation import check_range
 from actcd.core.auth.permissions import READ
 from actcd.core.auth.rules import ANONYMOUS
 from actcd.core.errors import AuthOldRevision, EtcdError
 from actcd.core.steps import Meter, joined, size_of
+from actcd.core.wire import tags
 from actcd.core.wire.varint import varint
 from actcd.net.rpc import Code, Status
 from actcd.override import override
@@ -39,9 +40,6 @@ HOLD_S: Final = 10.0
 
 NO_ORDER: Final = Status(Code.UNIMPLEMENTED, "RangeStream does not support custom sort orders")
 NO_FILTERS: Final = Status(Code.UNIMPLEMENTED, "RangeStream does not support revision filters")
-
-_RANGE_RESPONSE: Final = b"\x0a"
-_MORE: Final = b"\x18\x01"
 
 
 class RangeStream(ReadWaiter):
@@ -183,7 +181,7 @@ class RangeStream(ReadWaiter):
         count = self._sent_count + chunk.keys_count
         full = bool(limit) and count == limit
         if full or not chunk.next_key:
-            pieces = [self._header, *pieces, _MORE if chunk.next_key else b"", count_field(count + chunk.left_count)]
+            pieces = [self._header, *pieces, MORE if chunk.next_key else b"", count_field(count + chunk.left_count)]
         found.append(chunk._replace(next_key=b"") if full else chunk)
         return (yield from _message(pieces))
 
@@ -242,7 +240,7 @@ class _Part(LongCall):
 
 
 def _message(pieces: list[bytes]) -> Steps[bytes]:
-    return joined([_RANGE_RESPONSE + varint(size_of(pieces)), *pieces])
+    return joined([tags.RANGE_STREAM_RESPONSE_RANGE_RESPONSE + varint(size_of(pieces)), *pieces])
 
 
 def unsupported(request: RangeRequest) -> Status | None:

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from google.protobuf.message import DecodeError
 
 from actcd.core.errors import EtcdError, without_traceback
+from actcd.core.wire import tags
 from actcd.core.wire.varint import varint
 from actcd.net.rpc import Code, Status
 from actcd.proto.rpc_pb2 import SnapshotRequest, SnapshotResponse
@@ -29,8 +30,6 @@ CHUNK_SIZE_BYTES = 32 << 10
 """Largest size of the data in one message (etcd's size)."""
 READ_SIZE_BYTES = 512 << 10
 """Approximate size of the chunks that one job builds.  Those of at most two jobs wait for a slow client."""
-_REMAINING_TAG = b"\x10"
-_BLOB_TAG = b"\x1a"
 
 
 class SnapshotStream:
@@ -124,7 +123,14 @@ class SnapshotStream:
                 chunk = data[start : start + CHUNK_SIZE_BYTES]
                 self._left_bytes -= len(chunk)
                 # protobuf would copy the chunk several times
-                fields = (_REMAINING_TAG, varint(self._left_bytes), _BLOB_TAG, varint(len(chunk)), chunk, version)
+                fields = (
+                    tags.SNAPSHOT_RESPONSE_REMAINING_BYTES,
+                    varint(self._left_bytes),
+                    tags.SNAPSHOT_RESPONSE_BLOB,
+                    varint(len(chunk)),
+                    chunk,
+                    version,
+                )
                 messages.append(b"".join(fields))
         return messages
 

@@ -18,6 +18,7 @@ from actcd.core.auth.permissions import READWRITE, Permission
 from actcd.core.auth.rules import ANONYMOUS, NO_RULES, AuthInfo, AuthRules, Role, User
 from actcd.core.auth.tokens import TokenAssigned, TokensDropped
 from actcd.core.types import Index, LeaseId
+from actcd.core.wire import tags
 from actcd.net.rpc import Code
 from actcd.proto.raft_internal_pb2 import InternalAuthenticateRequest, InternalRaftRequest
 from actcd.proto.rpc_pb2 import (
@@ -27,7 +28,6 @@ from actcd.proto.rpc_pb2 import (
     WatchCreateRequest,
     WatchRequest,
 )
-from actcd.services.rpc.auth import AUTH_STATUS_TAG, AUTHENTICATE_TAG
 from tests.actors.test_apply import Machine
 from tests.actors.test_lease import A, Leases
 from tests.actors.test_serve import OWNER, TIMEOUT_S, Listener, failure
@@ -126,8 +126,10 @@ def test_anonymous_callers_are_rejected_by_the_clusters_current_rules(listener: 
 
 def test_login_and_auth_status_need_no_user(listener: Guarded) -> None:
     """All other requests need a user."""
-    listener.turn(lambda: listener.actor.writes.propose(call("nonsense"), AUTHENTICATE_TAG, b"", as_caller=False))
-    listener.turn(lambda: listener.actor.writes.propose(call(), AUTH_STATUS_TAG, b""))
+    listener.turn(
+        lambda: listener.actor.writes.propose(call("nonsense"), tags.ENTRY_AUTHENTICATE, b"", as_caller=False)
+    )
+    listener.turn(lambda: listener.actor.writes.propose(call(), tags.ENTRY_AUTH_STATUS, b""))
     assert listener.headers() == [("", 0), ("", 0)]
 
 

@@ -23,6 +23,7 @@ from actcd.client.outcome import WireError
 from actcd.core.apply import fast_path
 from actcd.core.apply.foreign_entry import decode_like_go
 from actcd.core.apply.metrics import operation
+from actcd.core.apply.operations import OPERANDS, Put
 from actcd.core.apply.v2_request import decode_v2_request, v2_request
 from actcd.core.mvcc import record
 from actcd.core.raft.confchange import holds_changes
@@ -98,13 +99,10 @@ ENTRIES = [
 
 def assert_same_request(plain, request):
     """Compare the result of a fast path with protobuf's message, which must have nothing else."""
-    if isinstance(plain, tuple) and not isinstance(plain, fast_path.FastPathTxn):
-        assert request == pb.PutRequest(key=plain[0], value=plain[1], lease=plain[2])
-    elif isinstance(plain, fast_path.FastPathGrant):
-        assert request == pb.LeaseGrantRequest(TTL=plain.ttl_s, ID=plain.lease)
+    if isinstance(plain, Put):
+        assert request == pb.PutRequest(key=plain.key, value=plain.value, lease=plain.lease)
     else:
-        names = ("version", "create_revision", "mod_revision", "value", "lease")
-        found = [(each.result, each.target, each.key, getattr(each, names[each.target])) for each in request.compare]
+        found = [(c.result, c.target, c.key, c.range_end, getattr(c, OPERANDS[c.target])) for c in request.compare]
         assert plain.compares == found
         for ops, messages in ((plain.success, request.success), (plain.failure, request.failure)):
             for op, message in zip(ops, messages, strict=True):
@@ -128,11 +126,6 @@ def put(data):
 @decoder(TXN)
 def txn(data):
     check_request(fast_path.parse_txn, pb.TxnRequest, data)
-
-
-@decoder(GRANT, pb.LeaseGrantRequest(TTL=5))
-def grant(data):
-    check_request(fast_path.parse_grant, pb.LeaseGrantRequest, data)
 
 
 @decoder(pb.RangeRequest(key=b"key"), pb.RangeRequest(key=b"k" * 130, serializable=True))

@@ -9,19 +9,10 @@ from google.protobuf.message import DecodeError
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from actcd.core.apply.fast_path import (
-    PARTS_MAX,
-    FastPathGrant,
-    FastPathTxn,
-    PlainOp,
-    parse_entry,
-    parse_get,
-    parse_grant,
-    parse_put,
-    parse_txn,
-)
+from actcd.core.apply.fast_path import ITEMS_MAX, parse_entry, parse_get, parse_put, parse_txn
 from actcd.core.apply.header import ResponseHeaders
 from actcd.core.apply.kv import KvExecutor
+from actcd.core.apply.operations import Operation, Put, Txn
 from actcd.core.apply.validation import check_txn, is_read_only
 from actcd.core.errors import EtcdError
 from actcd.core.mvcc.backend import MemoryBackend
@@ -56,6 +47,10 @@ NUMBERS = [b"\x00", b"\x7f", b"\x80", b"\x80\x00", b"\x05", b"\xff" * 9 + b"\x01
 PIECES = st.lists(st.sampled_from([b"\x0a", b"\x12", b"\x18", b"\x20", b"key", b"\x03key", *NUMBERS]), max_size=8)
 
 
+def fields(put: Put | None) -> tuple[bytes, bytes, int] | None:
+    return put and (put.key, put.value, put.lease)
+
+
 def judged(data: bytes) -> PutRequest | None:
     try:
         return PutRequest.FromString(data)
@@ -69,7 +64,7 @@ def test_puts_of_clients_are_parsed_like_protobuf(put: PutRequest) -> None:
     data = put.SerializeToString()
     small = max(len(put.key), len(put.value)) < 0x20_0000
     is_plain = small and put.key and not (put.prev_kv or put.ignore_value or put.ignore_lease)
-    assert parse_put(data, 0, len(data)) == ((put.key, put.value, put.lease) if is_plain else None)
+    assert fields(parse_put(data, 0, len(data))) == ((put.key, put.value, put.lease) if is_plain else None)
 
 
 @given(pieces=PIECES)
@@ -87,7 +82,7 @@ def test_other_bytes_are_not_parsed_differently_from_protobuf(pieces: list[bytes
     if plain is not None:
         put = judged(data)
         assert put is not None
-        key, value, lease = plain
+        key, value, lease = fields(plain)
         assert put == PutRequest(key=key, value=value, lease=lease)
 
 
@@ -150,18 +145,18 @@ TXNS = st.builds(
 )
 
 
-def rebuilt(txn: FastPathTxn) -> TxnRequest:
+def rebuilt(txn: Txn) -> TxnRequest:
     """Return the request that *txn* was parsed from."""
 
-    def op(plain: PlainOp) -> RequestOp:
+    def op(plain: Operation) -> RequestOp:
         if isinstance(plain, bytes):
             return RequestOp(request_range=RangeRequest(key=plain))
-        key, value, lease = plain
+        key, value, lease = fields(plain)
         return RequestOp(request_put=PutRequest(key=key, value=value, lease=lease))
 
     compares = []
-    for result, target, key, operand in txn.compares:
-        compares.append(Compare(result=result, target=target, key=key))
+    for result, target, key, range_end, operand in txn.compares:
+        compares.append(Compare(result=result, target=target, key=key, range_end=range_end))
         if operand:
             setattr(compares[-1], OPERANDS[target], operand)
     return TxnRequest(compare=compares, success=map(op, txn.success), failure=map(op, txn.failure))
@@ -186,13 +181,13 @@ def test_simple_transactions_are_parsed_by_hand(txn: TxnRequest) -> None:
     assert plain.ops_count == max(len(txn.compare), len(txn.success), len(txn.failure))
 
 
-def test_transactions_with_too_many_parts_are_left_to_protobuf() -> None:
+def test_transactions_with_too_many_items_are_left_to_protobuf() -> None:
     """A request that will be rejected for too many operations must not delay others first."""
     compares = [Compare(key=b"a")] * 100
-    for puts_count in (PARTS_MAX - 100, PARTS_MAX - 99):
+    for puts_count in (ITEMS_MAX - 100, ITEMS_MAX - 99):
         puts = [RequestOp(request_put=PutRequest(key=b"%d" % number)) for number in range(puts_count)]
         data = TxnRequest(compare=compares, success=puts).SerializeToString()
-        assert (parse_txn(data, 0, len(data)) is not None) == (puts_count + 100 <= PARTS_MAX)
+        assert (parse_txn(data, 0, len(data)) is not None) == (puts_count + 100 <= ITEMS_MAX)
 
 
 @given(txn=TXNS, cut=st.integers(0, 60), more=st.binary(max_size=3))
@@ -255,27 +250,12 @@ def test_entries_are_parsed_like_protobuf(put: PutRequest, header: RequestHeader
     put_data = put.SerializeToString()
     plain = parse_put(put_data, 0, len(put_data)) if len(put_data) < 0x20_0000 else None
     is_plain = plain is not None and header.ID >= 2**56 and not (header.username or header.auth_revision or lone_id)
-    assert parse_entry(data) == ((plain, header.ID) if is_plain else None)
+    found = parse_entry(data)
+    assert (found and (fields(found[0]), found[1])) == ((fields(plain), header.ID) if is_plain else None)
 
 
 INT64 = st.sampled_from([0, 1, 0x80]) | st.integers(-(2**63), 2**63 - 1)
 GRANTS = st.builds(LeaseGrantRequest, TTL=INT64, ID=INT64)
-
-
-@given(grant=GRANTS, request_id=MADE_IDS)
-def test_grants_with_a_time_to_live_are_parsed_like_protobuf(grant, request_id):
-    data = grant.SerializeToString()
-    entry = InternalRaftRequest(header=RequestHeader(ID=request_id), lease_grant=grant).SerializeToString()
-    for plain in (parse_grant(data, 0, len(data)), (parse_entry(entry) or [None])[0]):
-        assert (plain and (plain.ttl_s, plain.lease)) == ((grant.TTL, grant.ID) if grant.TTL > 0 else None)
-
-
-def test_other_bytes_are_not_parsed_as_a_different_grant():
-    for pieces in product([b"", b"\x08", b"\x10", b"\x18", *NUMBERS], repeat=4):
-        data = b"".join(pieces)
-        if (plain := parse_grant(data + b"\x01", 0, len(data))) is not None:
-            expected = LeaseGrantRequest(TTL=plain.ttl_s, ID=plain.lease)
-            assert LeaseGrantRequest.FromString(data).SerializeToString() == expected.SerializeToString()
 
 
 @given(key=KEYS, serializable=st.booleans())
@@ -311,13 +291,11 @@ def test_damaged_entries_are_left_to_protobuf(
         plain, read_id = found
         read = InternalRaftRequest.FromString(damaged)
         header = RequestHeader(ID=read_id)
-        if isinstance(plain, FastPathTxn):
+        if isinstance(plain, Txn):
             without_zeros(read.txn)
             assert read == InternalRaftRequest(header=header, txn=rebuilt(plain))
-        elif isinstance(plain, FastPathGrant):
-            assert read == InternalRaftRequest(header=header, lease_grant={"TTL": plain.ttl_s, "ID": plain.lease})
         else:
-            key, value, lease = plain
+            key, value, lease = fields(plain)
             assert read == InternalRaftRequest(header=header, put=PutRequest(key=key, value=value, lease=lease))
 
 
@@ -326,5 +304,5 @@ def test_entries_of_simple_transactions_are_parsed_by_hand(txn: TxnRequest, requ
     """They are applied on the fast path, too."""
     found = parse_entry(InternalRaftRequest(header=RequestHeader(ID=request_id), txn=txn).SerializeToString())
     assert found is not None
-    assert isinstance(found[0], FastPathTxn)
+    assert isinstance(found[0], Txn)
     assert found[1] == request_id

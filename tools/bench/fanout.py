@@ -10,6 +10,8 @@ import struct
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
+from actcd.core.wire import tags
+from actcd.core.wire.varint import read_varint
 from actcd.proto import rpc_pb2
 
 if TYPE_CHECKING:
@@ -18,8 +20,6 @@ if TYPE_CHECKING:
 _DATA, _HEADERS, _RST_STREAM, _SETTINGS, _PING, _GOAWAY, _WINDOW_UPDATE = 0, 1, 3, 4, 6, 7, 8
 _WINDOW_BYTES: Final = 2**31 - 1
 _RECEIVE_BYTES: Final = 1 << 18
-_EVENTS_TAG: Final = 0x5A
-"""Field 11 of WatchResponse, length-delimited."""
 
 
 def _frame(kind: int, flags: int, stream: int, payload: bytes) -> bytes:
@@ -31,26 +31,15 @@ def _literal(name: bytes, value: bytes) -> bytes:
     return b"\x00" + bytes((len(name),)) + name + bytes((len(value),)) + value
 
 
-def _varint(buffer: bytes, position: int) -> tuple[int, int]:
-    value = shift = 0
-    while True:
-        byte = buffer[position]
-        position += 1
-        value |= (byte & 0x7F) << shift
-        if byte < 0x80:
-            return value, position
-        shift += 7
-
-
 def count_events(message: bytes) -> int:
     """Return the number of events in an encoded WatchResponse."""
     position, count = 0, 0
     while position < len(message):
-        tag, position = _varint(message, position)
-        value, position = _varint(message, position)
+        tag, position = read_varint(message, position)
+        value, position = read_varint(message, position)
         if tag & 7 == 2:
             position += value
-        count += tag == _EVENTS_TAG
+        count += tag == tags.WATCH_RESPONSE_EVENTS[0]
     return count
 
 

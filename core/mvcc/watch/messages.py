@@ -11,6 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.watch.event import EventType
+from actcd.core.wire import tags
 from actcd.core.wire.varint import read_varint, varint
 
 if TYPE_CHECKING:
@@ -21,18 +22,14 @@ if TYPE_CHECKING:
 NO_WATCH_ID: Final = -1
 """Watch id of a response that does not concern a single watcher: a rejected create request, or a progress request."""
 
-_WATCH_ID_TAG: Final = b"\x10"
-_CREATED: Final = b"\x18\x01"
-_CANCELED: Final = b"\x20\x01"
-_COMPACT_REVISION_TAG: Final = b"\x28"
-_CANCEL_REASON_TAG: Final = b"\x32"
-_FRAGMENT: Final = b"\x38\x01"
-_EVENTS_TAG: Final = b"\x5a"
+_CREATED: Final = tags.WATCH_RESPONSE_CREATED + b"\x01"
+_CANCELED: Final = tags.WATCH_RESPONSE_CANCELED + b"\x01"
+_FRAGMENT: Final = tags.WATCH_RESPONSE_FRAGMENT + b"\x01"
 _DELETE_TYPE: Final = b"\x08\x01"
 
 
 def watch_id_field(watch_id: int) -> bytes:
-    return _WATCH_ID_TAG + varint(watch_id) if watch_id else b""
+    return tags.WATCH_RESPONSE_WATCH_ID + varint(watch_id) if watch_id else b""
 
 
 def event_field(event: Event, *, prev_kv: bool) -> bytes:
@@ -40,13 +37,13 @@ def event_field(event: Event, *, prev_kv: bool) -> bytes:
     kv = event.kv
     if event.type is EventType.PUT and not prev_kv:  # the usual event, with one copy of the value
         length = varint(len(kv))
-        return b"%b%b\x12%b%b" % (_EVENTS_TAG, varint(1 + len(length) + len(kv)), length, kv)
+        return b"%b%b\x12%b%b" % (tags.WATCH_RESPONSE_EVENTS, varint(1 + len(length) + len(kv)), length, kv)
     body = b"\x12" + varint(len(kv)) + kv
     if event.type is not EventType.PUT:
         body = _DELETE_TYPE + body
     if prev_kv and event.prev_kv is not None:
         body += b"\x1a" + varint(len(event.prev_kv)) + event.prev_kv
-    return _EVENTS_TAG + varint(len(body)) + body
+    return tags.WATCH_RESPONSE_EVENTS + varint(len(body)) + body
 
 
 def created(header: bytes, id_field: bytes) -> bytes:
@@ -69,7 +66,7 @@ def compacted(header: bytes, id_field: bytes, compact_revision: int) -> bytes:
 
     Clients recognize it by the compact revision, so there is no reason.
     """
-    return header + id_field + _CANCELED + _COMPACT_REVISION_TAG + varint(compact_revision)
+    return header + id_field + _CANCELED + tags.WATCH_RESPONSE_COMPACT_REVISION + varint(compact_revision)
 
 
 def progress(header: bytes, id_field: bytes) -> bytes:
@@ -118,11 +115,11 @@ def _watch_id_of_events(response: bytes) -> int | None:
     """Return the watch id of *response*, or None if it has no events or announces another fragment."""
     header_bytes, at = read_varint(response, 1)
     watch_id, at = 0, at + header_bytes
-    if response[at : at + 1] == _WATCH_ID_TAG:
+    if response[at : at + 1] == tags.WATCH_RESPONSE_WATCH_ID:
         watch_id, at = read_varint(response, at + 1)
-    return watch_id if response[at : at + 1] == _EVENTS_TAG else None
+    return watch_id if response[at : at + 1] == tags.WATCH_RESPONSE_EVENTS else None
 
 
 def _reason_field(reason: str) -> bytes:
     encoded = reason.encode()
-    return _CANCEL_REASON_TAG + varint(len(encoded)) + encoded
+    return tags.WATCH_RESPONSE_CANCEL_REASON + varint(len(encoded)) + encoded

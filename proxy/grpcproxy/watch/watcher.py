@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from actcd.core.wire import tags
 from actcd.core.wire.varint import varint
 from actcd.proto.kv_pb2 import Event
 from actcd.proto.rpc_pb2 import ResponseHeader, WatchCreateRequest, WatchResponse
@@ -15,9 +16,6 @@ if TYPE_CHECKING:
 
 FRAGMENT_BYTES: Final = 1_572_864 + 512 * 1024
 """A larger response is sent in fragments if the client allows it.  This is a member's limit with default settings."""
-
-_EVENT_TAG: Final = b"\x5a"
-_ID_TAG: Final = b"\x10"
 
 
 class Watcher:
@@ -74,7 +72,7 @@ class Watcher:
 
     def frame(self, body: bytes) -> bytes:
         """Add this watcher's id to *body*, an encoded WatchResponse without one."""
-        return body + _ID_TAG + varint(self.id) if self.id else body
+        return body + tags.WATCH_RESPONSE_WATCH_ID + varint(self.id) if self.id else body
 
 
 class Batch:
@@ -116,7 +114,7 @@ class Batch:
         size = 0
         for piece in pieces:
             if part and size + len(piece) > FRAGMENT_BYTES:
-                fragments.append(b"".join((self._header_bytes, *part, b"\x38\x01")))
+                fragments.append(b"".join((self._header_bytes, *part, tags.WATCH_RESPONSE_FRAGMENT, b"\x01")))
                 part, size = [], 0
             part.append(piece)
             size += len(piece)
@@ -134,5 +132,5 @@ def encode(events: Sequence[Event], drops: frozenset[int], *, prev_kv: bool) -> 
         if not prev_kv and event.HasField("prev_kv"):
             shown = Event(type=event.type, kv=event.kv)
         body = shown.SerializeToString()
-        pieces.append(_EVENT_TAG + varint(len(body)) + body)
+        pieces.append(tags.WATCH_RESPONSE_EVENTS + varint(len(body)) + body)
     return pieces

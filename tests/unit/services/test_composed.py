@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 
 from actcd.core.errors import Stopped
+from actcd.core.wire import tags
 from actcd.net.rpc import OK, Code
 from actcd.proto.election_pb2 import CampaignRequest, LeaderRequest, LeaderResponse
 from actcd.proto.kv_pb2 import Event, KeyValue
 from actcd.proto.rpc_pb2 import ResponseHeader, TxnRequest, TxnResponse, WatchRequest, WatchResponse
 from actcd.services.errors import status_of
 from actcd.services.routes import client_routes
-from actcd.services.rpc.kv import TXN_TAG
 from tests.fake_node import FakeNode
 from tests.fakes import FakeCall, FakeStream
 
@@ -29,7 +29,7 @@ def campaign(node: FakeNode) -> FakeCall:
 
 def proposals(node: FakeNode) -> list[TxnRequest]:
     """Return the proposed transactions."""
-    assert {each.tag for each in node.proposed} == {TXN_TAG}
+    assert {each.tag for each in node.proposed} == {tags.ENTRY_TXN}
     return [TxnRequest.FromString(each.body) for each in node.proposed]
 
 

@@ -11,6 +11,7 @@ from actcd.core.errors import Compacted
 from actcd.core.mvcc.upkeep.hashing import hash_kv
 from actcd.core.types import MemberId
 from actcd.core.version import SERVER_VERSION
+from actcd.core.wire import tags
 from actcd.net.rpc import OK, Code
 from actcd.proto import rpc_pb2
 from actcd.proto.health_pb2 import HealthCheckRequest, HealthCheckResponse, HealthListResponse
@@ -30,7 +31,7 @@ from actcd.proto.rpc_pb2 import (
 )
 from actcd.services.routes import client_routes
 from actcd.services.rpc.health import Health
-from actcd.services.rpc.maintenance import ALARM_TAG, MaintenanceService
+from actcd.services.rpc.maintenance import MaintenanceService
 from actcd.services.rpc.watch import WatchStream
 from tests.fake_node import MEMBER, FakeNode
 from tests.fakes import FakeCall, FakeStream
@@ -246,7 +247,7 @@ def test_changes_of_alarms_go_through_the_log(action: AlarmRequest.AlarmAction) 
     """They apply to all members."""
     node, request = FakeNode(), AlarmRequest(action=action)
     maintain(node, "alarm", request)
-    assert [(each.tag, each.body) for each in node.proposed] == [(ALARM_TAG, request.SerializeToString())]
+    assert [(each.tag, each.body) for each in node.proposed] == [(tags.ENTRY_ALARM, request.SerializeToString())]
 
 
 def test_a_defragmentation_is_answered_when_it_is_done() -> None:

@@ -9,10 +9,10 @@ from actcd.core.apply.foreign_entry import flatten
 from actcd.core.errors import TXN_LEVELS_MAX
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.key_encoding import Bucket
-from actcd.core.wire.varint import field
+from actcd.core.wire import tags
+from actcd.core.wire.varint import field, varint
 from actcd.net.rpc import Code
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
-from actcd.services.rpc.auth import USER_ADD_TAG, tag
 from actcd.services.rpc.kv import KvService
 from tests.e2e.kv_requests import RequestMaker
 from tests.entries import Log, contents, make_applier
@@ -61,9 +61,9 @@ def test_a_flattened_transaction_has_the_same_effect():
 
 def test_names_that_are_not_utf8_are_stored_as_by_etcd():
     """Up to 3.6, etcd accepts them. They stay distinct, and are read again after a restart."""
-    add = [field(USER_ADD_TAG, field(b"\x0a", name) + b"\x1a\x02\x08\x01") for name in (b"\xfe", b"\xff")]
-    role = field(tag(1200), b"\x0a\x02r\xff")
-    applier, _ = applied(*add, role, field(tag(1104), b"\x0a\x01\xff\x12\x02r\xff"))
+    add = [field(tags.ENTRY_AUTH_USER_ADD, field(b"\x0a", name) + b"\x1a\x02\x08\x01") for name in (b"\xfe", b"\xff")]
+    role = field(varint(1200 << 3 | 2), b"\x0a\x02r\xff")
+    applier, _ = applied(*add, role, field(varint(1104 << 3 | 2), b"\x0a\x01\xff\x12\x02r\xff"))
     stored = dict(applier.store.bucket_items(Bucket.AUTH_USERS))
     assert stored == {b"\xfe": b"\x0a\x01\xfe\x22\x02\x08\x01", b"\xff": b"\x0a\x01\xff\x1a\x02r\xff\x22\x02\x08\x01"}
     assert [encode_user(decode_user(value)) for value in stored.values()] == list(stored.values())

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from actcd.core.apply.fast_path import FastPathTxn
 from actcd.core.apply.header import ResponseHeaders
 from actcd.core.apply.kv import KvExecutor
 from actcd.core.apply.metrics import OTHER, ApplyMetrics, OperationCounts, operation
+from actcd.core.apply.operations import Txn
 from actcd.core.lease.lease_store import LeaseStore
 from actcd.core.metrics import Distribution
 from actcd.core.mvcc.backend import MemoryBackend
@@ -62,7 +62,7 @@ def test_operations_are_counted_by_request() -> None:
     assert grown(lambda: kv.put(b"b", b"", prev_kv=True)) == (1, 1, 0)
     assert grown(lambda: finish(kv.txn(TxnRequest(success=[put, get])))) == (1, 1, 0)
     assert grown(lambda: finish(kv.txn(TxnRequest(compare=[there], success=[put])))) == (0, 1, 0)
-    assert grown(lambda: finish(kv.txn(FastPathTxn([(2, 0, b"a", 1)] * 2, [], [b"a"])))) == (0, 2, 0)
+    assert grown(lambda: finish(kv.txn(Txn([(2, 0, b"a", b"", 1)] * 2, [], [b"a"])))) == (0, 2, 0)
     assert grown(lambda: finish(kv.txn(TxnRequest(success=[put_again])))) == (1, 2, 0)
     assert grown(lambda: finish(kv.txn(TxnRequest(compare=[there], success=[nested])))) == (1, 2, 0)
     assert grown(lambda: finish(kv.txn(TxnRequest(success=[delete])))) == (0, 0, 1)

@@ -23,9 +23,10 @@ from actcd.core.membership.downgrade import (
 )
 from actcd.core.membership.version import Version
 from actcd.core.types import Term
+from actcd.core.wire import tags
 from actcd.proto.membership_pb2 import ClusterVersionSetRequest, DowngradeInfoSetRequest
 from actcd.proto.rpc_pb2 import DowngradeRequest, DowngradeResponse
-from actcd.services.rpc.maintenance import DOWNGRADE_TAG, MaintenanceService
+from actcd.services.rpc.maintenance import MaintenanceService
 from tests.entries import Log, make_applier
 from tests.fake_node import FakeNode
 from tests.fakes import FakeCall
@@ -147,7 +148,7 @@ def test_enable_and_cancel_go_through_the_log() -> None:
     """All members must know of the downgrade. Cancelling none succeeds, as in etcd since 3.6."""
     node, _ = called(DowngradeRequest.ENABLE, "3.4.7")
     [proposed] = node.proposed
-    assert proposed.tag == DOWNGRADE_TAG
+    assert proposed.tag == tags.ENTRY_DOWNGRADE_INFO_SET
     assert DowngradeInfoSetRequest.FromString(proposed.body) == DowngradeInfoSetRequest(enabled=True, ver="3.4.0")
     node, _ = called(DowngradeRequest.CANCEL, on=True)
     assert DowngradeInfoSetRequest.FromString(node.proposed[0].body) == DowngradeInfoSetRequest()

@@ -6,11 +6,12 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from actcd.core.apply.entry_kinds import METRIC_LABELS
 from actcd.core.errors import Compacted, EtcdError
 from actcd.core.metrics import Distribution
 from actcd.net.rpc import Code, Status
 from actcd.proto.rpc_pb2 import RangeRequest
-from actcd.services.interceptors.request_duration import RequestDurations, name_of
+from actcd.services.interceptors.request_duration import RequestDurations
 from tests.fakes import FakeCall, FakeClock
 
 if TYPE_CHECKING:
@@ -165,7 +166,7 @@ def test_reads_in_steps_are_counted_and_reported_at_their_end() -> None:
 )
 def test_kinds_are_called_as_in_etcd(tag: bytes, name: str) -> None:
     """Dashboards select by these names."""
-    assert name_of(tag) == name
+    assert METRIC_LABELS[tag] == name
 
 
 def test_actcds_own_family_has_finer_buckets() -> None:

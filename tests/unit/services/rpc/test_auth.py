@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 import bcrypt
 import pytest
 import structlog
+from google.protobuf.message_factory import GetMessageClass
 
 from actcd.core.auth.rules import ANONYMOUS, AuthInfo, AuthRules, User
 from actcd.core.errors import InvalidAuthToken, VerifyOnly
@@ -85,11 +86,11 @@ def service() -> Service:
 @pytest.mark.parametrize("method", PROPOSED)
 def test_administration_is_proposed_as_it_came(service: Service, method: str) -> None:
     """Each request has its own field in the entry, with the caller's name. Applying it decides."""
-    kind, number = PROPOSED[method]
+    kind = GetMessageClass(pb.DESCRIPTOR.services_by_name["Auth"].methods_by_name[method].input_type)
     assert not service.call(method, kind()).done
     [proposed] = service.node.proposed
     entry = InternalRaftRequest.FromString(field(proposed.tag, proposed.body))
-    assert [(each.number, each.message_type) for each, _ in entry.ListFields()] == [(number, kind.DESCRIPTOR)]
+    assert [each.message_type for each, _ in entry.ListFields()] == [kind.DESCRIPTOR]
     assert proposed.as_caller
 
 

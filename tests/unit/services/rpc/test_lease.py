@@ -12,6 +12,7 @@ from actcd.core.errors import NotPrimaryLessor, PermissionDenied
 from actcd.core.lease.lease_store import TTL_S_MAX
 from actcd.core.mvcc.index.sorted_keys import SortedKeys
 from actcd.core.steps import ROWS_PER_STEP
+from actcd.core.wire import tags
 from actcd.net.rpc import OK, Code
 from actcd.proto.rpc_pb2 import (
     LeaseGrantRequest,
@@ -25,8 +26,6 @@ from actcd.proto.rpc_pb2 import (
 )
 from actcd.services.rpc import lease as lease_module
 from actcd.services.rpc.lease import (
-    GRANT_TAG,
-    REVOKE_TAG,
     UNSENT_BYTES_MAX,
     KeepAliveStream,
     LeaseService,
@@ -75,7 +74,7 @@ def test_a_grant_keeps_the_id_that_the_client_chose() -> None:
     """The request is proposed unchanged."""
     node, payload = FakeNode(), LeaseGrantRequest(ID=5, TTL=10).SerializeToString()
     LeaseService(node).grant(FakeCall(), payload)
-    assert [(proposed.tag, proposed.body) for proposed in node.proposed] == [(GRANT_TAG, payload)]
+    assert [(proposed.tag, proposed.body) for proposed in node.proposed] == [(tags.ENTRY_LEASE_GRANT, payload)]
 
 
 @pytest.mark.parametrize("ttl_s", [10, 0, -1])
@@ -109,7 +108,7 @@ def test_a_revoke_is_proposed() -> None:
     """Its keys are found when it is applied."""
     node, payload = FakeNode(), LeaseRevokeRequest(ID=5).SerializeToString()
     LeaseService(node).revoke(FakeCall(), payload)
-    assert [(proposed.tag, proposed.body) for proposed in node.proposed] == [(REVOKE_TAG, payload)]
+    assert [(proposed.tag, proposed.body) for proposed in node.proposed] == [(tags.ENTRY_LEASE_REVOKE, payload)]
 
 
 def time_to_live(node: FakeNode, times: Any, *, keys: bool = False) -> FakeCall:
