@@ -58,6 +58,7 @@ def copy_of(production, url, directory, *flags):
     [(actcd, ("--bump-revision=1000000000", "--mark-compacted")), (real_etcd, ())],
     ids=["actcd", "etcd"],
 )
+@pytest.mark.extended
 def test_a_restored_copy_is_archived_only_instead_of_production(maker, flags, make_server, tmp_path, monkeypatch):
     """Although its writer has the same name. Afterwards it begins a timeline, which is the default."""
     monkeypatch.setattr(lock, "STALE_S", 3600)

@@ -76,6 +76,7 @@ def test_the_page(make_server, tmp_path, monkeypatch, capsys):
         run(command)
 
 
+@pytest.mark.extended
 def test_the_drill_passes_beside_production_and_leaves_nothing(make_server, tmp_path):
     server, objects, folder = make_server(), Folder(tmp_path / "archive"), tmp_path / "drill"
     folder.mkdir()

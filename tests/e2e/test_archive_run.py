@@ -30,6 +30,7 @@ from actcd.proto import rpc_pb2 as rpc
 from tests.archives import BEGAN_MS
 from tests.e2e.client import connect
 from tests.e2e.harness import actcd, real_etcd, wait_for
+from tests.samples import sampled
 
 pytestmark = pytest.mark.e2e
 
@@ -112,7 +113,7 @@ def random_change(client, chance, lease):
     )
 
 
-@pytest.fixture(params=[actcd, real_etcd], ids=["actcd", "etcd"])
+@pytest.fixture(params=sampled([actcd, real_etcd], actcd), ids=["actcd", "etcd"])
 def source(request, make_server):
     return make_server(request.param())
 
@@ -167,6 +168,7 @@ def test_changes_that_were_compacted_leave_a_gap(source):
     assert_equal(source, objects)
 
 
+@pytest.mark.extended
 def test_another_store_begins_a_timeline(make_server):
     """Both histories stay in the archive."""
     objects = Shelf()

@@ -82,7 +82,13 @@ def test_the_fixture_for_test_suites_works(tmp_path: Path) -> None:
     [
         ("../README.md", "test_orders.py", [], "2 passed"),
         ("testing.md", "test_shop.py", [], "7 passed"),
-        ("testing.md", "test_shop.py", ["--etcd-binary", etcd_tool("etcd")], "5 passed, 2 skipped"),
+        pytest.param(
+            "testing.md",
+            "test_shop.py",
+            ["--etcd-binary", etcd_tool("etcd")],
+            "5 passed, 2 skipped",
+            marks=pytest.mark.extended,
+        ),
         (
             "testing.md",
             "test_stock.py",

@@ -13,6 +13,7 @@ from tests.e2e import floods
 from tests.e2e.client import CALL_TIMEOUT_S, Stubs, connect
 from tests.e2e.cluster import Cluster
 from tests.e2e.harness import actcd, wait_for
+from tests.samples import sampled
 
 pytestmark = pytest.mark.e2e
 
@@ -64,9 +65,10 @@ def keeps_its_term(cluster: Cluster, flood: str) -> bool:
         return puts > 0 and term(client) == before
 
 
-@pytest.mark.parametrize(
-    "flood", ["16,000 header fields", "packed headers", "calls that must be reset", "empty data", "valid puts"]
-)
+FLOODS = ["16,000 header fields", "packed headers", "calls that must be reset", "empty data", "valid puts"]
+
+
+@pytest.mark.parametrize("flood", sampled(FLOODS, "calls that must be reset", "valid puts"))
 def test_a_flood_does_not_cost_the_leadership(cluster: Cluster, flood: str) -> None:
     """During a flood the leader still sends heartbeats, so the term stays, and it serves other clients.
 

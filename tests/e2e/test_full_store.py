@@ -89,6 +89,7 @@ def test_watchers_and_logins_do_not_prevent_the_release_of_space(tmp_path: Path)
         assert all(next(other).watch_id == 0 for other in others)
 
 
+@pytest.mark.extended
 def test_each_member_of_a_full_cluster_frees_its_space(tmp_path: Path) -> None:
     """The leader and the followers all free their space."""
     with cluster_of(3, tmp_path, QUOTA) as cluster, ExitStack() as stack:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from tests.e2e.harness import ROOT, Program, Server, running
+from tests.samples import sampled
 from tools.compiled import missing_requirement, sources
 
 if TYPE_CHECKING:
@@ -80,9 +81,7 @@ def modules_compiled(folder: Path, *environment: str) -> int:
 @pytest.mark.long
 @pytest.mark.timeout(COMPILE_TIMEOUT_S)
 @pytest.mark.skipif(bool(missing_requirement()), reason=missing_requirement())
-@pytest.mark.parametrize(
-    "source", [checkout, *(pytest.param(each, marks=pytest.mark.extended) for each in (sdist, git_url))]
-)
+@pytest.mark.parametrize("source", sampled([checkout, sdist, git_url], checkout))
 def test_every_installation_is_compiled(source: Callable[[Path], str], tmp_path: Path) -> None:
     """From any source, actcd is compiled. It runs as plain Python if ACTCD_PURE is set or a file was edited."""
     wheel = install(tmp_path, {}, source(tmp_path), is_isolated=source is sdist)

@@ -15,6 +15,7 @@ from actcd.actors.apply.actor import ApplyActor
 from actcd.actors.apply.store_writer import StoreWriter
 from actcd.actors.serve.reads import ServerReads
 from actcd.core.mvcc.write_buffer import WriteBuffer
+from tests.samples import sampled
 from tests.sim.cluster import run
 from tests.sim.mutants import PLANTS
 from tests.sim.settings import from_seed
@@ -50,7 +51,7 @@ REGRESSIONS = [
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", sampled(SEEDS, *SEEDS[:3]))
 def test_the_guarantees_hold(seed: int) -> None:
     """Under all faults, the guarantees of raft, the store and the API hold, and the cluster recovers."""
     result = run(seed)
@@ -76,7 +77,7 @@ def test_most_seeds_reach_long_work(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("seed", REGRESSIONS)
+@pytest.mark.parametrize("seed", sampled(REGRESSIONS, 30070))
 def test_a_fixed_bug_does_not_return(seed: int) -> None:
     """A seed that once found a bug passes.  tests/sim/regressions.txt lists the causes."""
     result = run(seed)
@@ -85,7 +86,10 @@ def test_a_fixed_bug_does_not_return(seed: int) -> None:
 
 @pytest.mark.long
 @pytest.mark.filterwarnings("default:CAUGHT_BY")
-@pytest.mark.parametrize("plant", sorted(PLANTS.keys() - {"refuse-nothing"}))
+@pytest.mark.parametrize(
+    "plant",
+    sampled(sorted(PLANTS.keys() - {"refuse-nothing"}), "acknowledge-before-sync", "keep-view", "old-snapshot-first"),
+)
 def test_detects_a_planted_bug(plant: str) -> None:
     """The simulation is useful only if it detects known bugs."""
     first = CAUGHT_BY.get(plant, 1)
@@ -98,6 +102,7 @@ def test_detects_a_planted_bug(plant: str) -> None:
 
 
 @pytest.mark.long
+@pytest.mark.extended
 def test_a_store_that_finds_its_disk_full_waits_for_space(monkeypatch) -> None:
     """The disk hides that it fills up, so no request is rejected in advance."""
     reported, report = [], StoreWriter.report_space

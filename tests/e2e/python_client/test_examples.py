@@ -19,6 +19,7 @@ def numbers_in(lines):
 
 
 @pytest.mark.long
+@pytest.mark.extended
 def test_workers_continue_while_members_are_killed(tmp_path):
     """Both workers continue, one leads, and each number is assigned once."""
     with cluster_of(3, tmp_path, {"unsafe-no-fsync": True}) as cluster:

@@ -24,12 +24,13 @@ from actcd.proto import auth_pb2, rpc_pb2
 from tests.e2e.client import connect
 from tests.e2e.cluster import Cluster, SharedCluster
 from tests.e2e.harness import Server, actcd, real_etcd, running, wait_for
+from tests.samples import sampled
 
 pytestmark = pytest.mark.e2e
 both = pytest.mark.parametrize("program", [actcd(), real_etcd()], ids=lambda program: program.name)
 
 
-@pytest.fixture(scope="module", params=["actcd", "etcd"])
+@pytest.fixture(scope="module", params=sampled(["actcd", "etcd"], "actcd"))
 def shared(request, tmp_path_factory) -> Iterator[SharedCluster]:
     program = actcd() if request.param == "actcd" else real_etcd()
     cluster = SharedCluster(tmp_path_factory.mktemp("clusters"), [program] * 3, {"unsafe-no-fsync": True})
@@ -92,6 +93,7 @@ class Traffic:
 
 
 @pytest.mark.long
+@pytest.mark.extended
 def test_events_and_writes_survive_killed_members(cluster, make_client):
     traffic = Traffic(make_client, [member.endpoint for member in cluster.members])
     for member in cluster.members:

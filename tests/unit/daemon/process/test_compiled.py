@@ -76,6 +76,7 @@ def run(program: str, tree: Path) -> str:
 
 @pytest.mark.long
 @pytest.mark.skipif(bool(missing_requirement()), reason=missing_requirement())
+@pytest.mark.extended
 def test_the_library_is_used(tree: Path) -> None:
     """Only two modules are compiled, to save time. The remains of an interrupted build do no harm."""
     pytest.importorskip("mypyc", reason="the extra 'compile' is not installed")
@@ -147,6 +148,7 @@ def test_a_replaced_attribute_is_not_visible_while_it_is_freed(tree: Path) -> No
     ]
 
 
+@pytest.mark.extended
 def test_code_that_cannot_be_compiled_is_reported(tree: Path) -> None:
     """`make lint` names the place, without a build."""
     pytest.importorskip("mypyc", reason="the extra 'compile' is not installed")
