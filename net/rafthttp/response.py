@@ -1,20 +1,17 @@
 """Incremental parser of HTTP/1.1 responses from other members.
 
-Pure: it is fed with bytes, provides the head as soon as it is complete, and returns the body in pieces.  Spec: RFC
-9112.
+Pure: it is fed with bytes, provides the head as soon as it is complete, and returns the body in pieces.  h11 parses the
+head.  The body goes to BodyReader, because a stream has a chunk for each batch of raft's messages, and h11 takes three
+times as long for one.
 """
 
 from __future__ import annotations
 
-import re
 from typing import Final
 
 from actcd.net.rafthttp.body import BodyFault, BodyReader
 
 HEAD_BYTES_MAX: Final = 64 * 1024
-_STATUS_LINE: Final = re.compile(rb"HTTP/1\.[01] (\d{3})(?: [^\r\n]*)?")
-_STATUS_MIN: Final = 200
-"""Lower values are interim responses, which the final one follows."""
 _BODILESS: Final = frozenset({204, 304})
 
 
@@ -22,11 +19,16 @@ class ResponseReader:
     """Parses one response.  Status and headers are set when `feed` has received the whole head."""
 
     def __init__(self) -> None:
+        import h11  # a member without peers starts faster without it
+
         self.status = 0
         """0 until the head is complete."""
         self.headers: dict[str, str] = {}
         """Lower-case names."""
-        self._buffer = bytearray()
+        self._head = h11.Connection(h11.CLIENT, HEAD_BYTES_MAX)
+        self._head.send(
+            h11.Request(method="GET", target="/", headers=[("Host", "peer")])
+        )  # h11 expects a request first
         self._body: BodyReader | None = None
 
     @property
@@ -42,13 +44,8 @@ class ResponseReader:
     def feed(self, data: bytes) -> bytes:
         """Return the part of the body that *data* contains.  Raises BodyFault."""
         if self._body is None:
-            self._buffer += data
-            self._body = self._read_head()
-            if self._body is None:
-                return b""
-            data = bytes(self._buffer)
-            self._buffer.clear()
-        return self._body.feed(data) if data and not self._body.done else b""
+            data = self._read_head(data)
+        return self._body.feed(data) if data and self._body is not None and not self._body.done else b""
 
     def end(self) -> None:
         """Handle the end of the connection.  Raises BodyFault if the response is incomplete."""
@@ -56,24 +53,19 @@ class ResponseReader:
             raise BodyFault("the connection ended before the response")
         self._body.end()
 
-    def _read_head(self) -> BodyReader | None:
-        end = self._buffer.find(b"\r\n\r\n", 0, HEAD_BYTES_MAX)
-        if end < 0:
-            if len(self._buffer) >= HEAD_BYTES_MAX:
-                raise BodyFault("the response's headers are too long")
-            return None
-        lines = bytes(self._buffer[:end]).split(b"\r\n")
-        del self._buffer[: end + 4]
-        match = _STATUS_LINE.fullmatch(lines[0])
-        if match is None:
-            raise BodyFault(f"invalid status line: {lines[0][:80]!r}")
-        status = int(match[1])
-        if status < _STATUS_MIN:
-            return self._read_head()
-        for line in lines[1:]:
-            name, colon, value = line.partition(b":")
-            if not colon:
-                raise BodyFault(f"invalid header: {line[:80]!r}")
-            self.headers[name.decode("latin-1").lower()] = value.decode("latin-1").strip()
-        self.status = status
-        return BodyReader({"content-length": "0"} if status in _BODILESS else self.headers)
+    def _read_head(self, data: bytes) -> bytes:
+        """Return the bytes that follow the head; none while it is incomplete."""
+        import h11
+
+        self._head.receive_data(data)
+        try:
+            while isinstance(head := self._head.next_event(), h11.InformationalResponse):
+                pass
+        except h11.RemoteProtocolError as error:
+            raise BodyFault(f"invalid response: {str(error)[:120]}") from error
+        if not isinstance(head, h11.Response):
+            return b""
+        self.status = head.status_code
+        self.headers = {name.decode(): value.decode("latin-1") for name, value in head.headers}
+        self._body = BodyReader({"content-length": "0"} if self.status in _BODILESS else self.headers)
+        return self._head.trailing_data[0]
