@@ -8,7 +8,6 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
 CHECK_CONFIG: Final = "check-config"
-STRICT_FLAG: Final = "--strict"
 TOOL_NAMES: Final = frozenset({"snapshot", "hashkv", "defrag", "dump-log", "dump-db", "migrate", "completion", "dev"})
 """Commands of cli/tools."""
 

@@ -20,11 +20,6 @@ if TYPE_CHECKING:
 HELP_FLAGS = frozenset({"h", "help"})
 VERSION_FLAG = "version"
 CONFIG_FILE_FLAG = "config-file"
-OTHER_FLAGS = (
-    (CONFIG_FILE_FLAG, "", "Path to the configuration file. All other flags and variables are then ignored."),
-    (VERSION_FLAG, "false", "Print the version and exit."),
-)
-"""Flags that are not settings: name, default, meaning."""
 _SWITCHES = frozenset(
     [VERSION_FLAG]
     + [name for name, declared in BY_NAME.items() if declared.setting.kind.is_switch]

@@ -5,16 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from actcd.config.flagset import FlagError, flag, read_start, usage
+from actcd.config.setting import flag
 from actcd.config.value_types import DURATION_S, SWITCH, TEXT
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterator
 
-PROGRAM: Final = "gateway"
-MEANING: Final = (
-    "Forwards TCP connections of any protocol to the members of a cluster, so that clients need only one address."
-)
 ENDPOINTS_DEFAULT: Final = "127.0.0.1:2379"
 
 
@@ -39,14 +35,7 @@ class GatewayFlags:
         "CA certificate that verifies members from DNS; if empty, the system's CA certificates.", TEXT, ""
     )
 
-
-def read_flags(arguments: Sequence[str]) -> GatewayFlags:
-    """Parse the arguments after the word `gateway`.  Raises FlagError and HelpWanted."""
-    flags = read_start(GatewayFlags, PROGRAM, arguments)
-    if flags.retry_delay < 0:
-        raise FlagError("--retry-delay must not be negative")
-    return flags
-
-
-def help_text() -> str:
-    return usage(GatewayFlags, PROGRAM, MEANING)
+    def refusals(self) -> Iterator[str]:
+        """Yield the violated rules."""
+        if self.retry_delay < 0:
+            yield "--retry-delay must not be negative"

@@ -6,22 +6,17 @@ The program itself is in cli/commands/grpc_proxy.py.
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
-from actcd.config.flagset import FlagError, flag, read_start, usage
+from actcd.config.setting import flag
 from actcd.config.value_types import DURATION_S, SIGNED, SWITCH, TEXT, UNSIGNED, UNSIGNED_32, choice
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Iterator
 
 INT32_MAX = 0x7FFFFFFF
 UINT32_MAX = 0xFFFFFFFF
 VERSION = choice("TLS1.2", "TLS1.3", "", rule='unexpected TLS version "{value}" (must be one of: TLS1.2, TLS1.3)')
-
-PROGRAM: Final = "grpc-proxy"
-MEANING: Final = """\
-Serves etcd's API in front of a cluster: it caches ranges for serializable reads, combines watchers of the
-same range, and forwards each lease's keep-alives only once."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,45 +86,31 @@ class ProxyFlags:
     )
     debug: bool = flag("Whether to log debug messages.", SWITCH, False)
 
-
-def read_flags(arguments: Sequence[str]) -> ProxyFlags:
-    """Parse the arguments after the word `grpc-proxy`.  Raises FlagError and HelpWanted."""
-    flags = read_start(ProxyFlags, PROGRAM, arguments)
-    refusal = next(refusals(flags), None)
-    if refusal is not None:
-        raise FlagError(refusal)
-    return flags
-
-
-def help_text() -> str:
-    return usage(ProxyFlags, PROGRAM, MEANING)
-
-
-def refusals(flags: ProxyFlags) -> Iterator[str]:
-    """Yield the violated rules between flags, with etcd's texts where etcd has the rule."""
-    if flags.resolver_prefix and flags.resolver_ttl < 1:
-        yield f"invalid resolver-ttl {flags.resolver_ttl}"
-    if not flags.resolver_prefix and flags.resolver_ttl > 0:
-        yield f'invalid resolver-prefix "{flags.resolver_prefix}"'
-    if flags.resolver_prefix and not flags.advertise_client_url:
-        yield f'invalid advertise-client-url "{flags.advertise_client_url}"'
-    if flags.auto_tls and not flags.self_signed_cert_validity:
-        yield "selfSignedCertValidity is invalid,it should be greater than 0"
-    if flags.tls_max_version and (flags.tls_min_version or "TLS1.2") > flags.tls_max_version:
-        yield f"min version ({flags.tls_min_version}) is greater than max version ({flags.tls_max_version})"
-    if flags.tls_min_version == "TLS1.3" and flags.listen_cipher_suites:
-        yield "cipher suites cannot be configured when only TLS1.3 is enabled"
-    for name in ("endpoints_auto_sync_interval", "dial_keepalive_time", "dial_keepalive_timeout"):
-        if getattr(flags, name) < 0:
-            yield f"--{name.replace('_', '-')} must not be negative"
-    for name in ("max_send_bytes", "max_recv_bytes"):
-        if not 0 <= getattr(flags, name) <= INT32_MAX:
-            yield f"--{name.replace('_', '-')} must be between 0 and {INT32_MAX}"
-    if bool(flags.cert) != bool(flags.key):
-        yield "--cert and --key belong together"
-    if bool(flags.cert_file) != bool(flags.key_file):
-        yield "--cert-file and --key-file belong together"
-    if flags.trusted_ca_file and not (flags.cert_file or flags.auto_tls):
-        yield "--trusted-ca-file needs --cert-file or --auto-tls"
-    if not any(endpoint for endpoint in flags.endpoints.split(",")) and not flags.discovery_srv:
-        yield "no endpoints found"
+    def refusals(self) -> Iterator[str]:
+        """Yield the violated rules between flags, with etcd's texts where etcd has the rule."""
+        if self.resolver_prefix and self.resolver_ttl < 1:
+            yield f"invalid resolver-ttl {self.resolver_ttl}"
+        if not self.resolver_prefix and self.resolver_ttl > 0:
+            yield f'invalid resolver-prefix "{self.resolver_prefix}"'
+        if self.resolver_prefix and not self.advertise_client_url:
+            yield f'invalid advertise-client-url "{self.advertise_client_url}"'
+        if self.auto_tls and not self.self_signed_cert_validity:
+            yield "selfSignedCertValidity is invalid,it should be greater than 0"
+        if self.tls_max_version and (self.tls_min_version or "TLS1.2") > self.tls_max_version:
+            yield f"min version ({self.tls_min_version}) is greater than max version ({self.tls_max_version})"
+        if self.tls_min_version == "TLS1.3" and self.listen_cipher_suites:
+            yield "cipher suites cannot be configured when only TLS1.3 is enabled"
+        for name in ("endpoints_auto_sync_interval", "dial_keepalive_time", "dial_keepalive_timeout"):
+            if getattr(self, name) < 0:
+                yield f"--{name.replace('_', '-')} must not be negative"
+        for name in ("max_send_bytes", "max_recv_bytes"):
+            if not 0 <= getattr(self, name) <= INT32_MAX:
+                yield f"--{name.replace('_', '-')} must be between 0 and {INT32_MAX}"
+        if bool(self.cert) != bool(self.key):
+            yield "--cert and --key belong together"
+        if bool(self.cert_file) != bool(self.key_file):
+            yield "--cert-file and --key-file belong together"
+        if self.trusted_ca_file and not (self.cert_file or self.auto_tls):
+            yield "--trusted-ca-file needs --cert-file or --auto-tls"
+        if not any(endpoint for endpoint in self.endpoints.split(",")) and not self.discovery_srv:
+            yield "no endpoints found"

@@ -65,6 +65,16 @@ class Setting(NamedTuple):
         return str(self.kind.to_text(self.default)) if self.shown_default is None else self.shown_default
 
 
+def flag(meaning: str, kind: ValueType[T], default: T, *, adds_up: bool = False) -> T:
+    """Declare a field of a proxy's dataclass as a flag, which has the field's name with dashes.
+
+    With *adds_up* it can be repeated, and its values are joined by commas.
+    """
+    from dataclasses import field  # not needed by the start of a member
+
+    return field(default=default, metadata={"kind": kind, "meaning": meaning, "adds_up": adds_up})
+
+
 def setting(
     name: str,
     kind: ValueType[T],

@@ -8,11 +8,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.cli.names import CHECK_CONFIG, STRICT_FLAG, TOOL_NAMES
+from actcd.cli.names import CHECK_CONFIG, TOOL_NAMES
 from actcd.config.errors import EXIT_REFUSED, EXIT_SYNTAX, ConfigError
 from actcd.config.file import NOT_FOR_FILES, UNKNOWN_KEY
 from actcd.config.flags import VERSION_FLAG, read_flags
-from actcd.config.help import USAGE, help_text
 from actcd.config.load import SystemInfo, file_path, load, load_file
 from actcd.config.validation import validate_bootstrap
 from actcd.config.value_types import SWITCH
@@ -103,7 +102,10 @@ def parse(arguments: Sequence[str], environ: Mapping[str, str], machine: SystemI
         return RunTool(word, tuple(arguments[1:]))
     flags = read_flags(arguments)
     if flags.help_wanted:
-        return ShowHelp(help_text())
+        from actcd.cli.commands.declarations import program
+        from actcd.cli.tools.commands import help_of
+
+        return ShowHelp(help_of(program(), "actcd"))
     if not flags.faults and SWITCH.from_text(flags.by_name.get(VERSION_FLAG, "false")):
         return ShowVersion()
     try:
@@ -111,8 +113,8 @@ def parse(arguments: Sequence[str], environ: Mapping[str, str], machine: SystemI
     except ConfigError as refused:
         lines = tuple(str(fault) for fault in refused.faults)
         if refused.exit_code == EXIT_SYNTAX:
-            lines += tuple(USAGE.splitlines())
-        elif word and not word.startswith("-"):
+            lines += ("Usage:", "  actcd [COMMAND] [flags]")
+        if refused.exit_code == EXIT_SYNTAX or (word and not word.startswith("-")):
             lines += ("'actcd --help' lists the commands and flags",)
         return Refused(refused.exit_code, lines)
     if loaded.config.own.proxy != "off":
@@ -150,13 +152,11 @@ def check_config(command: CheckConfig, machine: SystemInfo = THIS_MACHINE) -> Re
 
 
 def _check_config_command(rest: Sequence[str]) -> Command:
-    usage = "usage: actcd check-config [--strict] FILE"
-    if tuple(rest) in {("--help",), ("-h",)}:
-        return ShowHelp(
-            f"{usage}\n\nLoads the file like a start, and reports all errors and warnings. With --strict it also "
-            "fails on keys that\nare ignored, such as misspelt ones."
-        )
-    files = [each for each in rest if each != STRICT_FLAG]
-    if len(files) != 1 or files[0].startswith("-"):
-        return Refused(EXIT_SYNTAX, (usage,))
-    return CheckConfig(files[0], strict=len(files) < len(rest))
+    from actcd.cli.commands.declarations import CHECK, STRICT
+    from actcd.cli.tools.commands import BadArguments, HelpWanted, read
+
+    try:
+        asked = read(CHECK, rest)
+    except BadArguments:
+        return Refused(EXIT_SYNTAX, ("usage: actcd check-config [--strict] FILE",))
+    return ShowHelp(asked.text) if isinstance(asked, HelpWanted) else CheckConfig(asked[1].word(0), asked[1][STRICT])

@@ -12,9 +12,11 @@ import sys
 from random import SystemRandom
 from typing import TYPE_CHECKING, NoReturn
 
+from actcd.cli.commands.declarations import GATEWAY, read_start
 from actcd.cli.signals import end_on
-from actcd.config.flagset import FlagError, HelpWanted
-from actcd.config.gateway import ENDPOINTS_DEFAULT, help_text, read_flags
+from actcd.cli.tools.commands import BadArguments, HelpWanted
+from actcd.config.errors import message_line
+from actcd.config.gateway import ENDPOINTS_DEFAULT, GatewayFlags
 from actcd.config.schema import Logging
 from actcd.daemon.listeners.sockets import listen_tcp
 from actcd.daemon.logging.logger import make_logger
@@ -30,7 +32,6 @@ if TYPE_CHECKING:
 
     import structlog
 
-    from actcd.config.gateway import GatewayFlags
     from actcd.net.dns_srv import Lookup
 
 EXIT_FAILED = 1
@@ -47,16 +48,16 @@ class GatewayError(Exception):
 def run(arguments: Sequence[str]) -> int:
     """Run the gateway with *arguments*, which follow the word `gateway`, and return the exit code."""
     try:
-        flags = read_flags(arguments)
+        flags = read_start(GATEWAY, GatewayFlags, arguments)
+        if isinstance(flags, HelpWanted):
+            print(flags.text)  # noqa: T201 - requested output
+            return 0
         logger = make_logger(Logging())
         endpoints = chosen_endpoints(flags, logger)
         refuse_itself(flags.listen_addr, endpoints)
         listener = _listen(flags.listen_addr)
-    except HelpWanted:
-        print(help_text(), end="")  # noqa: T201 - requested output
-        return 0
-    except (FlagError, GatewayError) as refused:
-        print(refused, file=sys.stderr)  # noqa: T201 - as in etcd, whose log begins later
+    except (BadArguments, GatewayError) as refused:
+        print(message_line(str(refused)), file=sys.stderr)  # noqa: T201 - as in etcd, whose log begins later
         return EXIT_FAILED
     # There is nothing to complete: connections end as they would after a crash of the machine.
     end_on(signal.SIGINT)

@@ -18,8 +18,10 @@ from typing import TYPE_CHECKING
 
 from actcd.actors.messages.serve import Drain, StartServing
 from actcd.actors.metrics import MetricsActor
-from actcd.config.flagset import FlagError, HelpWanted
-from actcd.config.grpc_proxy import ProxyFlags, help_text, read_flags
+from actcd.cli.commands.declarations import GRPC_PROXY, read_start
+from actcd.cli.tools.commands import BadArguments, HelpWanted
+from actcd.config.errors import message_line
+from actcd.config.grpc_proxy import ProxyFlags
 from actcd.config.schema import Logging
 from actcd.config.tls import CIPHER_SUITES, TLS_13_SUITES
 from actcd.core.metrics import Sample
@@ -97,12 +99,12 @@ class Plan:
 def run(arguments: Sequence[str]) -> int:
     """Run the proxy with *arguments*, which follow the word `grpc-proxy`, and return the exit code."""
     try:
-        flags = read_flags(arguments)
-    except HelpWanted:
-        print(help_text(), end="")  # noqa: T201 - requested output
-        return 0
-    except FlagError as refused:
-        print(refused, file=sys.stderr)  # noqa: T201 - there is no logger yet
+        flags = read_start(GRPC_PROXY, ProxyFlags, arguments)
+        if isinstance(flags, HelpWanted):
+            print(flags.text)  # noqa: T201 - requested output
+            return 0
+    except BadArguments as refused:
+        print(message_line(str(refused)), file=sys.stderr)  # noqa: T201 - there is no logger yet
         return EXIT_FAILED
     logging = Logging(log_level="debug" if flags.debug else "info")
     logger = make_logger(logging)

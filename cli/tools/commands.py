@@ -9,6 +9,8 @@ from __future__ import annotations
 
 import textwrap
 from dataclasses import dataclass
+from itertools import groupby
+from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from actcd.config.arguments import Word as ArgumentWord
@@ -52,6 +54,12 @@ class Option(Generic[T]):
     short: str = ""
     is_switch: bool = False
     is_needed: bool = False
+    adds_up: bool = False
+    """Whether the texts of a repeated flag are joined by commas.  Otherwise the last one counts."""
+    shown_default: str = ""
+    """The default in the help, if it is not the plain value."""
+    section: str = "Flags"
+    """Heading in the help."""
 
     def spelled(self) -> str:
         """Return the flag in the format of the help."""
@@ -163,10 +171,14 @@ def read(root: Command, arguments: Sequence[str]) -> tuple[Command, Given] | Hel
         if argument in _HELP:
             return HelpWanted(help_of(command, path))
         option = options.get(name)
+        if option is None and len(argument) == 2:
+            raise BadFlag(f"unknown shorthand flag: '{name}' in {argument}; see '{path} --help'")
         if option is None:
-            raise BadFlag(f"unknown flag: {argument.partition('=')[0]}; see 'actcd {command.name} --help'")
+            raise BadFlag(f"unknown flag: {argument.partition('=')[0]}; see '{path} --help'")
         if text is None:
             raise BadFlag(f"flag needs an argument: --{option.name}")
+        if option.adds_up and option.name in values:
+            text = f"{values[option.name]},{text}"
         try:
             values[option.name] = option.read(text)
         except BadValue as error:
@@ -176,8 +188,8 @@ def read(root: Command, arguments: Sequence[str]) -> tuple[Command, Given] | Hel
     if missing:
         raise BadArguments(f"required flag(s) {', '.join(missing)} not set; see '{path} --help'")
     needed = [word.name for word in command.words if not word.optional]
-    endless = command.words and command.words[-1].repeated
-    if not len(needed) <= len(words) <= (len(words) if endless else len(command.words)):
+    repeats = command.words and command.words[-1].repeated
+    if not len(needed) <= len(words) <= (len(words) if repeats else len(command.words)):
         usage = " ".join(_shown_word(word) for word in command.words)
         raise BadArguments(f"'{path}' needs {usage or 'no words'}, {len(words)} given; see '{path} --help'")
     for word, text in zip(command.words, words, strict=False):
@@ -193,7 +205,7 @@ def help_of(command: Command, path: str) -> str:
 
 def _help_lines(command: Command, path: str) -> Iterator[str]:
     words = "".join(f" {_shown_word(word)}" for word in command.words)
-    tail = " COMMAND" if command.commands else words
+    tail = (" COMMAND" if command.name else " [COMMAND]") if command.commands else words
     tail += " [flags]" if command.all_options or command.commands else ""
     yield f"Usage: {path}{tail}{' [-- PROGRAM ...]' if command.runs_program else ''}"
     for paragraph in command.meaning.split("\n\n"):
@@ -210,7 +222,8 @@ def _help_lines(command: Command, path: str) -> Iterator[str]:
             yield from _entry(word.name, word.meaning)
     if command.runs_program:
         yield from _entry("PROGRAM ...", command.runs_program)
-    yield from _option_lines("Flags", command.options)
+    for section, options in groupby(command.options, attrgetter("section")):
+        yield from _option_lines(section, tuple(options))
     if command.examples:
         yield "\nExamples:"
         yield from (f"  {example}" for example in command.examples)
@@ -221,12 +234,14 @@ def _option_lines(title: str, options: Sequence[Option[Any]]) -> Iterator[str]:
     if options:
         yield f"\n{title}:"
     for option in options:
-        needed = " (required)" if option.is_needed else ""
-        shown = needed if option.is_switch or option.default in {"", None, 0} else f" (default {_default(option)})"
-        yield from _entry(option.spelled(), option.meaning + shown)
+        default = _default(option)
+        note = " (required)" if option.is_needed else f" (default {default})" if default else ""
+        yield from _entry(option.spelled(), option.meaning + note)
 
 
 def _default(option: Option[Any]) -> str:
+    if option.shown_default or option.is_switch or not option.default:
+        return option.shown_default
     return f"{option.default:g}s" if option.placeholder == "DURATION" else str(option.default)
 
 
@@ -234,7 +249,12 @@ def _entry(name: str, meaning: str) -> Iterator[str]:
     yield f"  {name}"
     indent = "      "
     yield from textwrap.wrap(
-        meaning, HELP_WIDTH, initial_indent=indent, subsequent_indent=indent, break_on_hyphens=False
+        meaning,
+        HELP_WIDTH,
+        initial_indent=indent,
+        subsequent_indent=indent,
+        break_on_hyphens=False,
+        break_long_words=False,
     )
 
 

@@ -8,22 +8,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.cli.names import CHECK_CONFIG, STRICT_FLAG
 from actcd.cli.tools.commands import Command, Word
 from actcd.cli.tools.output import put_line
-from actcd.config.flags import OTHER_FLAGS
-from actcd.config.flagset import fields_of
-from actcd.config.gateway import GatewayFlags
-from actcd.config.grpc_proxy import ProxyFlags
-from actcd.config.schema import DECLARED
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from actcd.cli.tools.commands import Given, Option
-
-_FILE_SUFFIXES = ("-file", "ca-file")
-_DIR_SUFFIX = "-dir"
 
 
 class Flag(NamedTuple):
@@ -38,7 +29,6 @@ class Flag(NamedTuple):
 
 
 _HELP_FLAG = Flag(("--help",), "Show help", takes_value=False)
-_STRICT_FLAG = Flag((STRICT_FLAG,), "Fail on keys that are ignored, too", takes_value=False)
 
 
 class Place(NamedTuple):
@@ -51,60 +41,28 @@ class Place(NamedTuple):
     takes_files: bool = False
 
 
-def places(tools: Sequence[Command], programs: Sequence[tuple[str, str]]) -> list[Place]:
-    """Return all places of a command line.  *programs* are the first words that are not tools.
-
-    If two tools have the same name, their flags are combined.
-    """
-    words = tuple(dict([*((each.name, each.summary) for each in tools), *programs]).items())
-    found = [Place("", words, tuple(_server_flags()))]
+def places(program: Command) -> list[Place]:
+    """Return all places of a command line.  If two commands have the same name, their flags are combined."""
     by_path: dict[str, Place] = {}
-    for place in (place for tool in tools for place in _places(tool, tool.name)):
+    for place in _places(program, ""):
         before = by_path.get(place.path, place._replace(flags=()))
         by_path[place.path] = place._replace(flags=tuple(dict.fromkeys((*before.flags, *place.flags))))
-    found.extend(by_path.values())
-    found.append(Place(CHECK_CONFIG, (), (_STRICT_FLAG, _HELP_FLAG), takes_files=True))
-    found.append(Place("help", words, ()))
-    for program, flags in (("gateway", GatewayFlags), ("grpc-proxy", ProxyFlags)):
-        found.append(Place(program, (("start", "Start it"),), (_HELP_FLAG,)))
-        found.append(Place(f"{program} start", (), tuple(_start_flags(flags))))
-    return found
+    return list(by_path.values())
 
 
 def _places(command: Command, path: str) -> Iterator[Place]:
-    words = tuple((each.name, each.summary) for each in command.commands)
+    words = tuple({each.name: each.summary for each in command.commands}.items())
     choices = tuple((name, "") for word in command.words for name in word.choices)
     takes_files = any(not word.choices for word in command.words)
     flags = (*map(_flag, command.all_options), _HELP_FLAG)
     yield Place(path, words + choices, flags, takes_files)
     for each in command.commands:
-        yield from _places(each, f"{path} {each.name}")
+        yield from _places(each, f"{path} {each.name}".lstrip())
 
 
 def _flag(option: Option[object]) -> Flag:
     names = (f"--{option.name}", f"-{option.short}") if option.short else (f"--{option.name}",)
     return Flag(names, option.meaning, not option.is_switch, option.choices, option.placeholder == "DIR")
-
-
-def _server_flags() -> Iterator[Flag]:
-    for declared in DECLARED:
-        setting = declared.setting
-        if setting.flag:
-            choices = tuple(setting.kind.name.split("|")) if "|" in setting.kind.name else ()
-            is_dir = setting.name.endswith(_DIR_SUFFIX)
-            yield Flag((f"--{setting.name}",), setting.meaning, not setting.kind.is_switch, choices, is_dir)
-    for name, default, meaning in OTHER_FLAGS:
-        yield Flag((f"--{name}",), meaning, default != "false")
-    yield _HELP_FLAG
-
-
-def _start_flags(flags: type[GatewayFlags | ProxyFlags]) -> Iterator[Flag]:
-    for name, field in fields_of(flags).items():
-        kind = field.metadata["kind"]
-        choices = tuple(each for each in kind.name.split("|") if each) if "|" in kind.name else ()
-        is_dir = name.endswith(_DIR_SUFFIX)
-        yield Flag((f"--{name}",), field.metadata["meaning"], not kind.is_switch, choices, is_dir)
-    yield _HELP_FLAG
 
 
 def script(shell: str, found: Sequence[Place]) -> str:
@@ -234,24 +192,20 @@ def _zsh_quoted(name: str, meaning: str) -> str:
     return "'" + text.replace("'", "'\\''") + "'"
 
 
-def completion_command(tools: Sequence[Command], programs: Sequence[tuple[str, str]]) -> Command:
-    """Return the command `completion`.  *tools* are all other commands, except for those of the client."""
+def _run(given: Given) -> None:
+    from actcd.cli.commands.declarations import program  # it imports every command, this one too
 
-    def run(given: Given) -> None:
-        from actcd.cli.client.program import commands  # only needed by this command
+    put_line(script(given.words[0], places(program())).rstrip("\n"))
 
-        found = places([*commands().values(), *tools, command], programs)
-        put_line(script(given.words[0], found).rstrip("\n"))
 
-    command = Command(
-        "completion",
-        "Print a shell script that completes actcd's commands, flags and their values.",
-        run,
-        (Word("SHELL", "bash, zsh or fish", choices=("bash", "zsh", "fish")),),
-        examples=(
-            "source <(actcd completion bash)",
-            "actcd completion zsh > ~/.zfunc/_actcd",
-            "actcd completion fish > ~/.config/fish/completions/actcd.fish",
-        ),
-    )
-    return command
+COMPLETION = Command(
+    "completion",
+    "Print a shell script that completes actcd's commands, flags and their values.",
+    _run,
+    (Word("SHELL", "bash, zsh or fish", choices=("bash", "zsh", "fish")),),
+    examples=(
+        "source <(actcd completion bash)",
+        "actcd completion zsh > ~/.zfunc/_actcd",
+        "actcd completion fish > ~/.config/fish/completions/actcd.fish",
+    ),
+)

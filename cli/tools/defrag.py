@@ -48,8 +48,8 @@ def _defrag(given: Given) -> None:
 
 DEFRAG = Command(
     "defrag",
-    "Return the space of deleted and compacted keys to the file system.\n\nThe member must not run. For running "
-    "members, omit --data-dir. Compact old revisions first ('actcd compaction'): other revisions are kept.",
+    "With --data-dir, return the space of a stopped member's deleted and compacted keys to the file system.\n\nFor "
+    "running members, omit --data-dir. Compact old revisions first ('actcd compaction'): other revisions are kept.",
     _defrag,
     (),
     (_DATA_DIR, _WRITE_OUT, LOCK_TIMEOUT),

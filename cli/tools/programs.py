@@ -7,9 +7,8 @@ from typing import TYPE_CHECKING
 
 from actcd.cli.data.convert import NotConvertible
 from actcd.cli.data.restore import RestoreError
-from actcd.cli.names import CHECK_CONFIG
 from actcd.cli.tools.commands import BadArguments, HelpWanted, read
-from actcd.cli.tools.completion import completion_command
+from actcd.cli.tools.completion import COMPLETION
 from actcd.cli.tools.defrag import DEFRAG
 from actcd.cli.tools.dev import DEV
 from actcd.cli.tools.dump_db import DUMP_DB
@@ -35,15 +34,7 @@ EXIT_BAD_ARGUMENTS = 128
 """Both are those of etcdctl."""
 
 _TOOLS = (SNAPSHOT, HASHKV, DEFRAG, DUMP_LOG, DUMP_DB, MIGRATE, DEV)
-_OTHERS = (
-    (CHECK_CONFIG, "Check a configuration file, and report all errors"),
-    ("gateway", "Forward TCP connections to the members of a cluster"),
-    ("grpc-proxy", "Serve the API in front of a cluster, with caching and shared watchers"),
-    ("help", "Show the help of actcd, or of a command"),
-    ("version", "Print the version"),
-)
-_COMPLETION = completion_command(_TOOLS, _OTHERS)
-TOOLS: dict[str, Command] = {tool.name: tool for tool in (*_TOOLS, _COMPLETION)}
+TOOLS: dict[str, Command] = {tool.name: tool for tool in (*_TOOLS, COMPLETION)}
 
 _REFUSALS = (
     BoltError,

@@ -6,19 +6,21 @@ import ssl
 import subprocess
 import threading
 from contextlib import contextmanager
+from functools import partial
 from typing import TYPE_CHECKING
 
 import pytest
 import structlog
 
+from actcd.cli.commands.declarations import GATEWAY, read_start
 from actcd.cli.commands.gateway import (
     GatewayError,
     chosen_endpoints,
     refuse_itself,
     run,
 )
-from actcd.config.flagset import FlagError, HelpWanted
-from actcd.config.gateway import GatewayFlags, read_flags
+from actcd.cli.tools.commands import BadArguments
+from actcd.config.gateway import GatewayFlags
 from actcd.net.dns_srv import LookupFailed, Srv
 from tests.e2e.harness import reserve_port
 
@@ -27,6 +29,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
     from pathlib import Path
 
+read_flags = partial(read_start, GATEWAY, GatewayFlags)
 LOGGER = structlog.get_logger()
 
 
@@ -64,15 +67,14 @@ def test_flags_may_come_before_the_command() -> None:
 )
 def test_invalid_arguments_are_rejected(arguments: list[str], text: str) -> None:
     """No argument is ignored silently."""
-    with pytest.raises(FlagError, match=text):
+    with pytest.raises(BadArguments, match=text):
         read_flags(arguments)
 
 
 def test_help() -> None:
     """The command alone shows the help, too, as in etcd."""
     for arguments in ([], ["--help"], ["start", "-h"]):
-        with pytest.raises(HelpWanted):
-            read_flags(arguments)
+        assert "--retry-delay" in read_flags(arguments).text
 
 
 @pytest.mark.parametrize(("endpoints", "text"), [("foo", 'error parsing endpoint "foo"'), ("", "no endpoints found")])

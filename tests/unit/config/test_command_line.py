@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from actcd.cli.commands.arguments import (
+    PROXIES,
     CheckConfig,
     Refused,
     RunOldProxy,
@@ -21,6 +22,7 @@ from actcd.cli.commands.arguments import (
     check_config,
     parse,
 )
+from actcd.cli.names import TOOL_NAMES
 from actcd.config.load import SystemInfo
 from actcd.config.schema import DECLARED
 from actcd.daemon.process.system import THIS_MACHINE, resolve
@@ -59,11 +61,13 @@ def test_help_names_every_flag(arguments: list[str]) -> None:
     """Help is generated from the schema, and shows each flag with its default."""
     command = parse(arguments, {}, MACHINE)
     assert isinstance(command, ShowHelp)
+    entries = {entry.split()[0]: " ".join(entry.split()) for entry in command.text.split("\n  --")[1:]}
     for setting in (each.setting for each in DECLARED if each.setting.flag):
-        entry = f"  --{setting.name} '{setting.default_text}'\n    {setting.meaning}"
-        assert f"{entry}\n" in command.text
+        default = f" (default {setting.default_text})" if setting.default_text else ""
+        assert setting.meaning + default in entries[setting.name]
+    assert all(f"\n  {name}\n" in command.text for name in (*TOOL_NAMES, *PROXIES, "put", "check-config", "version"))
     assert re.findall(r"^(\w[^\n]*):$", command.text, re.MULTILINE) == [
-        "Usage",
+        "Commands",
         "Member",
         "Clustering",
         "Security",

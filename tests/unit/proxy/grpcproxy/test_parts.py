@@ -8,9 +8,10 @@ import pytest
 import structlog
 from structlog.testing import CapturingLogger
 
+from actcd.cli.commands.declarations import GRPC_PROXY, read_start
 from actcd.cli.commands.grpc_proxy import server_tls, upstream_tls_files
-from actcd.config.flagset import FlagError, HelpWanted
-from actcd.config.grpc_proxy import ProxyFlags, help_text, read_flags
+from actcd.cli.tools.commands import BadArguments
+from actcd.config.grpc_proxy import ProxyFlags
 from actcd.net.rpc import OK, Call, Code, Status
 from actcd.proto.election_pb2 import CampaignRequest, LeaderKey, ProclaimRequest, ResignRequest
 from actcd.proto.lock_pb2 import LockRequest, UnlockRequest
@@ -53,6 +54,10 @@ def test_a_stream_with_one_request_takes_no_more() -> None:
     assert [sent.body for sent in upstream.of(SendMessage)] == [b"0"]
 
 
+def read_flags(arguments):
+    return read_start(GRPC_PROXY, ProxyFlags, arguments)
+
+
 def test_flags_are_read_as_etcd_reads_them() -> None:
     """Existing unit files keep working: both forms of a value, bare switches, durations, and stray words."""
     flags = read_flags(
@@ -76,9 +81,8 @@ def test_flags_are_read_as_etcd_reads_them() -> None:
         True,
     )
     assert read_flags(["start"]) == ProxyFlags()
-    with pytest.raises(HelpWanted):
-        read_flags(["start", "--help"])
-    assert all(f"--{name.replace('_', '-')} " in help_text() for name in ProxyFlags.__slots__)
+    words = read_flags(["start", "--help"]).text.split()
+    assert all(f"--{name.replace('_', '-')}" in words for name in ProxyFlags.__slots__)
 
 
 @pytest.mark.parametrize(
@@ -106,7 +110,7 @@ def test_flags_are_read_as_etcd_reads_them() -> None:
 )
 def test_bad_flags_have_a_clear_error(arguments: list[str], text: str) -> None:
     """A proxy must not start with half of its options."""
-    with pytest.raises(FlagError) as refused:
+    with pytest.raises(BadArguments) as refused:
         read_flags(arguments)
     assert text in str(refused.value)
 

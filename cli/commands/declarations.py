@@ -1,0 +1,109 @@
+"""Declares the program `actcd` itself, and the commands that are neither tools nor clients, for help and completion.
+
+The options of a member come from config/schema.py, and those of a proxy from the fields of its dataclass. A start of a
+member does not import this module: config/flags.py checks its flags, to report all faults at once and in Go's words.
+"""
+
+from __future__ import annotations
+
+from dataclasses import fields, replace
+from typing import TYPE_CHECKING, Any, Final, TypeVar
+
+from actcd.cli.names import CHECK_CONFIG
+from actcd.cli.tools.commands import BadArguments, BadFlag, Command, HelpWanted, Option, Word, help_of, read, switch
+from actcd.config.flags import CONFIG_FILE_FLAG, VERSION_FLAG
+from actcd.config.gateway import GatewayFlags
+from actcd.config.grpc_proxy import ProxyFlags
+from actcd.config.schema import DECLARED
+from actcd.config.value_types import DURATION_S, TEXT
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from actcd.config.value_types import ValueType
+
+Flags = TypeVar("Flags", GatewayFlags, ProxyFlags)
+
+
+def _option(name: str, kind: ValueType[Any], default: Any, meaning: str, **more: Any) -> Option[Any]:
+    choices = tuple(filter(None, kind.name.split("|"))) if "|" in kind.name else ()
+    value = "DURATION" if kind is DURATION_S else "NUMBER" if isinstance(default, int) else "TEXT"
+    placeholder = {"dir": "DIR", "file": "FILE"}.get(name.rpartition("-")[2], value)
+    more.setdefault("shown_default", kind.to_text(default))
+    return Option(name, kind.from_text, default, meaning, placeholder, choices, is_switch=kind.is_switch, **more)
+
+
+def _proxy(name: str, meaning: str, flags: type[Flags]) -> Command:
+    options = (_option(each.name.replace("_", "-"), default=each.default, **each.metadata) for each in fields(flags))
+    return Command(name, meaning, commands=(Command("start", meaning, options=tuple(options)),))
+
+
+GATEWAY: Final = _proxy(
+    "gateway",
+    "Forward TCP connections of any protocol to the members of a cluster, so that clients need only one address.",
+    GatewayFlags,
+)
+GRPC_PROXY: Final = _proxy(
+    "grpc-proxy",
+    "Serve etcd's API in front of a cluster, and reduce the members' load.\n\nThe proxy caches ranges for serializable "
+    "reads, combines watchers of the same range, and forwards each lease's keep-alives only once.",
+    ProxyFlags,
+)
+STRICT: Final = switch("strict", "Also fail on keys that are ignored, such as misspelt ones")
+CHECK: Final = Command(
+    CHECK_CONFIG,
+    "Load a configuration file like a start, and report all errors and warnings.",
+    words=(Word("FILE", "The configuration file"),),
+    options=(STRICT,),
+)
+
+
+def program() -> Command:
+    """Return `actcd` with all its commands, and with the flags of a member in etcd's sections."""
+    from actcd.cli.client.program import commands
+    from actcd.cli.tools.programs import TOOLS
+
+    settings = ((each.setting, each.title) for each in DECLARED if each.setting.flag)
+    from_file = "Path to the configuration file. All other flags and variables are then ignored."
+    options = (
+        *(_option(s.name, s.kind, s.default, s.meaning, shown_default=s.default_text, section=t) for s, t in settings),
+        _option(CONFIG_FILE_FLAG, TEXT, "", from_file, section="Other"),
+        replace(switch(VERSION_FLAG, "Print the version and exit."), section="Other"),
+    )
+    others = (
+        *commands().values(),
+        CHECK,
+        *TOOLS.values(),
+        GATEWAY,
+        GRPC_PROXY,
+        Command(VERSION_FLAG, "Print the version."),
+    )
+    topic = Word("COMMAND", "", optional=True, choices=tuple(dict.fromkeys(each.name for each in others)))
+    return Command(
+        "",
+        "Without a command, start a member with the flags below, or with the settings in --config-file FILE.\n\n"
+        "Every flag has an environment variable: --listen-client-urls is ETCD_LISTEN_CLIENT_URLS. A flag and its "
+        "variable exclude each other.\n\nCommands that are also in etcdctl have its flags and output. They work on "
+        "the member on this machine, or with --endpoints on any cluster.",
+        options=options,
+        commands=(*others, Command("help", "Print this text, or the help of a command.", words=(topic,))),
+    )
+
+
+def read_start(proxy: Command, flags: type[Flags], arguments: Sequence[str]) -> Flags | HelpWanted:
+    """Return the flags in the arguments of a proxy. Raises BadArguments.
+
+    As in etcd, flags may precede the word `start`, and further words are ignored.
+    """
+    start, path = proxy.command("start"), f"actcd {proxy.name}"
+    asked = read(replace(start, name=proxy.name, words=(Word("", "", optional=True, repeated=True),)), arguments)
+    if isinstance(asked, HelpWanted) or not arguments:
+        return HelpWanted(help_of(start, f"{path} start"))
+    _, given = asked
+    if not given.words:
+        raise BadFlag(f"unknown flag: {arguments[0].partition('=')[0]} without a command; see '{path} --help'")
+    proxy.command(given.words[0])
+    values = flags(*(given[option] for option in start.options))
+    for refusal in values.refusals():
+        raise BadArguments(refusal)
+    return values
