@@ -27,7 +27,7 @@ _SPLIT: Final = (
     ("core.mvcc", "core.mvcc.upkeep", "revision_set revived_rows"),
     ("core.mvcc", "core.mvcc.watch", "event history large_delivery watcher_group"),
     ("core.mvcc", "core.wire", "varint"),
-    ("wal", "files", "btrfs_quota chunked_delete datasync filesystem preallocation"),
+    ("wal", "files", "btrfs_quota datasync filesystem preallocation"),
 )
 """Modules that are in another package now: the former package, the present one, and their names."""
 
@@ -42,6 +42,7 @@ MOVED: Final = {
     "actcd.daemon.moved": "actcd.moved",
     "actcd.extensions.console.archives": "actcd.extensions.console.history",
     "actcd.net.tls.trust": "actcd.net.tls.context",
+    "actcd.wal.chunked_delete": "actcd.files.piecewise_delete",
 }
 """Former modules, and the modules that now contain their names."""
 

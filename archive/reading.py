@@ -130,31 +130,31 @@ class Archive:
         listing, name = self.listing, encode(key)
 
         def read() -> list[Change]:
-            pieces = _pieces(self.newest())
-            found = listing.each([each.entry for each in pieces], lambda segment: _changes(segment, name))
-            return [each for piece, changes in zip(pieces, found, strict=True) for each in piece.of(changes)]
+            stretches = _stretches(self.newest())
+            found = listing.each([each.entry for each in stretches], lambda segment: _changes(segment, name))
+            return [each for stretch, changes in zip(stretches, found, strict=True) for each in stretch.of(changes)]
 
         yield from listing.again(read)
 
     def history_before(self, key: Text, revision: int = 0) -> Iterator[Change]:
         """Yield the changes of *key* before *revision* (0: all), newest first. Segments are read only when needed."""
         listing, name = self.listing, encode(key)
-        pieces = _pieces(self.newest())
-        before = revision or pieces[-1].until + 1
-        while pieces:
-            piece = pieces.pop()
-            if piece.after + 1 >= before:
+        stretches = _stretches(self.newest())
+        before = revision or stretches[-1].until + 1
+        while stretches:
+            stretch = stretches.pop()
+            if stretch.after + 1 >= before:
                 continue
             try:
-                changes = piece.of(_changes(listing.open(piece.entry), name))
+                changes = stretch.of(_changes(listing.open(stretch.entry), name))
             except NoSuchObject:
                 listing.refresh()
-                pieces = _pieces(self.timeline(piece.entry.timeline))
-                if any(each.entry == piece.entry for each in pieces):
+                stretches = _stretches(self.timeline(stretch.entry.timeline))
+                if any(each.entry == stretch.entry for each in stretches):
                     raise
                 continue
             yield from (each for each in reversed(changes) if each.revision < before)
-            before = piece.after + 1
+            before = stretch.after + 1
 
     def diff(self, start: Moment, end: Moment | None = None, prefix: Text = "") -> list[Difference]:
         """Return the keys below *prefix* that differ between two moments, in their order."""
@@ -237,7 +237,7 @@ class Archive:
         return State(point.revision, self.listing.open(cover.base), list(map(self.listing.open, cover.changes)))
 
 
-class _Piece(NamedTuple):
+class _Stretch(NamedTuple):
     """The revisions of a history that are read from one segment."""
 
     entry: Entry
@@ -248,9 +248,9 @@ class _Piece(NamedTuple):
         return [each for each in changes if self.after < each.revision <= self.until]
 
 
-def _pieces(timeline: Timeline) -> list[_Piece]:
+def _stretches(timeline: Timeline) -> list[_Stretch]:
     """Return each archived revision once, in order: from changes, which have times, and otherwise from a base."""
-    found: list[_Piece] = []
+    found: list[_Stretch] = []
     waiting = list(reversed(timeline.changes))
     after = 0
     for _, last in timeline.spans:
@@ -261,11 +261,11 @@ def _pieces(timeline: Timeline) -> list[_Piece]:
                 if entry.last_revision > (longest.last_revision if longest else after):
                     longest = entry
             if longest is not None:
-                found.append(_Piece(longest, after, longest.last_revision))
+                found.append(_Stretch(longest, after, longest.last_revision))
             else:
                 base = min((each for each in timeline.bases if each.last_revision > after), key=lambda each: each[1:3])
                 until = min(base.last_revision, waiting[-1].first_revision - 1) if waiting else base.last_revision
-                found.append(_Piece(base, after, until))
+                found.append(_Stretch(base, after, until))
             after = found[-1].until
     return found
 

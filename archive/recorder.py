@@ -111,7 +111,7 @@ class _Segment(NamedTuple):
     size_bytes: int
 
 
-class _Part(NamedTuple):
+class _Response(NamedTuple):
     """The changes in one response of the watch."""
 
     first_revision: int
@@ -150,7 +150,7 @@ class Recorder:
         self._cut_digests = digests
         """The last ones up to the end of the last segment."""
         self._clock = clock
-        self._parts: deque[_Part] = deque()
+        self._responses: deque[_Response] = deque()
         self._buffered_bytes = 0
         self._parts_bytes = 0
         self._segments: deque[_Segment] = deque()
@@ -175,7 +175,7 @@ class Recorder:
     @property
     def digests(self) -> Digests:
         """Of the last received revisions. A store must have the same before a watch is resumed."""
-        rows = (row for part in reversed(self._parts) for row in reversed(part.rows))
+        rows = (row for response in reversed(self._responses) for row in reversed(response.rows))
         return window(self._cut_digests, rows, self.received_revision)
 
     @property
@@ -241,7 +241,7 @@ class Recorder:
             if self._clock.jump_ms:
                 jump = ClockJump(first, self._clock.jump_ms)
                 self._clock.jump_ms = 0
-            self._parts.append(_Part(first, time_ms, rows, size_bytes, jump, late))
+            self._responses.append(_Response(first, time_ms, rows, size_bytes, jump, late))
             self._buffered_bytes += size_bytes
             self._parts_bytes += size_bytes
             self.received_revision = rows[-1].revision
@@ -265,7 +265,7 @@ class Recorder:
     @property
     def has_changes(self) -> bool:
         """Whether there are changes for another segment."""
-        return bool(self._parts)
+        return bool(self._responses)
 
     @property
     def has_segment(self) -> bool:
@@ -275,33 +275,33 @@ class Recorder:
     @property
     def is_flushed(self) -> bool:
         """Whether all received changes are in the archive."""
-        return not self._parts and not self._segments
+        return not self._responses and not self._segments
 
     def cut(self, stamp: Stamp) -> Cut:
         """Return the changes of the next segment."""
-        parts = [self._parts.popleft()]
-        size_bytes = parts[0].size_bytes
+        responses = [self._responses.popleft()]
+        size_bytes = responses[0].size_bytes
         while (
-            self._parts
-            and size_bytes + self._parts[0].size_bytes <= SEGMENT_SIZE_BYTES_MAX
-            and self._parts[0].first_revision == parts[-1].last_revision + 1
+            self._responses
+            and size_bytes + self._responses[0].size_bytes <= SEGMENT_SIZE_BYTES_MAX
+            and self._responses[0].first_revision == responses[-1].last_revision + 1
         ):
-            parts.append(self._parts.popleft())
-            size_bytes += parts[-1].size_bytes
+            responses.append(self._responses.popleft())
+            size_bytes += responses[-1].size_bytes
         self._parts_bytes -= size_bytes
-        self._segments.append(_Segment(parts[-1].last_revision, parts[0].since_ms, size_bytes))
+        self._segments.append(_Segment(responses[-1].last_revision, responses[0].since_ms, size_bytes))
         compactions, self._compactions = self._compactions, []
-        rows = [row for part in parts for row in part.rows]
-        before = window(self._cut_digests, (), parts[0].first_revision - 1)
-        self._cut_digests = window(before, reversed(rows), parts[-1].last_revision)
+        rows = [row for response in responses for row in response.rows]
+        before = window(self._cut_digests, (), responses[0].first_revision - 1)
+        self._cut_digests = window(before, reversed(rows), responses[-1].last_revision)
         return Cut(
-            parts[0].first_revision,
-            parts[-1].last_revision,
-            parts[-1].time_ms,
+            responses[0].first_revision,
+            responses[-1].last_revision,
+            responses[-1].time_ms,
             rows,
-            [(part.first_revision, part.time_ms) for part in parts],
-            [part.jump for part in parts if part.jump is not None],
-            [part.late for part in parts if part.late is not None],
+            [(response.first_revision, response.time_ms) for response in responses],
+            [response.jump for response in responses if response.jump is not None],
+            [response.late for response in responses if response.late is not None],
             compactions,
             before,
             stamp,
@@ -337,8 +337,8 @@ class Recorder:
             since_ms.append(self._baseless_ms)
         if self._segments:
             since_ms.append(self._segments[0].since_ms)
-        elif self._parts:
-            since_ms.append(self._parts[0].since_ms)
+        elif self._responses:
+            since_ms.append(self._responses[0].since_ms)
         return (time_ms - min(since_ms)) / 1000
 
     @property

@@ -19,15 +19,15 @@ if TYPE_CHECKING:
 
 RESPONSE_BYTES_MIN: Final = 4096
 """Shorter responses have too few events to gain from it."""
-PART_EVENTS: Final = 400
+BATCH_EVENTS: Final = 400
 """Events that are created at a time.  They fit into the processor's cache, and are too few to start the garbage
 collector, which would take longer than the decoding."""
 
 _DEFAULTS: Final = ("", b"", 0, 0, 0, 0, False, None)
 
 
-def uniform_parts(response: bytes) -> Iterator[list[Event]]:
-    """Yield the events of a WatchResponse in parts of whole revisions, without previous values.
+def uniform_batches(response: bytes) -> Iterator[list[Event]]:
+    """Yield the events of a WatchResponse in batches of whole revisions, without previous values.
 
     Yield nothing if it has to be decoded event by event.
     """
@@ -45,7 +45,7 @@ def uniform_parts(response: bytes) -> Iterator[list[Event]]:
         return
     end = 0
     while end < count:
-        start, end = end, min(end + PART_EVENTS, count)
+        start, end = end, min(end + BATCH_EVENTS, count)
         end = bisect_right(revisions, revisions[end - 1], end)
         fields = [column[start:end] or repeat(default) for column, default in zip(columns, _DEFAULTS, strict=True)]
         yield list(map(tuple.__new__, repeat(Event), zip(*fields, strict=False)))

@@ -18,8 +18,8 @@ from typing import BinaryIO, final
 
 from actcd.extension import OK, ExtensionActor, SoftState, StreamEnded, StreamMessage
 from actcd.extensions.backup_files import PART, Backup, backups_in, due_in_s, expendable, file_name, safe
-from actcd.files.chunked_delete import delete_in_chunks
 from actcd.files.datasync import full_sync, sync_path
+from actcd.files.piecewise_delete import delete_in_pieces
 from actcd.override import override
 from actcd.proto.rpc_pb2 import SnapshotResponse
 from actcd.storage.bbolt.pages import BoltError
@@ -172,7 +172,7 @@ class BackupActor(ExtensionActor):
         options = self._options
         earlier = [each for each in self._backups() if each.path != newest.path]
         for backup in expendable(earlier, newest, options.keep_count, options.keep_days, options.every_s):
-            delete_in_chunks(backup.path, missing_ok=True)
+            delete_in_pieces(backup.path, missing_ok=True)
             self.node.logger.info("removed an old backup", file=backup.path.name)
 
     def _fail(self, reason: str) -> None:

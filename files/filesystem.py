@@ -17,9 +17,9 @@ import time
 from typing import TYPE_CHECKING, Protocol
 
 from actcd.files import btrfs_quota
-from actcd.files.chunked_delete import delete_in_chunks
 from actcd.files.datasync import datasync, sync_path
 from actcd.files.errors import DISK_FULL_ERRNOS, FileLocked
+from actcd.files.piecewise_delete import delete_in_pieces
 from actcd.files.preallocation import preallocate
 from actcd.override import override
 
@@ -293,7 +293,7 @@ class PosixFileSystem(FileSystem):
 
     @override
     def remove_in_pieces(self, path: Path) -> None:
-        delete_in_chunks(path)
+        delete_in_pieces(path)
 
     @override
     def remove_folder(self, folder: Path) -> None:

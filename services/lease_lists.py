@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 def encode_keys(start: bytes, keys: SortedKeys) -> Steps[bytes]:
     """Return the *start* of a LeaseTimeToLiveResponse with its field `keys`."""
     pieces = [start]
-    for some in keys.parts():
+    for some in keys.batches():
         if len(pieces) > 1:
             yield
         pieces.append(LeaseTimeToLiveResponse(keys=some).SerializeToString())

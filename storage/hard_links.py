@@ -14,7 +14,7 @@ import shutil
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from actcd.files.chunked_delete import delete_in_chunks
+from actcd.files.piecewise_delete import delete_in_pieces
 from actcd.storage.listing import Listing
 
 if TYPE_CHECKING:
@@ -28,7 +28,7 @@ _REFUSED = frozenset({errno.EPERM, errno.ENOTSUP, errno.EMLINK, errno.EXDEV, err
 
 
 class HardLinks:
-    """The second names of the files in *directory*. Not thread-safe."""
+    """Hard links to the files in *directory*. Not thread-safe."""
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
@@ -38,7 +38,7 @@ class HardLinks:
         self._usable = True
 
     def update(self) -> None:
-        """Link each new large file, and delete the second names of files that LevelDB has deleted."""
+        """Link each new large file, and delete the hard links of files that LevelDB has deleted."""
         if not self._usable:
             return
         if shutil.disk_usage(self._directory).free < PLENTY_BYTES:
@@ -52,10 +52,10 @@ class HardLinks:
             # LevelDB maps tables into memory. It deletes a name only when no version of the database uses the file, and
             # so no reader does.
             with suppress(OSError):  # the next start deletes the rest
-                delete_in_chunks(self._folder / name)
+                delete_in_pieces(self._folder / name)
 
     def clear(self) -> None:
-        """Delete all second names, including those of earlier processes, and their folder."""
+        """Delete all hard links, including those of earlier processes, and their folder."""
         self._names.clear()
         shutil.rmtree(self._folder, ignore_errors=True)
 

@@ -104,7 +104,7 @@ class LevelDbBackend(LevelDbWriter):
         super().__init__(_open_database(directory, durable=durable), directory, make_room, durable=durable)
         self._original: OriginalFiles | None = original
         self._files = Listing(directory)
-        self._second_names = HardLinks(directory)
+        self._hard_links = HardLinks(directory)
         self._log_sizes: deque[int] = deque(maxlen=_SLOW_GROWTH_CALLS + 1)
         """Sizes of LevelDB's log at the last collections of garbage."""
         self._cleaning = Lock()
@@ -190,7 +190,7 @@ class LevelDbBackend(LevelDbWriter):
             self._delete_rows(self._row_keys(_LIVE_END_KEY + b"\x00", _LAST_KEY))
 
     def size_bytes(self) -> int:
-        """Return the total size of all files, without those that have only second names."""
+        """Return the total size of all files, without those that only our hard links keep."""
         return self._files.size_bytes() + self.log.size_bytes()
 
     def size_in_use_bytes(self) -> int:
@@ -282,7 +282,7 @@ class LevelDbBackend(LevelDbWriter):
 
     def purge_obsolete_files(self) -> None:
         """Free the blocks of files that LevelDB has deleted."""
-        self._second_names.update()
+        self._hard_links.update()
 
     def collect_garbage(self) -> None:
         """Clean a part of the record log, drop deleted history rows, and keep LevelDB's log short."""
@@ -318,7 +318,7 @@ class LevelDbBackend(LevelDbWriter):
                 if self._files.size_bytes(".log") > _REPLAYED_BYTES_MAX:
                     self._source.compact_range(start=BEHIND_LAST_KEY, stop=BEHIND_LAST_KEY)
             self._source.close()
-            self._second_names.clear()
+            self._hard_links.clear()
 
 
 def open_leveldb(

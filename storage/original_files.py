@@ -24,7 +24,7 @@ _WITHOUT_DATA: Final = frozenset({"LOCK", "LOG", "LOG.old", FOLDER_NAME})
 
 
 class OriginalFiles:
-    """Tables never change, and are kept by second names. The other files are small, and are kept in memory."""
+    """Tables never change, and are kept by hard links. The other files are small, and are kept in memory."""
 
     def __init__(self, directory: Path) -> None:
         """Keep the files that are in *directory* now, and create it if it is missing. Raises OSError."""
@@ -46,7 +46,7 @@ class OriginalFiles:
                 os.link(directory / name, self._links / name)
 
     def release(self) -> None:
-        """Delete all second names, including those of earlier processes."""
+        """Delete all hard links, including those of earlier processes."""
         shutil.rmtree(self._links, ignore_errors=True)
 
     def restore(self) -> None:

@@ -19,7 +19,7 @@ class SinglePieces(ManyEvents):
     def __init__(self, events):
         self._events = events
 
-    def pieces(self, watchers=None):
+    def batches(self, watchers=None):
         return ([event] for event in self._events)
 
     def may_concern(self, key, range_end):

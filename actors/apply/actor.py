@@ -137,14 +137,14 @@ class ApplyActor(NodeActor[_Message]):
         """When the first of them began."""
         self._next_install: InstallSnapshot | None = None
         self._held: list[_Message] = []
-        self._numbers = ApplyMetrics()
+        self._metrics = ApplyMetrics()
         self._replies = PendingReplies(self.actor_ref, self.actor_ref)
         self._subscribers = Subscribers(applier, dispatcher, logger)
         self._writer = StoreWriter(
             applier,
             writer,
             self._replies,
-            self._numbers,
+            self._metrics,
             lambda pause_s: later(pause_s, Delivery(self.actor_ref, _WriteDue())),
             dispatcher.scheduler,
             self._resume,
@@ -162,7 +162,7 @@ class ApplyActor(NodeActor[_Message]):
             compaction,
             dispatcher.scheduler,
             self._subscribers,
-            self._numbers,
+            self._metrics,
             self._writer.applied,
             lambda pause_s: later(pause_s, Delivery(self.actor_ref, _Step())),
             clock,
@@ -293,7 +293,7 @@ class ApplyActor(NodeActor[_Message]):
         early, late = subscribers.sort_outcomes(effects.outcomes, early=not effects.cluster_changed)
         for waiter, completed in early:
             waiter.tell(completed)
-        self._numbers.applied(entries, effects.outcomes, applied_s - started_s)
+        self._metrics.applied(entries, effects.outcomes, applied_s - started_s)
         changes = applier.take_changes()
         # The view is published before the other results, so that a client can read its own change on any listener.
         view = subscribers.publish()
@@ -313,7 +313,7 @@ class ApplyActor(NodeActor[_Message]):
         raft.tell(make_tuple(Applied, (entries[-1].index,)))
         took_s = now() - started_s
         if took_s > self._slow_s:
-            self._numbers.slow_count += 1
+            self._metrics.slow_count += 1
             self._logger.warning(
                 "apply request took too long",
                 took_s=round(took_s, 3),
@@ -374,7 +374,7 @@ class ApplyActor(NodeActor[_Message]):
         live_keys = store.key_index.live_keys
         keys = [] if live_keys is None else [Sample("etcd_debugging_mvcc_keys_total", len(live_keys))]
         return [
-            *self._numbers.samples(applier.operation_counts),
+            *self._metrics.samples(applier.operation_counts),
             *keys,
             Sample("actcd_store_views", views.count),
             Sample("actcd_store_oldest_view_age_seconds", views.oldest_s(self._clock.monotonic_s())),

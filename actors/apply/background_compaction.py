@@ -49,7 +49,7 @@ class BackgroundCompaction:
         rate: CompactionRate,
         scheduler: Scheduler,
         subscribers: Subscribers,
-        numbers: ApplyMetrics,
+        metrics: ApplyMetrics,
         changed: Callable[[], None],
         step_after: Callable[[float], None],
         clock: Clock,
@@ -61,7 +61,7 @@ class BackgroundCompaction:
         self._scheduler = scheduler
         self._changed = changed
         self._subscribers = subscribers
-        self._numbers = numbers
+        self._metrics = metrics
         self._step_after = step_after
         self._clock = clock
         self._logger = logger
@@ -75,15 +75,15 @@ class BackgroundCompaction:
     def resume(self) -> None:
         """Continue with the remaining work, which can be that of a compaction before the start."""
         store = self._applier.store
-        if self._numbers.compaction_began_s is None and store.compaction.running:
-            self._numbers.compaction_began_s = self._clock.monotonic_s()
+        if self._metrics.compaction_began_s is None and store.compaction.running:
+            self._metrics.compaction_began_s = self._clock.monotonic_s()
             self._logger.info("resume scheduled compaction", revision=store.compact_revision)
         self._schedule()
 
     def begin(self, scheduled: ScheduledCompaction) -> None:
         """Start to remove the revisions that a compaction has made obsolete."""
         self._logger.info("compaction began", revision=scheduled.revision)
-        self._numbers.compaction_began_s = self._clock.monotonic_s()
+        self._metrics.compaction_began_s = self._clock.monotonic_s()
         if scheduled.asked is not None:
             self._waited_for.append(scheduled.asked)
             self._subscribers.defer(scheduled.asked)
@@ -120,15 +120,15 @@ class BackgroundCompaction:
             return  # resume() is called when that ends
         self._changed()
         is_done = not store.compaction.running
-        if self._numbers.compaction_began_s is not None:
+        if self._metrics.compaction_began_s is not None:
             now_s = self._clock.monotonic_s()
             if is_done:
                 self._logger.info(
                     "finished scheduled compaction",
                     compact_revision=store.compact_revision,
-                    took_s=round(now_s - self._numbers.compaction_began_s, 3),
+                    took_s=round(now_s - self._metrics.compaction_began_s, 3),
                 )
-            self._numbers.compaction_step(took_s, now_s, self._clock.wall_s(), finished=is_done)
+            self._metrics.compaction_step(took_s, now_s, self._clock.wall_s(), finished=is_done)
         if not is_done:
             self._schedule()
         elif self._waited_for:

@@ -53,7 +53,7 @@ class StoreWriter:
         applier: Applier,
         worker: Address[Work],
         replies: PendingReplies,
-        numbers: ApplyMetrics,
+        metrics: ApplyMetrics,
         write_after: Callable[[float], None],
         scheduler: Scheduler,
         written: Callable[[], None],
@@ -64,7 +64,7 @@ class StoreWriter:
         self._applier = applier
         self._worker = worker
         self._replies = replies
-        self._numbers = numbers
+        self._metrics = metrics
         self._write_after = write_after
         self._scheduler = scheduler
         self._written = written
@@ -141,7 +141,7 @@ class StoreWriter:
             self._write_after(RETRY_S)
             self._written()
             return
-        self._numbers.commit_times.observe(took_s)
+        self._metrics.commit_times.observe(took_s)
         generations = self._applier.store.settle()
         if len(generations) > 1:
             self._scheduler.run(_free(generations), lambda _: None, UPKEEP, at_once=False)

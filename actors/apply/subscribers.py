@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from actcd.core.mvcc.watch.event import RevisionEvents
     from actcd.core.types import LeaseId, RequestId
 
-    Told = tuple[Address[Completed | CompletionDeferred], Completed]
+    Notification = tuple[Address[Completed | CompletionDeferred], Completed]
     """A waiting actor, and the results of its requests."""
 
 
@@ -103,7 +103,7 @@ class Subscribers:
 
     def sort_outcomes(
         self, outcomes: Sequence[tuple[RequestId, bytes | EtcdError]], *, early: bool
-    ) -> tuple[list[Told], list[Told]]:
+    ) -> tuple[list[Notification], list[Notification]]:
         """Group *outcomes* by their receivers.
 
         The first result contains those that are notified before the changes are published.
@@ -117,8 +117,8 @@ class Subscribers:
             owner = owner_of(outcome[0], member)
             if owner in self._waiters:
                 by_owner.setdefault(owner, []).append(outcome)
-        first: list[Told] = []
-        later: list[Told] = []
+        first: list[Notification] = []
+        later: list[Notification] = []
         for owner, owned in by_owner.items():
             told = self._waiters[owner], make_tuple(Completed, (owned,))
             (first if early and owner in self._inline_owners else later).append(told)

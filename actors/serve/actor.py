@@ -194,7 +194,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         self.exports = SnapshotExports(
             make_export, partial(self._replies.run_in_worker, workers.exporter), self._now_s, logger
         )
-        self._endless = LongRunningStreams()
+        self._long_running = LongRunningStreams()
         self._hashes_waiting = 0
         self._flush_scheduled = False
         self._turn_s = 0.0
@@ -234,7 +234,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
             routes = tracing_interceptor(routes, self._trace)
         if self._times is not None:
             routes = self._times.timed(routes)
-        return self._additions.observe_refusals(self, self._endless.followed(routes))
+        return self._additions.observe_refusals(self, self._long_running.followed(routes))
 
     @override
     def handle(self, message: ServeMessage) -> None:
@@ -307,7 +307,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
     def _end_batch(self) -> None:
         # The engine sends responses after this call, so those that are available immediately are sent together.
         self._dispatcher.run_and_drain(self._flush)
-        if self.reads.times.alike_s:
+        if self.reads.times.sampled_s:
             self.reads.times.answering(None)
 
     def _flush(self) -> None:
@@ -370,7 +370,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         writes = [Waiting(call.method, call.peer, now_s - since_s) for call, since_s, _, _ in self._proposals.calls()]
         reads = self.reads.waiting()
         oldest_s = max((now_s - since_s for _, _, since_s in reads), default=0.0)
-        return InFlight(writes, len(reads), oldest_s, self._endless.open_streams())
+        return InFlight(writes, len(reads), oldest_s, self._long_running.open_streams())
 
     @override
     def slow_requests(self) -> Sequence[SlowRequest]:
@@ -428,7 +428,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         self._leadership.voters = [member.id for member in message.members if not member.is_learner]
 
     async def _drain(self, message: Drain) -> None:
-        self._endless.finish(status_of(Stopped()))
+        self._long_running.finish(status_of(Stopped()))
         await self._engine.drain(message.timeout_s)
         self._fail_all(Stopped())
         await self._engine.close()

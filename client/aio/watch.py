@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final, Generic, Self, TypeVar
 
 from actcd.client.aio.ranges import read_pages
-from actcd.client.columns import RESPONSE_BYTES_MIN, uniform_parts
+from actcd.client.columns import RESPONSE_BYTES_MIN, uniform_batches
 from actcd.client.cursor import Cursor, Watched, ended
 from actcd.client.drivers.aio import Startable, now
 from actcd.client.errors import Closed, Compacted, HistoryLost, InvalidRequest, Unavailable, error_of
@@ -53,7 +53,7 @@ class AsyncWatch(Startable, Generic[E]):
         self._subscription: Subscription | None = None
         self._is_started = False
         self._events: deque[E] = deque()
-        self._parts: Iterator[list[Event]] | None = None
+        self._batches: Iterator[list[Event]] | None = None
         """The rest of a long response, which the cursor has not passed yet."""
         self._is_closed = False
         self._is_denied = False
@@ -137,8 +137,8 @@ class AsyncWatch(Startable, Generic[E]):
             yield together
 
     async def _receive(self, deadline_s: float | None) -> None:
-        """Process one response or part of it, or reconnect; raises TimeoutError."""
-        if self._parts is not None and self._take_part(self._parts):
+        """Process one response, or one batch of its events, or reconnect; raises TimeoutError."""
+        if self._batches is not None and self._take_batch(self._batches):
             return
         subscription = self._subscription
         if subscription is None:
@@ -151,7 +151,7 @@ class AsyncWatch(Startable, Generic[E]):
             await self._recover(subscription, subscription.watcher.outcome or RESUME, math.inf)
             return
         with_previous = self._cursor.watched.with_previous
-        if len(answer) >= RESPONSE_BYTES_MIN and not with_previous and self._take_part(uniform_parts(answer)):
+        if len(answer) >= RESPONSE_BYTES_MIN and not with_previous and self._take_batch(uniform_batches(answer)):
             return
         response = _parse(answer)
         events = events_of(response.events[:], with_previous=with_previous)  # a list is iterated faster
@@ -160,10 +160,10 @@ class AsyncWatch(Startable, Generic[E]):
         if not events or response.canceled:
             await self._take(subscription, response, math.inf)
 
-    def _take_part(self, parts: Iterator[list[Event]]) -> bool:
-        """Queue the next part of a long response; return False if there is none."""
-        events = next(parts, None)
-        self._parts = parts if events else None
+    def _take_batch(self, batches: Iterator[list[Event]]) -> bool:
+        """Queue the next batch of a long response; return False if there is none."""
+        events = next(batches, None)
+        self._batches = batches if events else None
         if events:
             self._take_events(events)
         return bool(events)
@@ -275,7 +275,7 @@ class AsyncWatch(Startable, Generic[E]):
         reload = Reload([item for page in pages for item in page.items], pages[0].revision)
         self._cursor = Cursor(watched, reload.revision + 1)
         self._cursor.seen_revision = reload.revision
-        self._needs_load, self._parts = False, None
+        self._needs_load, self._batches = False, None
         self._events.append(reload)  # type: ignore[arg-type]  # only watches that reload get here
 
 

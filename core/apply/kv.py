@@ -101,7 +101,7 @@ class KvExecutor:
         """Delete the *keys* of a lease in order, at one revision."""
         self.counts.add(deletes=len(keys))
         transaction = self._store.transaction(self._leases)
-        for some in keys.parts():
+        for some in keys.batches():
             for key in some:
                 transaction.delete(key)
                 if transaction.meter.ends_step():

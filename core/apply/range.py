@@ -90,7 +90,7 @@ def get_response(view: View, key: bytes, revision: int, header: bytes) -> bytes:
 
 
 class Chunk(NamedTuple):
-    """A part of a range."""
+    """The keys of a range that one message of RangeStream has."""
 
     pieces: list[bytes]
     """Encoded RangeResponse.kvs when joined."""
@@ -105,7 +105,7 @@ class Chunk(NamedTuple):
 def range_chunk(
     view: View, request: RangeRequest, key: bytes, revision: int, count_max: int, size_bytes_max: int
 ) -> Steps[Chunk]:
-    """Return the part of the range of *request* that starts at *key*, at *revision*, in key order.
+    """Return the chunk of the range of *request* that starts at *key*, at *revision*, in key order.
 
     It ends with the record that reaches *size_bytes_max*, or after *count_max* records unless that is 0. Raises
     FutureRevision or Compacted.

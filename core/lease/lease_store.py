@@ -131,7 +131,7 @@ class LeaseStore:
             if isinstance(attached, bytes):
                 listed.append(attached)
             elif isinstance(attached, SortedKeys):
-                packed.append(attached.copy().parts())
+                packed.append(attached.copy().batches())
             else:
                 listed += attached
         return chain(listed, chain.from_iterable(chain(*packed)))

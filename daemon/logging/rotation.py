@@ -16,7 +16,7 @@ from datetime import UTC, datetime, timedelta
 from threading import Thread
 from typing import TYPE_CHECKING, BinaryIO
 
-from actcd.files.chunked_delete import delete_in_chunks
+from actcd.files.piecewise_delete import delete_in_pieces
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -95,7 +95,7 @@ def clean_up(path: Path, rotation: Rotation, now: datetime) -> None:
             known = {each for each, _ in kept}
             too_many = rotation.backups_max and stamp not in known and len(known) >= rotation.backups_max
             if too_many or _is_too_old(stamp, rotation, now):
-                delete_in_chunks(file, missing_ok=True)
+                delete_in_pieces(file, missing_ok=True)
             else:
                 kept.append((stamp, file))
         if rotation.compress:
@@ -139,7 +139,7 @@ def _compress(file: Path) -> None:
     except OSError:
         target.unlink(missing_ok=True)
         raise
-    delete_in_chunks(file)
+    delete_in_pieces(file)
 
 
 def _create(path: Path, mode: int) -> BinaryIO:

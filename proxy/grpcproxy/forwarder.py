@@ -42,18 +42,18 @@ class UpstreamCalls:
         self,
         upstream: Address[UpstreamMessage],
         front: Address[FrontMessage],
-        numbers: Iterator[int],
+        id_counter: Iterator[int],
         namespace: Namespace | None,
         cache: RangeCache,
         now_s: Callable[[], float],
         endpoint_count: int,
     ) -> None:
-        """*numbers* identify calls and streams, and must be unique within the actor."""
+        """*id_counter* identify calls and streams, and must be unique within the actor."""
         self.endpoint_count = endpoint_count
         self.now_s = now_s
         self._upstream = upstream
         self._front = front
-        self._numbers = numbers
+        self._id_counter = id_counter
         self._namespace = namespace
         self._cache = cache
         self._calls: dict[int, Then] = {}
@@ -102,7 +102,7 @@ class UpstreamCalls:
 
     def open(self, path: str, receiver: Receiver) -> int:
         """Open a stream to a member; return its number.  *receiver* gets its messages and its end."""
-        number = next(self._numbers)
+        number = next(self._id_counter)
         self._receivers[number] = receiver
         self._upstream.tell(OpenStream(number, path, (), None, self._front))
         return number
@@ -191,7 +191,7 @@ class UpstreamCalls:
         timeout_s: float | None,
         then: Then,
     ) -> int:
-        token = next(self._numbers)
+        token = next(self._id_counter)
         self._calls[token] = then
         self._upstream.tell(Forward(token, path, body, metadata, timeout_s, self._front))
         return token

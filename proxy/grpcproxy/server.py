@@ -140,13 +140,13 @@ class ProxyServerActor(NodeActor[FrontMessage], Registered, Probes):
         self._clock = clock
         self._opened = opened
         self._logger = logger
-        self._numbers = count(1)
+        self._id_counter = count(1)
         self._jobs: dict[int, Callable[[object], None]] = {}
         self._streams: dict[int, SharedStream | OwnStream | WatchProbe] = {}
         self._probes: dict[int, WatchProbe] = {}
         self._cache = RangeCache(clock.monotonic_s)
         self._forwarder = UpstreamCalls(
-            upstream, self.actor_ref, self._numbers, namespace, self._cache, clock.monotonic_s, len(endpoints)
+            upstream, self.actor_ref, self._id_counter, namespace, self._cache, clock.monotonic_s, len(endpoints)
         )
         self._leasing: LeasingKv | None = None
         if settings.leasing_prefix:
@@ -263,7 +263,7 @@ class ProxyServerActor(NodeActor[FrontMessage], Registered, Probes):
         except InvalidMetadataError as error:
             stream.finish(Status(Code.INVALID_ARGUMENT, str(error)))
             return ClosedStreamHandler()
-        number = next(self._numbers)
+        number = next(self._id_counter)
         shared = SharedStream(self.actor_ref, self, number, stream, group, carrier, asked_max)
         self._streams[number] = shared
         return shared
@@ -274,7 +274,7 @@ class ProxyServerActor(NodeActor[FrontMessage], Registered, Probes):
         except InvalidMetadataError as error:
             stream.finish(Status(Code.INVALID_ARGUMENT, str(error)))
             return ClosedStreamHandler()
-        number = next(self._numbers)
+        number = next(self._id_counter)
         deadline_s = stream.deadline_s
         timeout_s = None if deadline_s is None else max(deadline_s - self._loop.time(), 0.0)
         passage = None if self._namespace is None else self._namespace.passages.get(stream.method)
@@ -325,7 +325,7 @@ class ProxyServerActor(NodeActor[FrontMessage], Registered, Probes):
 
     @override
     def probe_watch(self, body: bytes, timeout_s: float, then: Callable[[bool], None]) -> None:
-        number = next(self._numbers)
+        number = next(self._id_counter)
 
         def end(there: bool) -> None:
             self._end_probe(number)
@@ -343,13 +343,13 @@ class ProxyServerActor(NodeActor[FrontMessage], Registered, Probes):
 
     @override
     def gather(self, then: Callable[[Sequence[Sample]], None]) -> None:
-        token = next(self._numbers)
+        token = next(self._id_counter)
         self._jobs[token] = lambda samples: then(cast("Sequence[Sample]", samples))
         self._metrics.tell(Gather(token, self.actor_ref))
 
     @override
     def run_in_worker(self, job: Callable[[], object], then: Callable[[object], None]) -> None:
-        token = next(self._numbers)
+        token = next(self._id_counter)
         self._jobs[token] = then
         self._worker.tell(Work(token, job, self.actor_ref))
 

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from actcd.proxy.tcpproxy.remotes import Remote, Remotes
 
 DIAL_TIMEOUT_S = 5.0
-CHUNK_BYTES_MAX = 1 << 16
+PIECE_BYTES_MAX = 1 << 16
 KEEPALIVE_S = 15
 """Idle time after which the kernel checks whether the other end still exists (Go's default)."""
 
@@ -150,7 +150,7 @@ async def _pass_on(source: socket.socket, sink: socket.socket) -> bool:
     """Return whether the direction reached its end without an error."""
     loop = asyncio.get_running_loop()
     try:
-        while data := await loop.sock_recv(source, CHUNK_BYTES_MAX):
+        while data := await loop.sock_recv(source, PIECE_BYTES_MAX):
             await loop.sock_sendall(sink, data)
         sink.shutdown(socket.SHUT_WR)
     except OSError:

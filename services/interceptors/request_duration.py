@@ -2,8 +2,8 @@
 
 The overhead per request is very small.  Writes are counted per batch of responses.  In one turn of the event loop only
 the first read of a single key or count from the key index is measured, and the others are counted with its duration,
-because they are all alike.  Requests that may take long are measured individually.  All requests that arrive in one
-turn have the same start time.
+because they all do the same work.  Requests that may take long are measured individually.  All requests that arrive in
+one turn have the same start time.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ class RequestDurations:
     def __init__(self, now_s: Callable[[], float], long_ended: LongEnded) -> None:
         """Call *long_ended* for reads, with the duration, the time, the request and the response's size in bytes.
 
-        Of reads that are alike, only the first is reported.
+        Of the short reads in one turn, only the first is reported.
         """
         self._now_s = now_s
         self._long_ended = long_ended
@@ -52,10 +52,10 @@ class RequestDurations:
         self._ranges = tuple(Histogram(APPLY_BOUNDS_S) for _ in OUTCOMES)
         self.since_s: float | None = None
         """Arrival time of the reads that are being answered, if they had to wait."""
-        self.alike_s = 0.0
-        """Duration of the first of the alike reads since the last call of `answering`; 0 without one."""
-        self._alike_count = 0
-        """Successful reads after the first one that are not counted yet."""
+        self.sampled_s = 0.0
+        """Duration of the first short read in this group, which is counted for the others, too; 0 before it."""
+        self._unmeasured_count = 0
+        """Number of successful short reads in this group that were not measured, and are not counted yet."""
 
     def written(self, calls: Sequence[Waited], ended_s: float) -> None:
         """Count writes that succeeded at *ended_s*."""
@@ -76,9 +76,9 @@ class RequestDurations:
 
         It is a read of one key or a count from the key index.  Only the first of these in a turn is measured.
         """
-        if self.alike_s:
+        if self.sampled_s:
             if reply_with(call, make):
-                self._alike_count += 1
+                self._unmeasured_count += 1
             else:
                 self._count_range(0.0, succeeded=False)
             return
@@ -90,12 +90,12 @@ class RequestDurations:
         self._long_ended(
             call, ended_s - (began_s if self.since_s is None else self.since_s), ended_s, request, size_bytes
         )
-        self.alike_s = took_s
+        self.sampled_s = took_s
 
-    def answer_alike(self, call: Call, response: bytes) -> None:
-        """Answer a read of a single key with the duration of the first one, `alike_s`, which must not be 0."""
+    def answer_unmeasured(self, call: Call, response: bytes) -> None:
+        """Answer a read of a single key, and count it with the duration `sampled_s`, which must not be 0."""
         call.reply(response)
-        self._alike_count += 1
+        self._unmeasured_count += 1
 
     def long_range(self, call: Call, request: Message) -> Call:
         """Wrap *call* so that it is counted as a range when it is answered."""
@@ -110,11 +110,11 @@ class RequestDurations:
 
         Also counts the reads answered before.
         """
-        if self._alike_count:
-            self._ranges[True].observe(self.alike_s, self._alike_count)
-            self._histogram(RANGE, succeeded=True).observe(self._waiting_time_s(self.alike_s), self._alike_count)
-            self._alike_count = 0
-        self.alike_s = 0.0
+        if self._unmeasured_count:
+            self._ranges[True].observe(self.sampled_s, self._unmeasured_count)
+            self._histogram(RANGE, succeeded=True).observe(self._waiting_time_s(self.sampled_s), self._unmeasured_count)
+            self._unmeasured_count = 0
+        self.sampled_s = 0.0
         self.since_s = since_s
 
     def samples(self) -> list[Sample]:

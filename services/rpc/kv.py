@@ -99,11 +99,11 @@ class KvService:
 
     def _get(self, call: Call, key: bytes, payload: bytes) -> None:
         times = self._reads.times
-        if self._node.auth.enabled or not times.alike_s:  # the first of a group is measured, and logged if it is slow
+        if self._node.auth.enabled or not times.sampled_s:  # the first of a group is measured, and logged if it is slow
             self._range(call, RangeRequest.FromString(payload))
         else:
             view, header = self._newest()
-            times.answer_alike(call, get_response(view, key, 0, header))
+            times.answer_unmeasured(call, get_response(view, key, 0, header))
 
     def _range(self, call: Call, request: RangeRequest) -> None:
         if self._node.auth.enabled:

@@ -1,7 +1,7 @@
-"""KV.RangeStream: a range in several parts, at one revision, at the client's pace.
+"""KV.RangeStream: a range in several chunks, at one revision, at the client's pace.
 
-The parts together are the response of Range.  For a slow client, the server holds one part and, for HOLD_S, the view at
-the time of the request.  After that, it reads from the latest view at the same revision; as in etcd, a compaction of
+The chunks together are the response of Range.  For a slow client, the server holds one chunk and, for HOLD_S, the view
+at the time of the request.  After that, it reads from the latest view at the same revision; as in etcd, a compaction of
 that revision ends the stream.  Spec: RangeStream in etcd 3.7's API.
 """
 
@@ -89,7 +89,7 @@ class RangeStream(ReadWaiter):
         """Do nothing: responses follow."""
 
     def on_drained(self) -> None:
-        """Continue with the next part."""
+        """Continue with the next chunk."""
         if self._key and not self._reading and not self._ended:
             self._read()
 
@@ -138,7 +138,7 @@ class RangeStream(ReadWaiter):
             return False
         return True
 
-    # -- the parts ---------------------------------------------------------------------------------------------------
+    # -- the chunks --------------------------------------------------------------------------------------------------
 
     def _begin(self) -> None:
         request = self._request
@@ -148,7 +148,7 @@ class RangeStream(ReadWaiter):
         view = self._node.reads.view
         self._header = self._node.headers.encode(view.revision, self._node.term)
         if request.count_only or request.sort_target != RangeRequest.KEY:
-            self._node.reads.run(_Part(self, self._send_last), partial(self._whole, request))
+            self._node.reads.run(_ChunkCall(self, self._send_last), partial(self._whole, request))
             return
         self._view = view.pin()
         self._revision = request.revision if request.revision > 0 else view.revision
@@ -156,7 +156,7 @@ class RangeStream(ReadWaiter):
         self._read()
 
     def _whole(self, request: RangeRequest, view: View) -> Steps[bytes]:
-        """Return the response as a single part: a count, or a range that is not sorted by key."""
+        """Return the response as a single chunk: a count, or a range that is not sorted by key."""
         pieces = yield from range_pieces(view, request, self._header, Meter())
         return (yield from _message(pieces))
 
@@ -164,14 +164,14 @@ class RangeStream(ReadWaiter):
         self._view = None
 
     def _read(self) -> None:
-        """Read and send the next part."""
+        """Read and send the next chunk."""
         found: list[Chunk] = []
         self._reading = True
-        part = _Part(self, lambda message: self._send(found[0], message))
-        self._node.reads.run(part, partial(self._part, found), at_once=not self._sent_count)
+        call = _ChunkCall(self, lambda message: self._send(found[0], message))
+        self._node.reads.run(call, partial(self._read_chunk, found), at_once=not self._sent_count)
 
-    def _part(self, found: list[Chunk], newest: View) -> Steps[bytes]:
-        """Return the message of the next part, and append the part to *found*."""
+    def _read_chunk(self, found: list[Chunk], newest: View) -> Steps[bytes]:
+        """Return the message of the next chunk, and append the chunk to *found*."""
         request = self._request
         assert request is not None, "there is no request yet"
         limit, size_bytes = max(request.limit, 0), self._node.limits.request_bytes_max
@@ -212,8 +212,8 @@ class RangeStream(ReadWaiter):
             self._stream.finish(status)
 
 
-class _Part(LongCall):
-    """Receives a part from its job."""
+class _ChunkCall(LongCall):
+    """Receives a chunk from its job."""
 
     def __init__(self, stream: RangeStream, then: Callable[[bytes], None]) -> None:
         self._stream = stream
@@ -244,7 +244,7 @@ def _message(pieces: list[bytes]) -> Steps[bytes]:
 
 
 def unsupported(request: RangeRequest) -> Status | None:
-    """Return the error if *request* cannot be answered in parts; otherwise None."""
+    """Return the error if *request* cannot be answered in chunks; otherwise None."""
     if request.sort_order != RangeRequest.NONE and (
         request.sort_order != RangeRequest.ASCEND or request.sort_target != RangeRequest.KEY
     ):

@@ -16,8 +16,8 @@ from array import array
 from threading import Condition
 from typing import TYPE_CHECKING
 
-from actcd.files.chunked_delete import delete_in_chunks
 from actcd.files.datasync import sync_path
+from actcd.files.piecewise_delete import delete_in_pieces
 from actcd.storage.records.cache import RecordCache
 from actcd.storage.records.frame import encode_frame
 from actcd.storage.records.index import INDEX_SUFFIX
@@ -197,7 +197,7 @@ class RecordLog:
         while self._obsolete:
             path, _ = self._retired.pop(self._obsolete.pop())
             path.with_suffix(INDEX_SUFFIX).unlink(missing_ok=True)
-            delete_in_chunks(path, missing_ok=True)
+            delete_in_pieces(path, missing_ok=True)
 
     def size_bytes(self) -> int:
         """Return the size of all files, including those that only old readers use."""

@@ -16,7 +16,7 @@ import pytest
 from actcd.core.mvcc.record import decode_kv, untagged
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.integrity_check import check_integrity
-from actcd.files import chunked_delete
+from actcd.files import piecewise_delete
 from actcd.storage import leveldb
 from actcd.storage.records import cleaning, log, segment
 from tests.power_loss import Disk, can_record, record_calls
@@ -38,7 +38,7 @@ def run_load(folder, seed):
     """Apply the entries, with all kinds of upkeep. Print the index of each sync after it."""
     leveldb.WRITE_BUFFER_SIZE_BYTES = 64 << 10
     segment.SEGMENT_SIZE_BYTES = log.SEGMENT_SIZE_BYTES = cleaning.SEGMENT_SIZE_BYTES = 60_000
-    cleaning.SMALL_SIZE_BYTES = chunked_delete.PIECE_BYTES = 20_000
+    cleaning.SMALL_SIZE_BYTES = piecewise_delete.PIECE_BYTES = 20_000
     random = Random(seed)
     store = Store.open(leveldb.open_leveldb(folder))
     for index in range(1, ENTRIES_COUNT + 1):

@@ -313,7 +313,7 @@ SHORT_KV = KeyValue(key=b"k", create_revision=2, mod_revision=3, version=2, valu
 @decoder(pb.WatchResponse(events=[{"kv": SHORT_KV}] * 3))
 def client_events(data):
     """Columns rely on what all servers do: each field is written once, and each event has a revision."""
-    found = [event for part in columns.uniform_parts(data) for event in part]
+    found = [event for part in columns.uniform_batches(data) for event in part]
     expected = parsed(pb.WatchResponse, data)
     is_usual = expected is not None and all(each.kv.mod_revision and each.type in {0, 1} for each in expected.events)
     if is_usual:

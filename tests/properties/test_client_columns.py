@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actcd.client.columns import PART_EVENTS, uniform_parts
+from actcd.client.columns import BATCH_EVENTS, uniform_batches
 from actcd.client.items import events_of
 from actcd.proto import kv_pb2, rpc_pb2
 
@@ -22,18 +22,18 @@ DELETES = st.builds(kv_pb2.KeyValue, key=KEYS, mod_revision=REVISIONS).map(lambd
 
 
 def uniform_events(response):
-    return [event for part in uniform_parts(response) for event in part]
+    return [event for part in uniform_batches(response) for event in part]
 
 
 def test_a_long_response_is_split_between_revisions():
-    sizes = [PART_EVENTS - 1, 3, PART_EVENTS, 2 * PART_EVENTS, 1]
+    sizes = [BATCH_EVENTS - 1, 3, BATCH_EVENTS, 2 * BATCH_EVENTS, 1]
     events = [
         kv_pb2.Event(kv=kv_pb2.KeyValue(key=b"%d" % number, mod_revision=revision))
         for revision, size in enumerate(sizes, 1)
         for number in range(size)
     ]
     response = rpc_pb2.WatchResponse(events=events).SerializeToString()
-    assert [len(part) for part in uniform_parts(response)] == [PART_EVENTS + 2, *sizes[2:]]
+    assert [len(part) for part in uniform_batches(response)] == [BATCH_EVENTS + 2, *sizes[2:]]
     assert uniform_events(response) == events_of(events, with_previous=False)
 
 

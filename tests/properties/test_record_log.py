@@ -32,7 +32,7 @@ def small_files(monkeypatch):
     for module in ("segment", "log", "cleaning"):
         monkeypatch.setattr(f"actcd.storage.records.{module}.SEGMENT_SIZE_BYTES", 600)
     monkeypatch.setattr("actcd.storage.records.cleaning.SMALL_SIZE_BYTES", 100)
-    monkeypatch.setattr("actcd.files.chunked_delete.PIECE_BYTES", 300)
+    monkeypatch.setattr("actcd.files.piecewise_delete.PIECE_BYTES", 300)
 
 
 def check_parts(view):

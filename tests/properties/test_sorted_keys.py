@@ -51,7 +51,7 @@ def test_halves_are_as_small_as_packed_blocks(shape):
 
 
 @pytest.mark.parametrize("order", ["ascending", "descending", "random", "in steps"])
-def test_keys_on_many_shelves_are_counted_listed_and_removed(order):
+def test_keys_in_many_block_lists_are_counted_listed_and_removed(order):
     random, keys = Random(1), SortedKeys()
     model = sorted({b"/jobs/%d" % random.getrandbits(random.randrange(12, 40)) for _ in range(60_000)})
     if order == "in steps":
@@ -60,7 +60,7 @@ def test_keys_on_many_shelves_are_counted_listed_and_removed(order):
     else:
         for key in {"ascending": model, "descending": model[::-1], "random": random.sample(model, len(model))}[order]:
             assert keys.add(key)
-    assert len(keys._shelves) > 3
+    assert len(keys._block_lists) > 3
     while model:
         assert keys.first(b"", len(model) + 1) == keys.to_list() == model
         assert [keys.first_from(start) for start in [b"", *[key + b"\0" for key in model]]] == [*model, None]
@@ -74,11 +74,11 @@ def test_keys_on_many_shelves_are_counted_listed_and_removed(order):
         for key in removed:
             keys.remove(key)
         del model[first : first + 25_000]
-        for key in removed[::50]:  # where shelves and blocks were removed
+        for key in removed[::50]:  # where block_lists and blocks were removed
             assert keys.add(key)
         for key in removed[::50]:
             keys.remove(key)
-    assert (len(keys), len(keys._shelves)) == (0, 1)
+    assert (len(keys), len(keys._block_lists)) == (0, 1)
 
 
 def test_the_empty_key_can_be_the_first_of_a_step():

@@ -23,14 +23,14 @@ def total(counts: list[int], first: int, end: int) -> int:
     return found
 
 
-class Shelf:
-    """Holds the keys from its start up to that of the next shelf."""
+class BlockList:
+    """Holds the keys from its start up to that of the next block list."""
 
     __slots__ = ("_starts", "blocks", "counts", "owner")
 
     def __init__(self, starts: Block, blocks: list[Block], counts: list[int], owner: object) -> None:
         self.owner = owner
-        """Identifies the only set that may change this shelf."""
+        """Identifies the only set that may change this block list."""
         self._starts = starts
         """The lowest key that belongs to each block, whether it is present or not."""
         self.blocks = blocks
@@ -42,8 +42,8 @@ class Shelf:
     def start(self) -> bytes:
         return key_at(self._starts, 0)
 
-    def copy(self, owner: object) -> Shelf:
-        return Shelf(self._starts, self.blocks.copy(), self.counts.copy(), owner)
+    def copy(self, owner: object) -> BlockList:
+        return BlockList(self._starts, self.blocks.copy(), self.counts.copy(), owner)
 
     def find(self, key: bytes) -> tuple[int, int, bool]:
         """Return the index of the block for *key*, the key's place in that block, and whether it is present."""
@@ -69,8 +69,8 @@ class Shelf:
             del self.blocks[at]
             del self.counts[at]
 
-    def replace(self, at: int, blocks: list[Block]) -> list[Shelf]:
-        """Replace a block by one or more. Return the shelves that take the place of this one."""
+    def replace(self, at: int, blocks: list[Block]) -> list[BlockList]:
+        """Replace a block by one or more. Return the block lists that take the place of this one."""
         self.blocks[at : at + 1] = blocks
         self.counts[at : at + 1] = [count_of(block) for block in blocks]
         added = [separator(blocks[number - 1], blocks[number]) for number in range(1, len(blocks))]
@@ -82,9 +82,9 @@ class Shelf:
         if len(packed) == 1:
             self._starts = packed[0]
             return [self]
-        shelves: list[Shelf] = []
+        block_lists: list[BlockList] = []
         end = 0
         for block in packed:
             first, end = end, end + count_of(block)
-            shelves.append(Shelf(block, self.blocks[first:end], self.counts[first:end], self.owner))
-        return shelves
+            block_lists.append(BlockList(block, self.blocks[first:end], self.counts[first:end], self.owner))
+        return block_lists

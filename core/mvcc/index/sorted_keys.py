@@ -1,10 +1,11 @@
 """A sorted set of keys, for millions of live keys in memory.
 
-It is a tree of three levels: a list of shelves (core/mvcc/index/block_list.py), their blocks, and the keys packed in
-these. With fewer levels, a search would spend most of its time on cache misses. A single search both finds and inserts
-a key. A range is counted by the sizes of the shelves and blocks between its ends.
+It is a tree of three levels: block lists (core/mvcc/index/block_list.py), their blocks, and the keys packed
+in these. With fewer levels, a search would spend most of its time on cache misses. A single search both finds and
+inserts a key. A range is counted by the sizes of the block lists and blocks between its ends.
 
-Blocks never change, and a shelf that copies share is copied before its first change. So a copy of the set is cheap.
+Blocks never change, and a block list that copies share is copied before its first change. So a copy of the set is
+cheap.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from typing import TYPE_CHECKING, Final
 
-from actcd.core.mvcc.index.block_list import Shelf, total
+from actcd.core.mvcc.index.block_list import BlockList, total
 from actcd.core.mvcc.index.key_block import EMPTY, Block, key_at, pack, unpack, with_key
 from actcd.core.mvcc.key_encoding import FROM_KEY
 
@@ -28,14 +29,14 @@ _FIRST_START: Final = pack([b""])[0]
 class SortedKeys:
     """A sorted set of keys."""
 
-    __slots__ = ("_count", "_counts", "_owner", "_shelves", "_starts", "_unpacked")
+    __slots__ = ("_block_lists", "_count", "_counts", "_owner", "_starts", "_unpacked")
 
     def __init__(self) -> None:
         self._owner = object()
-        self._shelves = [Shelf(_FIRST_START, [EMPTY], [0], self._owner)]
+        self._block_lists = [BlockList(_FIRST_START, [EMPTY], [0], self._owner)]
         """Only the first may be empty."""
         self._starts = [b""]
-        """The start of each shelf."""
+        """The start of each block list."""
         self._counts = [0]
         self._count = 0
         self._unpacked: dict[Block, list[bytes]] = {}
@@ -44,37 +45,37 @@ class SortedKeys:
         return self._count
 
     def __contains__(self, key: bytes) -> bool:
-        return self._shelves[self._shelf_for(key)].find(key)[2]
+        return self._block_lists[self._block_list_for(key)].find(key)[2]
 
     def add(self, key: bytes) -> bool:
         """Add *key*. Return False if it was present."""
-        number = self._shelf_for(key)
-        shelf = self._shelves[number]
-        at, place, found = shelf.find(key)
+        number = self._block_list_for(key)
+        block_list = self._block_lists[number]
+        at, place, found = block_list.find(key)
         if found:
             return False
         self._count += 1
-        shelf = self._own(number)
-        blocks = with_key(shelf.blocks[at], place, key)
+        block_list = self._own(number)
+        blocks = with_key(block_list.blocks[at], place, key)
         if len(blocks) == 1:
-            shelf.blocks[at] = blocks[0]
-            shelf.counts[at] += 1
+            block_list.blocks[at] = blocks[0]
+            block_list.counts[at] += 1
             self._counts[number] += 1
         else:
-            self._replace(number, shelf.replace(at, blocks))
+            self._replace(number, block_list.replace(at, blocks))
         return True
 
     def extend(self, keys: Sequence[bytes]) -> None:
         """Add *keys*, which are sorted and greater than all present ones."""
         if keys:
             self._count += len(keys)
-            shelf = self._own(len(self._shelves) - 1)
-            blocks = pack([*unpack(shelf.blocks[-1]), *keys])
-            self._replace(len(self._shelves) - 1, shelf.replace(len(shelf.blocks) - 1, blocks))
+            block_list = self._own(len(self._block_lists) - 1)
+            blocks = pack([*unpack(block_list.blocks[-1]), *keys])
+            self._replace(len(self._block_lists) - 1, block_list.replace(len(block_list.blocks) - 1, blocks))
 
     def remove(self, key: bytes) -> None:
         """Remove *key*, which must be present."""
-        number = self._shelf_for(key)
+        number = self._block_list_for(key)
         self._own(number).remove(key)
         self._count -= 1
         self._counts[number] -= 1
@@ -85,12 +86,12 @@ class SortedKeys:
         """Return the number of keys in [start, stop), or from *start* on if *stop* is None."""
         if stop is not None and stop <= start:
             return 0
-        first = self._shelf_for(start)
-        before = self._shelves[first].rank(start)
+        first = self._block_list_for(start)
+        before = self._block_lists[first].rank(start)
         if stop is None:
             return total(self._counts, first, len(self._counts)) - before
-        last = self._shelf_for(stop)
-        return total(self._counts, first, last) - before + self._shelves[last].rank(stop)
+        last = self._block_list_for(stop)
+        return total(self._counts, first, last) - before + self._block_lists[last].rank(stop)
 
     def count_range(self, key: bytes, range_end: bytes) -> int:
         """Like count(), with the special meanings of a request's range_end."""
@@ -100,11 +101,11 @@ class SortedKeys:
 
     def first(self, start: bytes, count: int) -> list[bytes]:
         """Return the first *count* keys from *start* on."""
-        number = self._shelf_for(start)
-        at, place, _ = self._shelves[number].find(start)
+        number = self._block_list_for(start)
+        at, place, _ = self._block_lists[number].find(start)
         found: list[bytes] = []
-        while len(found) < count and number < len(self._shelves):
-            blocks = self._shelves[number].blocks
+        while len(found) < count and number < len(self._block_lists):
+            blocks = self._block_lists[number].blocks
             found += self._keys_of(blocks[at])[place : place + count - len(found)]
             at, place = at + 1, 0
             if at == len(blocks):
@@ -113,41 +114,45 @@ class SortedKeys:
 
     def first_from(self, start: bytes) -> bytes | None:
         """Return the first key from *start* on, or None."""
-        number = self._shelf_for(start)
-        shelf = self._shelves[number]
-        at, place, _ = shelf.find(start)
-        if place < shelf.counts[at]:
-            return key_at(shelf.blocks[at], place)
-        if at + 1 < len(shelf.blocks):
-            return key_at(shelf.blocks[at + 1], 0)
-        return self.first_from(self._starts[number + 1]) if number + 1 < len(self._shelves) else None
+        number = self._block_list_for(start)
+        block_list = self._block_lists[number]
+        at, place, _ = block_list.find(start)
+        if place < block_list.counts[at]:
+            return key_at(block_list.blocks[at], place)
+        if at + 1 < len(block_list.blocks):
+            return key_at(block_list.blocks[at + 1], 0)
+        return self.first_from(self._starts[number + 1]) if number + 1 < len(self._block_lists) else None
 
     def to_list(self) -> list[bytes]:
         """Return all keys in order."""
-        return [key for part in self.parts() for key in part]
+        return [key for batch in self.batches() for key in batch]
 
-    def parts(self) -> Iterator[list[bytes]]:
+    def batches(self) -> Iterator[list[bytes]]:
         """Yield all keys in order, a block at a time."""
-        for shelf in self._shelves:
-            for block in shelf.blocks:
+        for block_list in self._block_lists:
+            for block in block_list.blocks:
                 yield unpack(block)
 
     def copy(self) -> SortedKeys:
         """Return a copy, which takes a microsecond for a million keys."""
         copied = SortedKeys()
-        copied._shelves, copied._starts, copied._counts = self._shelves.copy(), self._starts.copy(), self._counts.copy()
+        copied._block_lists, copied._starts, copied._counts = (
+            self._block_lists.copy(),
+            self._starts.copy(),
+            self._counts.copy(),
+        )
         copied._count, copied._unpacked = self._count, self._unpacked
         self._owner = object()
         return copied
 
-    def _own(self, number: int) -> Shelf:
-        """Return a shelf that no copy shares."""
-        shelf = self._shelves[number]
-        if shelf.owner is not self._owner:
-            shelf = self._shelves[number] = shelf.copy(self._owner)
-        return shelf
+    def _own(self, number: int) -> BlockList:
+        """Return a block list that no copy shares."""
+        block_list = self._block_lists[number]
+        if block_list.owner is not self._owner:
+            block_list = self._block_lists[number] = block_list.copy(self._owner)
+        return block_list
 
-    def _shelf_for(self, key: bytes) -> int:
+    def _block_list_for(self, key: bytes) -> int:
         return bisect_right(self._starts, key) - 1
 
     def _keys_of(self, block: Block) -> list[bytes]:
@@ -157,8 +162,8 @@ class SortedKeys:
             self._unpacked[block] = unpack(block)
         return self._unpacked[block]
 
-    def _replace(self, number: int, shelves: list[Shelf]) -> None:
-        """Replace a shelf by any number of others."""
-        self._shelves[number : number + 1] = shelves
-        self._starts[number : number + 1] = [shelf.start for shelf in shelves]
-        self._counts[number : number + 1] = [sum(shelf.counts) for shelf in shelves]
+    def _replace(self, number: int, block_lists: list[BlockList]) -> None:
+        """Replace a block list by any number of others."""
+        self._block_lists[number : number + 1] = block_lists
+        self._starts[number : number + 1] = [block_list.start for block_list in block_lists]
+        self._counts[number : number + 1] = [sum(block_list.counts) for block_list in block_lists]

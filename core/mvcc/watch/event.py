@@ -38,9 +38,9 @@ class Event(NamedTuple):
 
 
 class ManyEvents:
-    """The events of a revision that is too large for one step. They become objects one piece at a time."""
+    """The events of a revision that is too large for one step. They become objects one batch at a time."""
 
-    def pieces(self, watchers: WatcherGroup | None = None) -> Iterator[list[Event]]:
+    def batches(self, watchers: WatcherGroup | None = None) -> Iterator[list[Event]]:
         """Yield the events in order. Those that concern none of the *watchers* may be left out."""
         raise NotImplementedError
 
@@ -49,8 +49,8 @@ class ManyEvents:
         return True
 
     def __iter__(self) -> Iterator[Event]:
-        for piece in self.pieces():
-            yield from piece
+        for batch in self.batches():
+            yield from batch
 
 
 class RevisionEvents(NamedTuple):

@@ -97,17 +97,17 @@ class StoredEvents(ManyEvents):
         return range_end == FROM_KEY or (range_end > self._key_min if range_end else key >= self._key_min)
 
     @override
-    def pieces(self, watchers: WatcherGroup | None = None) -> Iterator[list[Event]]:
+    def batches(self, watchers: WatcherGroup | None = None) -> Iterator[list[Event]]:
         reader = _EventReader(self._view, watchers, self._want_prev)
-        piece: list[Event] = []
+        batch: list[Event] = []
         for parts in self._view.revision_parts(self._main, self._main):
             for at in range(0, len(parts), 2):
                 if reader.is_full:
-                    yield piece
-                    piece = []
+                    yield batch
+                    batch = []
                     reader.begin()
-                reader.add(piece, self._main, revision_at(parts[at], 0)[1], parts[at], parts[at + 1])
-        yield piece
+                reader.add(batch, self._main, revision_at(parts[at], 0)[1], parts[at], parts[at + 1])
+        yield batch
 
 
 class _EventReader:

@@ -19,7 +19,7 @@ from actcd.core.errors import Compacted
 from actcd.core.mvcc.key_encoding import FROM_KEY
 from actcd.core.mvcc.watch import messages as watch_messages
 from actcd.core.mvcc.watch.event import ManyEvents
-from actcd.core.mvcc.watch.large_delivery import LargeDelivery, encoded_pieces
+from actcd.core.mvcc.watch.large_delivery import LargeDelivery, encoded_batches
 from actcd.core.mvcc.watch.replay import split_into_messages, watcher_batches
 from actcd.core.mvcc.watch.streams import StreamId, Watcher, WatchStream, is_special, wants_prev_kv
 from actcd.core.mvcc.watch.watcher_group import WatcherGroup
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
     from actcd.core.mvcc.watch.event import RevisionEvents
-    from actcd.core.mvcc.watch.large_delivery import Piece
+    from actcd.core.mvcc.watch.large_delivery import EncodedBatch
     from actcd.core.mvcc.watch.streams import EventHistory, WatchCreate
 
 REVISIONS_PER_MESSAGE_MAX = 1000
@@ -310,15 +310,15 @@ class WatchHub:
                     if watcher.next_revision <= revision and events.may_concern(watcher.key, watcher.range_end)
                 ]
                 if concerned:
-                    self._begin_delivery(revision, encoded_pieces(revision, events, concerned), concerned)
+                    self._begin_delivery(revision, encoded_batches(revision, events, concerned), concerned)
         if begin < len(revisions):
             self._tell(self._synced, revisions[begin:] if begin else revisions, frames)
 
     def _synced_watchers(self) -> list[Watcher]:
         return [each for watching in self._streams.values() for each in watching.watchers.values() if each.synced]
 
-    def _begin_delivery(self, revision: int, pieces: Iterable[Piece], watchers: list[Watcher]) -> None:
-        delivery = LargeDelivery(revision, pieces, watchers, self._header(revision), self._fragment_size_bytes)
+    def _begin_delivery(self, revision: int, batches: Iterable[EncodedBatch], watchers: list[Watcher]) -> None:
+        delivery = LargeDelivery(revision, batches, watchers, self._header(revision), self._fragment_size_bytes)
         for watcher in watchers:
             self._leave(watcher)
             self._deliveries[watcher] = delivery
@@ -355,10 +355,10 @@ class WatchHub:
                 else:
                     body = b"".join(fields)
                     frames += [Frame(watcher.stream, header + watcher.id_field + body) for watcher in watchers]
-            for alike, fields in deferred:
-                self._begin_delivery(together[-1].revision, [[(alike, fields)]], alike)
+            for receivers, fields in deferred:
+                self._begin_delivery(together[-1].revision, [[(receivers, fields)]], receivers)
                 if ranges is not self._synced:
-                    for watcher in alike:
+                    for watcher in receivers:
                         ranges.remove(watcher)
 
     def _send(self, watcher: Watcher, header: bytes, fields: Sequence[bytes], frames: list[Frame]) -> None:
@@ -366,8 +366,8 @@ class WatchHub:
         watcher.quiet = False
         message = header + watcher.id_field + b"".join(fields)
         if watcher.fragment and len(fields) > 1 and len(message) >= self._fragment_size_bytes:
-            pieces = watch_messages.fragments(header, watcher.id_field, fields, self._fragment_size_bytes)
-            frames += [Frame(watcher.stream, piece) for piece in pieces]
+            fragments = watch_messages.fragments(header, watcher.id_field, fields, self._fragment_size_bytes)
+            frames += [Frame(watcher.stream, fragment) for fragment in fragments]
         else:
             frames.append(Frame(watcher.stream, message))
 
@@ -392,7 +392,7 @@ class WatchHub:
         reached = revisions[-1].revision if revisions else history.revision
         if revisions and isinstance(events := revisions[0].events, ManyEvents):
             near = [watcher for watcher in near if watcher.next_revision <= reached]
-            self._begin_delivery(reached, encoded_pieces(reached, events, near), near)
+            self._begin_delivery(reached, encoded_batches(reached, events, near), near)
             return
         near = [watcher for watcher in near if watcher.next_revision <= reached + 1]
         if revisions:

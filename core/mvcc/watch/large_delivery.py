@@ -20,10 +20,10 @@ if TYPE_CHECKING:
     from actcd.core.mvcc.watch.event import ManyEvents
     from actcd.core.mvcc.watch.streams import StreamId, Watcher
 
-CHUNKS_PER_FRAGMENT: Final = 8
-"""Encoded events are joined into chunks, between which fragments may end. At least this many fit into a fragment."""
+PIECES_PER_FRAGMENT: Final = 8
+"""Encoded events are joined into pieces, between which fragments may end. At least this many fit into a fragment."""
 
-Piece = list[tuple["Collection[Watcher]", list[bytes]]]
+EncodedBatch = list[tuple["Collection[Watcher]", list[bytes]]]
 """The next encoded events for each set of watchers with the same range and variant."""
 
 Finished = dict["Watcher", list[bytes]]
@@ -33,26 +33,31 @@ Finished = dict["Watcher", list[bytes]]
 class _Encoded:
     """The events of all watchers with the same range and variant."""
 
-    __slots__ = ("chunks", "count", "readers_count")
+    __slots__ = ("count", "pieces", "readers_count")
 
     def __init__(self) -> None:
-        self.chunks: list[bytes] = []
+        self.pieces: list[bytes] = []
         self.count = self.readers_count = 0
 
     def read(self) -> Iterator[bytes]:
-        """Yield the chunks. Their last reader frees them one by one, because freeing a GiB takes 0.1 s."""
+        """Yield the pieces. Their last reader frees them one by one, because freeing a GiB takes 0.1 s."""
         self.readers_count -= 1
-        for at, chunk in enumerate(self.chunks):
+        for at, piece in enumerate(self.pieces):
             if not self.readers_count:
-                self.chunks[at] = b""
-            yield chunk
+                self.pieces[at] = b""
+            yield piece
 
 
 class LargeDelivery:
-    """The events in *pieces*, which end with *revision*, on their way to *watchers*."""
+    """The events in *batches*, which end with *revision*, on their way to *watchers*."""
 
     def __init__(
-        self, revision: int, pieces: Iterable[Piece], watchers: list[Watcher], header: bytes, fragment_size_bytes: int
+        self,
+        revision: int,
+        batches: Iterable[EncodedBatch],
+        watchers: list[Watcher],
+        header: bytes,
+        fragment_size_bytes: int,
     ) -> None:
         self.revision = revision
         self._watchers = dict.fromkeys(watchers)
@@ -60,7 +65,7 @@ class LargeDelivery:
         self._header = header
         self._fragment_size_bytes = fragment_size_bytes
         self._encoded = {_kind_of(watcher): _Encoded() for watcher in watchers}
-        self._steps = self._run(pieces)
+        self._steps = self._run(batches)
 
     def step(self) -> Finished:
         """Do the next step, and return the watchers that are finished. Call it until all are removed."""
@@ -76,15 +81,15 @@ class LargeDelivery:
         """Return the number of events in the messages of a finished watcher."""
         return self._encoded[_kind_of(watcher)].count
 
-    def _run(self, pieces: Iterable[Piece]) -> Iterator[Finished]:
+    def _run(self, batches: Iterable[EncodedBatch]) -> Iterator[Finished]:
         streams: dict[StreamId, list[Watcher]] = {}
         for watcher in self._watchers:
             self._encoded[_kind_of(watcher)].readers_count += 1
             streams.setdefault(watcher.stream, []).append(watcher)
-        for piece in pieces:
-            for alike, fields in piece:
-                encoded = self._encoded[_kind_of(next(iter(alike)))]
-                encoded.chunks += _chunks(fields, self._fragment_size_bytes // CHUNKS_PER_FRAGMENT)
+        for batch in batches:
+            for receivers, fields in batch:
+                encoded = self._encoded[_kind_of(next(iter(receivers)))]
+                encoded.pieces += _pieces(fields, self._fragment_size_bytes // PIECES_PER_FRAGMENT)
                 encoded.count += len(fields)
             yield {}
         for watchers in streams.values():
@@ -101,36 +106,38 @@ class LargeDelivery:
                 messages.append(fragment)
                 yield {}
         elif encoded.count:
-            whole = BytesIO()  # a join would copy all chunks in one step
+            whole = BytesIO()  # a join would copy all pieces in one step
             whole.write(self._header + watcher.id_field)
-            for chunk in encoded.read():
-                whole.write(chunk)
+            for piece in encoded.read():
+                whole.write(piece)
                 yield {}
             messages.append(whole.getvalue())
         return messages
 
 
-def encoded_pieces(revision: int, events: ManyEvents, watchers: list[Watcher]) -> Iterator[Piece]:
+def encoded_batches(revision: int, events: ManyEvents, watchers: list[Watcher]) -> Iterator[EncodedBatch]:
     """Yield the *events* of a revision for *watchers*, which have received everything before it."""
     ranges = WatcherGroup()
     for watcher in watchers:
         ranges.add(watcher)
-    for piece in events.pieces(ranges):
-        yield [(alike, fields) for _, alike, fields in watcher_batches(ranges, [RevisionEvents(revision, piece)])]
+    for batch in events.batches(ranges):
+        yield [
+            (receivers, fields) for _, receivers, fields in watcher_batches(ranges, [RevisionEvents(revision, batch)])
+        ]
 
 
 def _kind_of(watcher: Watcher) -> tuple[bytes, bytes, int]:
     return watcher.key, watcher.range_end, watcher.variant
 
 
-def _chunks(fields: list[bytes], size_bytes_max: int) -> list[bytes]:
-    """Join *fields* into chunks that exceed the size only if they have a single field."""
-    chunks: list[bytes] = []
+def _pieces(fields: list[bytes], size_bytes_max: int) -> list[bytes]:
+    """Join *fields* into pieces that exceed the size only if they have a single field."""
+    pieces: list[bytes] = []
     begin = size_bytes = 0
     for at, field in enumerate(fields):
         size_bytes += len(field)
         if size_bytes > size_bytes_max and at > begin:
-            chunks.append(b"".join(fields[begin:at]))
+            pieces.append(b"".join(fields[begin:at]))
             begin, size_bytes = at, len(field)
-    chunks.append(b"".join(fields[begin:]))
-    return chunks
+    pieces.append(b"".join(fields[begin:]))
+    return pieces

@@ -80,16 +80,16 @@ def fragments(header: bytes, id_field: bytes, events: Iterable[bytes], size_byte
     All fragments except for the last announce another one.
     """
     first = header + id_field
-    piece: list[bytes] = []
+    included: list[bytes] = []
     size_bytes = len(first) + len(_FRAGMENT)
     for event in events:
-        if piece and size_bytes + len(event) >= size_bytes_max:
-            yield first + _FRAGMENT + b"".join(piece)
-            piece = []
+        if included and size_bytes + len(event) >= size_bytes_max:
+            yield first + _FRAGMENT + b"".join(included)
+            included = []
             size_bytes = len(first) + len(_FRAGMENT)
-        piece.append(event)
+        included.append(event)
         size_bytes += len(event)
-    yield first + b"".join(piece)
+    yield first + b"".join(included)
 
 
 def join_events(responses: Sequence[bytes], size_bytes_max: int) -> list[bytes]:

@@ -56,11 +56,11 @@ def watcher_batches(
                 batch.events.append(event)
     for group, batch in batches.items():
         for variant, watchers in group.variants.items():
-            for position, alike in _by_position(watchers, first):
+            for position, receivers in _by_position(watchers, first):
                 events = batch.events if position == first else batch.events[bisect_left(batch.revisions, position) :]
                 fields = event_fields(events, variant)
                 if fields:
-                    yield variant, alike, fields
+                    yield variant, receivers, fields
 
 
 def split_into_messages(revisions: Sequence[RevisionEvents]) -> Iterator[Sequence[RevisionEvents]]:

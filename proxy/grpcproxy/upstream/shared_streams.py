@@ -47,7 +47,7 @@ class Groups(Generic[U]):
         self._method = method
         self._make = make
         self._tell = tell
-        self._numbers = count(1)
+        self._id_counter = count(1)
         self._by_group: dict[Group, U] = {}
         self._by_number: dict[int, U] = {}
 
@@ -58,7 +58,7 @@ class Groups(Generic[U]):
         """Add *client* to *group*, and return the stream of the group."""
         found = self._by_group.get(group)
         if found is None:
-            number = next(self._numbers)
+            number = next(self._id_counter)
             found = self._by_group[group] = self._by_number[number] = self._make(group, number)
         found.clients.add(client)
         return found

@@ -43,7 +43,7 @@ def test_copies_of_keys_do_not_see_later_changes(count):
     for key in keys:
         book.attach(ONE, key + b"+")
         book.detach(ONE, key)
-    assert (len(copy), [key for part in copy.parts() for key in part]) == (count, sorted(keys))
+    assert (len(copy), [key for part in copy.batches() for key in part]) == (count, sorted(keys))
     assert [copy.first_from(key) for key in keys] == keys
     assert sorted(leased) == [*sorted(keys), b"other"]
     assert len(book.copy_keys(LeaseId(3))) == 0

@@ -20,7 +20,7 @@ PIECE_BYTES = 1 << 20
 """Size of the blocks that are freed with one commit of the journal."""
 
 
-def delete_in_chunks(path: Path, *, missing_ok: bool = False) -> None:
+def delete_in_pieces(path: Path, *, missing_ok: bool = False) -> None:
     """Delete the file at *path*, which must not be in use, and free its blocks in pieces of PIECE_BYTES.
 
     The name is removed first, so a crash leaves nothing behind. A file with another hard link keeps its content. This
@@ -36,12 +36,12 @@ def delete_in_chunks(path: Path, *, missing_ok: bool = False) -> None:
         path.unlink(missing_ok=missing_ok)
         # The file is deleted already. If freeing it in pieces fails, the system frees the rest.
         with suppress(OSError):
-            _give_back(descriptor)
+            _free_blocks(descriptor)
     finally:
         os.close(descriptor)
 
 
-def _give_back(descriptor: int) -> None:
+def _free_blocks(descriptor: int) -> None:
     state = os.fstat(descriptor)
     if state.st_nlink:
         return

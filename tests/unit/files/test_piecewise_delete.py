@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from actcd.files.chunked_delete import PIECE_BYTES, delete_in_chunks
+from actcd.files.piecewise_delete import PIECE_BYTES, delete_in_pieces
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -36,7 +36,7 @@ def test_each_piece_is_committed_before_the_next(tmp_path: Path, steps: list[tup
     """Chunks that the file system commits together would block it as long as the whole file."""
     file = tmp_path / "large"
     file.write_bytes(bytes(2 * PIECE_BYTES + 5))
-    delete_in_chunks(file)
+    delete_in_pieces(file)
     assert steps == [
         ("truncate", PIECE_BYTES + 5),
         ("sync", PIECE_BYTES + 5),
@@ -50,7 +50,7 @@ def test_a_small_file_is_removed_at_once(tmp_path: Path, steps: list[tuple[str, 
     """A single chunk needs no sync."""
     file = tmp_path / "small"
     file.write_bytes(bytes(PIECE_BYTES))
-    delete_in_chunks(file)
+    delete_in_pieces(file)
     assert steps == []
     assert not file.exists()
 
@@ -67,7 +67,7 @@ def test_a_crash_in_the_middle_leaves_no_part_of_it(tmp_path: Path, monkeypatch:
         truncate(descriptor, size)
 
     monkeypatch.setattr(os, "ftruncate", truncated)
-    delete_in_chunks(file)
+    delete_in_pieces(file)
     assert there == [False, False]
 
 
@@ -77,7 +77,7 @@ def test_what_has_another_name_keeps_its_content(tmp_path: Path) -> None:
     content = os.urandom(2 * PIECE_BYTES)
     file.write_bytes(content)
     copy.hardlink_to(file)
-    delete_in_chunks(file)
+    delete_in_pieces(file)
     assert not file.exists()
     assert copy.read_bytes() == content
 
@@ -87,7 +87,7 @@ def test_the_target_of_a_symbolic_link_stays(tmp_path: Path) -> None:
     file, link = tmp_path / "file", tmp_path / "link"
     file.write_bytes(bytes(2 * PIECE_BYTES))
     link.symlink_to(file)
-    delete_in_chunks(link)
+    delete_in_pieces(link)
     assert not link.is_symlink()
     assert file.stat().st_size == 2 * PIECE_BYTES
 
@@ -101,7 +101,7 @@ def test_a_failing_disk_is_not_an_error(tmp_path: Path, monkeypatch: pytest.Monk
     monkeypatch.setattr(os, "fdatasync", failing)
     file = tmp_path / "large"
     file.write_bytes(bytes(2 * PIECE_BYTES))
-    delete_in_chunks(file)
+    delete_in_pieces(file)
     assert not file.exists()
 
 
@@ -114,7 +114,7 @@ def test_a_file_without_permissions_is_removed(tmp_path: Path, monkeypatch: pyte
     file = tmp_path / "file"
     file.write_bytes(b"x")
     monkeypatch.setattr(os, "open", refuse)
-    delete_in_chunks(file)
+    delete_in_pieces(file)
     monkeypatch.undo()
     assert not file.exists()
 
@@ -122,5 +122,5 @@ def test_a_file_without_permissions_is_removed(tmp_path: Path, monkeypatch: pyte
 def test_removing_a_missing_file_is_an_error(tmp_path: Path) -> None:
     """The error is the same as for any removal."""
     with pytest.raises(FileNotFoundError):
-        delete_in_chunks(tmp_path / "none")
-    delete_in_chunks(tmp_path / "none", missing_ok=True)
+        delete_in_pieces(tmp_path / "none")
+    delete_in_pieces(tmp_path / "none", missing_ok=True)
