@@ -20,11 +20,11 @@ WINDOW: Final = 32
 _SIZE_BYTES: Final = 4
 
 Digests: TypeAlias = "Mapping[int, int]"
-"""By revision."""
+"""The digest of each revision."""
 
 
 class Digester:
-    """Computes digests from rows that arrive in order. The rows of one revision may arrive in several parts."""
+    """Computes digests from rows that arrive in order. The rows of one revision may arrive in several batches."""
 
     def __init__(self) -> None:
         self._revision = 0

@@ -23,7 +23,7 @@ class Received(NamedTuple):
     rows: list[Row]
     revision_count: int
     size_bytes: int
-    """Of their KeyValues."""
+    """The size of the rows' KeyValues."""
     leases: Iterable[int]
     store_revision: int
 

@@ -91,7 +91,7 @@ class Position(NamedTuple):
     """A point in a store's raft log, by which the store is recognized (recognition.py)."""
 
     log_index: int = 0
-    """Of a committed entry; 0 if it is unknown."""
+    """The index of a committed entry; 0 if it is unknown."""
     revision: int = 0
     """The store's revision at that entry, or a later one."""
 

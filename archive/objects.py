@@ -33,9 +33,9 @@ TIMEOUT_S = 30.0
 """Limit for a request with its repetitions. Large uploads consist of many requests."""
 LARGE_BYTES = 512 << 10
 PATIENCE = 10
-"""Requests of LARGE_BYTES and more get this multiple of the limit."""
+"""Requests of LARGE_BYTES and more get this multiple of the time limit."""
 PARTS_AT_ONCE = 2
-"""Parts of an upload, 5 MiB each. They share the link, so with the default limit it needs 0.3 Mbit/s."""
+"""Parts of an upload in flight, 5 MiB each. With the default time limit, their link needs 0.3 Mbit/s."""
 CONNECT_TIMEOUT_S = 5.0
 RETRIES_MAX = 3
 PART = ".part"

@@ -36,7 +36,7 @@ class Status(NamedTuple):
     """Age of the newest state that is in the archive completely."""
     lag_revisions: int = 0
     revision: int = 0
-    """The last one in the archive."""
+    """The last revision in the archive."""
     error: str = ""
     """Why the archive or the cluster cannot be used at the moment."""
     failing_count: int = 0
@@ -44,11 +44,12 @@ class Status(NamedTuple):
     failure_count: int = 0
     """Number of failed attempts since the start."""
     timeline: int = 0
-    """That of this writer's store; 0 if it has none."""
+    """The timeline of this writer's store; 0 if it has none."""
     base_age_s: float = 0.0
-    """Age of the newest base. Only the process that writes knows this and the next one."""
+    """Age of the newest base. Only the process that writes knows it."""
     users_age_s: float = 0.0
-    """Time since the archive was last seen to have the current users and roles."""
+    """Time since the archive was last seen to have the current users and roles. Only the process that writes knows
+    it."""
 
     def metrics(self) -> list[tuple[str, float]]:
         """Return names and values of metrics."""

@@ -19,7 +19,7 @@ class Origin(NamedTuple):
 
     began_ms: int
     position: Position
-    """Of its store at that time."""
+    """The position of its store when the timeline began."""
     ends: Mapping[int, int]
     """Until when each earlier timeline was complete then. One that goes on afterwards belongs to another store."""
     shared: Mapping[int, int]

@@ -38,10 +38,10 @@ class Known(NamedTuple):
     """What a store must have to be the one of a timeline."""
 
     revision: int
-    """The last known one."""
+    """The last known revision."""
     position: Position
     digests: Digests
-    """Of the last revisions up to that."""
+    """The digests of the last revisions up to `revision`."""
 
 
 class Tip(NamedTuple):

@@ -71,14 +71,14 @@ class Cut(NamedTuple):
     first_revision: int
     last_revision: int
     time_ms: int
-    """That of the last revision."""
+    """The time of the last revision."""
     rows: Sequence[Row]
     times: Sequence[tuple[int, int]]
     jumps: Sequence[ClockJump]
     late: Sequence[Late]
     compactions: Sequence[Compaction]
     before: Digests
-    """Of the revisions before the first one."""
+    """The digests of the revisions before `first_revision`."""
     stamp: Stamp
 
     def encode(self, leases: Iterable[Lease], recipients: Recipients | None = None) -> bytes:
@@ -146,9 +146,9 @@ class Recorder:
         self.new_leases: dict[int, None] = {}
         """Leases of received changes whose TTL is not in the archive yet, in the order of their first use."""
         self.received_revision = archived_revision
-        """The last one that was received, or skipped."""
+        """The last revision that was received, or skipped."""
         self._cut_digests = digests
-        """The last ones up to the end of the last segment."""
+        """The digests of the last revisions up to the end of the last segment."""
         self._clock = clock
         self._responses: deque[_Response] = deque()
         self._buffered_bytes = 0
@@ -162,7 +162,7 @@ class Recorder:
         self._complete_ms = clock.last_ms
         """The last time at which no changes were missing."""
         self._baseless_ms = None if has_base else clock.last_ms
-        """Since then, the archive needs a base at `_gap_revision` or later."""
+        """The time since which the archive needs a base at `_gap_revision` or later."""
         self._gap_revision = archived_revision
 
     # -- the watch ---------------------------------------------------------------------------------------------------
@@ -174,7 +174,7 @@ class Recorder:
 
     @property
     def digests(self) -> Digests:
-        """Of the last received revisions. A store must have the same before a watch is resumed."""
+        """The digests of the last received revisions. A store must have the same ones before a watch is resumed."""
         rows = (row for response in reversed(self._responses) for row in reversed(response.rows))
         return window(self._cut_digests, rows, self.received_revision)
 

@@ -44,7 +44,8 @@ _DIGEST_SIZE_BYTES = 32
 _TAIL_SIZE_BYTES = 64 << 10
 """The reader requests the end of a segment first: it usually contains the directory, and often the whole segment."""
 _READ_AHEAD_BYTES = 256 << 10
-"""For encrypted rows: merges cannot join their blocks, so there may be thousands of small ones."""
+"""Bytes of encrypted rows that are read at a time. Merges cannot join their blocks, so there may be thousands of small
+ones."""
 
 
 class Segment:
@@ -86,7 +87,7 @@ class Segment:
             """The first revision that it covers. A base contains the whole state at this and each later revision."""
             self.last_revision: int = directory["last_revision"]
             self.compact_revision: int = directory["compact_revision"]
-            """That of the source when a base was read; 0 in changes."""
+            """The source's compact revision when a base was read; 0 in changes."""
             self.row_count: int = directory["row_count"]
             self.checkpoints = tuple(Checkpoint(*each) for each in directory["checkpoints"])
             self.clock_jumps = tuple(ClockJump(*each) for each in directory["clock_jumps"])

@@ -47,7 +47,7 @@ class Size(NamedTuple):
     key_count: int
     row_count: int
     size_bytes: int
-    """Of all keys and values with their history."""
+    """The size of all keys and values with their history."""
 
 
 class State:

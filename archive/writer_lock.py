@@ -34,7 +34,7 @@ class Progress(NamedTuple):
     """The end of a timeline, according to its writer."""
 
     revision: int = 0
-    """The last one in the archive."""
+    """The last revision in the archive."""
     complete_ms: int = 0
     """The store had no later revision at this time."""
     position: Position = Position()
@@ -83,7 +83,7 @@ class WriterLock:
         """*name* stays the same when a writer is restarted; *process* is new each time."""
         self.timeline = timeline
         self.claim: Claim | None = None
-        """As it was last read or written."""
+        """The content of the lock, as it was last read or written."""
         self.is_frozen = False
         """Whether the bucket does not permit replacing the object. Then each writer that finds it stale writes."""
         self._objects = objects
@@ -95,7 +95,7 @@ class WriterLock:
         self._changed_s = 0.0
         """When the object or the archive was last seen to change."""
         self._behind_s: float | None = None
-        """Since then, the archive has stood still behind the store."""
+        """The time since which the archive has stood still behind the store."""
 
     def is_free(self, now_s: float, archived_revision: int, store_revision: int | None = None) -> bool:
         """Return whether the lock may be taken. Pass *store_revision* only if *archived_revision* is up to date."""

@@ -82,7 +82,7 @@ class Candidates:
 
     def __init__(self, endpoints: list[Endpoint]) -> None:
         self.listed = endpoints
-        """In the order of the program, of DNS or of the cluster."""
+        """The endpoints in the order of the program, of DNS or of the cluster."""
         self.all = endpoints
         """In the order in which they are tried.  The list is replaced, never changed, so threads need no lock."""
 

@@ -11,7 +11,8 @@ from typing import ClassVar, Final, TypeVar
 E = TypeVar("E", bound=Exception)
 
 TXN_LEVELS_MAX: Final = 49
-"""Levels of a client's transaction. Each takes two of the 100 levels of messages that protobuf decodes."""
+"""Maximum nesting of a client's transaction. Each level takes two of the 100 levels of messages that protobuf
+decodes."""
 
 
 def without_traceback(error: E) -> E:
@@ -54,7 +55,7 @@ class TooManyOps(EtcdError):
 
 
 class NestedTooDeeply(EtcdError):
-    """Not an error of etcd, where only max-txn-ops limits the nesting."""
+    """A transaction has too many levels. etcd has no such error: there only max-txn-ops limits the nesting."""
 
     text = f"etcdserver: txn request is nested too deeply: the limit is {TXN_LEVELS_MAX} levels"
 

@@ -74,7 +74,7 @@ class ArchiveOptions:
     encrypt_to: tuple[str, ...] = ()
     """Public keys of age, or files with them."""
     prune: bool = False
-    """Whether the writer removes old segments each hour, according to the next four options."""
+    """Whether the writer removes old segments each hour, according to the options of `policy`."""
     keep_days: float = _KEPT.detail
     keep_hourly_days: float = _KEPT.hourly
     keep_daily_days: float = _KEPT.daily
@@ -82,7 +82,7 @@ class ArchiveOptions:
     restore_on_start: bool = False
     """Whether a single member without data restores the last state of the archive."""
     restore_bump_revision: int = 0
-    """By how much that restore raises the revision, for clients that may have seen later ones."""
+    """By how much `restore_on_start` raises the revision, for clients that may have seen later ones."""
     start_anew: bool = False
     """Whether a member without data may found an empty cluster although the archive has data."""
 
@@ -235,7 +235,7 @@ class ArchiveActor(ExtensionActor):
             case Failed():
                 self.node.logger.error("the archive cannot be written", error=message.reason, wait_s=AGAIN_S)
                 self._end()
-                self._failure_count += 1  # without a lag, because the last one would hide the failure
+                self._failure_count += 1  # no lag is reported, because the last known lag would hide the failure
                 failures = {"failing_jobs": 1, "failures_total": self._failure_count}
                 self.node.publish(
                     [Sample(f"actcd_archive_{name}", failures[name], (self._options.to,)) for name in failures]

@@ -284,7 +284,7 @@ class Limits(NamedTuple):
     keepalive_timeout_s: float = 20.0
     """An unanswered ping ends the connection after this time; 0 = never."""
     descriptor_max: int = 0
-    """Highest file descriptor that a connection may have; 0 = any.  Those above it stay free for files."""
+    """Highest file descriptor that a connection may have; 0 = any.  Higher ones stay free for files."""
 
 
 class Engine(Protocol):

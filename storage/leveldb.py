@@ -74,7 +74,7 @@ _LAST_KEY: Final = b"\xff"
 _LIVE_END_KEY: Final = after(CURRENT)
 """Key of the row that ends scans of live rows."""
 _MARKERS_PER_MERGE: Final = 256
-"""A merge cannot be cancelled, so a large range is merged in parts of at most this many MiB."""
+"""A merge cannot be cancelled, so a large range is merged in several calls of at most this many MiB."""
 _REMOVED_PER_BATCH: Final = 1000
 _UNMERGED_MIN: Final = 50_000
 """Fewer deleted history rows never cause a merge. An iterator steps over this many in 8 ms."""
@@ -124,12 +124,12 @@ class LevelDbBackend(LevelDbWriter):
                 garbage = self.log.reader.garbage_of(map(place_of_key, self._marks([segment])))
                 segment.dead = garbage.get(segment, Garbage())
                 self.write(segment.row().encode().items())
-        self.sync()  # the name of the record log's folder
+        self.sync()  # makes the name of the record log's folder durable
         if self.get(_LAST_KEY) is None:
             self.write([(_LIVE_END_KEY, b""), (_LAST_KEY, b"")])
 
     def accept(self) -> None:
-        """End the trial: drop the original files, and those that the manifest does not name."""
+        """Confirm the start: drop the files kept for undoing it, and record files that the manifest does not name."""
         if self._original is not None:
             self._original.release()
             self._original = None
@@ -225,7 +225,7 @@ class LevelDbBackend(LevelDbWriter):
             self._write_tables()
 
     def _clean_all(self) -> None:
-        """Rewrite all record files with garbage. Those with the most are first, and make room for the others."""
+        """Rewrite all record files with garbage. Files with the most garbage are first, to make room for the others."""
         self._finish_last_file()
         for garbage_share in (1.0, GARBAGE_SHARE_MIN, 0.0):
             for _ in range(len(self.log.segments)):  # a compaction may add garbage all the time
@@ -258,7 +258,7 @@ class LevelDbBackend(LevelDbWriter):
         """Replace the files of *run* by one. Return False if the disk has no room for it."""
         if not self._has_room(sum([segment.live_bytes for segment in run])):
             return False
-        with self._writing:  # the marks and their size are of one moment
+        with self._writing:  # no batch may remove records between reading the marks and their size
             marks, used_marks, marked = self._marks(run), self._marks(run), _garbage_in(run)
         made = rewrite(self.log, run, map(place_of_key, marks), Pace(self.check_cancelled).rest)
         with self._writing:

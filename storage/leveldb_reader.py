@@ -112,10 +112,10 @@ class LevelDbReader:
 
 
 class _Finder:
-    """All lookups share one iterator, because creating one takes as long as moving it.
+    """Looks up rows with one shared iterator, because creating an iterator takes as long as moving it.
 
-    It steps over each deleted row between two rows. The last such gap is remembered, because the next keys are often in
-    it, too.
+    The iterator steps over each deleted row between two rows. The last such gap is remembered, because the next keys
+    are often in it, too.
     """
 
     def __init__(self, iterator: Any) -> None:

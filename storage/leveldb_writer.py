@@ -35,9 +35,11 @@ if TYPE_CHECKING:
 BEHIND_LAST_KEY: Final = b"\xff" * 8
 
 LARGE_BATCH_BYTES: Final = 4 << 20
-"""LevelDB's memory is written to a table before a batch with more rows. Open iterators would step over each of them."""
+"""Before a larger batch, LevelDB's memory is written to a table. Otherwise open iterators would step over each of the
+batch's rows."""
 _TABLE_BYTES_MAX: Final = 64 << 20
-"""Free space needed for that, because LevelDB accepts no writes after it has failed to write a table."""
+"""Free space needed to write LevelDB's memory to a table, because LevelDB accepts no writes after it has failed to
+write a table."""
 _COPIES_OF_A_ROW: Final = 2
 """A row is in LevelDB's log and in its first table at the same time."""
 _SLACK_BYTES: Final = 64 << 10
@@ -50,7 +52,7 @@ class LevelDbBatch:
     def __init__(self, backend: LevelDbWriter, rows: Any) -> None:
         self.written = False
         self.frames: list[FrameBatch] = []
-        """Those that are not written yet."""
+        """The frames that are not written yet."""
         self.removed: list[tuple[int, int]] = []
         """The places of removed records."""
         self._backend = backend

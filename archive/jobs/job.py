@@ -72,8 +72,8 @@ class Job(NodeActor[object]):
 
     name: ClassVar[str]
     retry_s_max: ClassVar[float] = RETRY_S
-    """Pauses between failed steps double up to this, unless the archive is what fails: then they stay short, so that
-    it catches up as soon as an outage ends."""
+    """Longest pause between failed steps. Pauses double up to it, unless the archive is what fails: then they stay
+    short, so that it catches up as soon as an outage ends."""
 
     def __init__(self, dispatcher: Dispatcher, world: World, tell: Callable[[object], None]) -> None:
         super().__init__(dispatcher)
@@ -85,7 +85,7 @@ class Job(NodeActor[object]):
 
     @abstractmethod
     def step(self) -> float | None:
-        """Do the next piece of work. Return the pause until the next step; None to wait for a message."""
+        """Do the next step. Return the pause until the next step; None to wait for a message."""
 
     def take(self, message: Any) -> None:
         """Process a message of WriterActor, without a request."""

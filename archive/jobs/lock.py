@@ -66,7 +66,7 @@ class LockActor(Job):
         self._broken = 0
         """This timeline and earlier ones must not be continued."""
         self._tip: Tip | None = None
-        """While it stands by: the end of the timeline at the last comparison with the store."""
+        """The end of the timeline at the last comparison with the store, while this writer stands by."""
         self._looked_s = self._compared_s = 0.0
         self._newest = Timeline(0, ())
         self._sample = 0, 0

@@ -31,9 +31,10 @@ if TYPE_CHECKING:
 ROUND_S: Final = 60.0
 """Interval between listings of the archive."""
 REREAD_BYTES: Final = 1 << 20
-"""Each segment is read back once. After that, each round reads this much on average of those that a restore needs."""
+"""Each segment is read back once. After that, a round rereads on average this many bytes of the segments that a restore
+needs."""
 _REQUEST_BYTES: Final = 64 << 10
-"""What a small segment counts for that."""
+"""The size that a small segment counts for in REREAD_BYTES."""
 _DENIED_S: Final = 3600.0
 """Pause of deletions after one was denied."""
 
@@ -54,7 +55,7 @@ class UpkeepActor(Job):
         self._has_worked = False
         self._origin: Origin | None = None
         self._first_revision = 0
-        """Earlier changes are merged, and the last state does not need them. They are not listed any more."""
+        """Changes before this revision are no longer listed: they are merged, and the last state does not need them."""
         self._read: dict[Entry, Segment] = {}
         """Segments that were read back and are sound, the least recently read first."""
         self._reread_bytes = 0

@@ -61,9 +61,9 @@ class Acquired(NamedTuple):
     tip: Tip
     cluster_id: int
     position: Position
-    """Of the store now."""
+    """The present position of the store."""
     auth: AuthVersion | None
-    """Of the newest users and roles in the timeline."""
+    """The version of the newest users and roles in the timeline."""
     complete_ms: int
     """The timeline contains all changes until this time; 0 if it is empty."""
 
@@ -203,7 +203,7 @@ class AuthSeen(NamedTuple):
     version: AuthVersion
     is_archived: bool
     revision: int = 0
-    """The store's, read after the version; 0 if that was not needed or possible."""
+    """The store's revision, read after the version; 0 if that was not needed or possible."""
 
 
 class Check(NamedTuple):

@@ -12,7 +12,7 @@ from actcd.archive.pruning import plan_pruning, prune
 from actcd.override import override
 
 _ROUNDS: Final = 60
-"""The interval, in rounds of upkeep."""
+"""The interval of pruning, in rounds of upkeep."""
 
 
 @final

@@ -74,7 +74,7 @@ class Session:
         self._base_ms = max((each.time_ms for each in timeline.bases), default=now.wall_ms)
         self._auth = tip.auth
         self._fault_ms: int | None = None
-        """Since then, the timeline cannot be restored."""
+        """The time since which the timeline cannot be restored."""
         self._is_base_ordered = self._is_uploader_ready = self._is_watch_waiting = self._is_checking = False
         self.is_ending = self._was_full = False
         spawn, maker = world.host.spawn, Maker(self._source, self.timeline, world.options.folder, world.recipients)

@@ -60,7 +60,7 @@ KEEP_FLAGS: Final = (
     number_option("keep-daily-days", "Days for which a state of each day is kept", int(_KEPT.daily)),
     number_option("keep-weekly-days", "Days for which a state of each week is kept; 0: for ever"),
 )
-"""In the order of Policy."""
+"""The options of retention, in the order of the fields of Policy."""
 YES = switch("yes", "Do it. Without this flag, the command only shows what it would do")
 
 

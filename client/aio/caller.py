@@ -43,7 +43,7 @@ IDLE_S_MAX: Final = 30.0
 """Seconds without a call after which a connection is replaced.  Firewalls and load balancers drop idle connections
 without a word, and the outcome of a write to such a connection would be unknown."""
 CONNECT_WAIT_S_MAX: Final = 1e6
-"""Timeouts of locks overflow at larger values."""
+"""Longest single wait for a connection, in seconds. Timeouts of locks overflow at larger values."""
 
 
 class Caller:

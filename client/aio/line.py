@@ -28,7 +28,7 @@ END_S: Final = 0.25
 """Seconds that a server gets to end a stream after its last request."""
 LOGIN_S_MIN: Final = 1.0
 LOGIN_S_MAX: Final = 30.0
-"""Within these limits, one member gets half of a call's remaining time for a login."""
+"""One member gets half of a call's remaining time for a login, but at least LOGIN_S_MIN and at most LOGIN_S_MAX."""
 
 
 class Exchange(NamedTuple):

@@ -38,7 +38,7 @@ LOOK_S: Final = 1.0
 TURN_S_MAX: Final = 5.0
 """Seconds until a waiting thread looks for a reader again, in case an interrupt has prevented the handover."""
 WAIT_S_MAX: Final = 1e6
-"""Timeouts of locks and sockets overflow at larger values."""
+"""Longest single wait, in seconds. Timeouts of locks and sockets overflow at larger values."""
 _INTERRUPTED: Final = "the client was interrupted while it transferred data"
 _CLOSED: Final = "the connection was closed by the client"
 

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 READ_BYTES: Final = 262_144
 READS_MAX: Final = 16
-"""Reads before a call begins.  A server that keeps sending must not delay it for ever."""
+"""Maximum number of socket reads before a call begins.  A server that keeps sending must not delay it for ever."""
 
 _BOOTTIME: Final = getattr(time, "CLOCK_BOOTTIME", None)
 now: Final[Callable[[], float]] = time.monotonic if _BOOTTIME is None else partial(time.clock_gettime, _BOOTTIME)

@@ -30,7 +30,7 @@ class DiskSpaceLimits(NamedTuple):
     reserve_bytes: int
     """Target size of the reserve."""
     deletion_bytes: int
-    """For the tombstones of one request, which may be many times larger than its entry."""
+    """Space for the tombstones of one request, which may be many times larger than its entry."""
 
 
 class DiskSpaceMonitor:
@@ -89,7 +89,7 @@ class DiskSpaceMonitor:
 
 
 def _deletion_size(room_bytes: int) -> int:
-    """Return the size of the tombstones that fit into *room_bytes*. With plenty, it changes only in large steps."""
+    """Return the size of the tombstones that fit into *room_bytes*. A large size is rounded coarsely."""
     if room_bytes > PLENTY_BYTES:
         room_bytes -= room_bytes % (PLENTY_BYTES // 4)
     return max(1, room_bytes // WRITTEN_PER_BYTE)

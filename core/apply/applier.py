@@ -120,7 +120,7 @@ class Applier:
 
     def close(self) -> None:
         """Write the remaining changes, and close the store's backend."""
-        if self.unfinished is not None:  # the next start applies them again
+        if self.unfinished is not None:  # the next start applies the unwritten entries again
             self.store.backend.close()
         else:
             self.store.close()
@@ -275,7 +275,7 @@ class Applier:
             plain = parse_entry(data)
             if plain is not None:
                 return self._apply_plain(entry, *plain)
-        kind = ENTRY_FIELDS.get(data[:1], "")  # clients' requests begin with their field; in others it is searched
+        kind = ENTRY_FIELDS.get(data[:1], "")  # if an entry does not begin with its request, _kind() finds it
         if not kind and (old := v2_request(data)) is not None:
             self._membership.apply_v2(old)
             return None

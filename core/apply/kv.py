@@ -1,7 +1,7 @@
 """Apply key-value requests: put, delete, transaction, compaction. Requests in, encoded responses out.
 
 Each method applies one entry to the store. An EtcdError that it raises is the entry's result, equal on all members, and
-the store is unchanged. Those that run in steps change the revision only in their last one.
+the store is unchanged. Methods that run in steps change the revision only in their last step.
 Belongs to the store's thread.
 """
 
@@ -49,7 +49,7 @@ class KvExecutor:
     def __init__(
         self, store: Store, leases: Leases, headers: ResponseHeaders, moves: LeaseAttachments | None = None
     ) -> None:
-        """Give *moves* to receive the attachments of deletions and transactions, which may pause, for *leases*."""
+        """Deletions and transactions, which may pause, attach and detach keys through *moves* if it is given."""
         self._store = store
         self._leases = leases
         self._moves: LeaseAttachments = leases if moves is None else moves

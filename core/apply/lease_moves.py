@@ -18,9 +18,9 @@ class LeaseMoves:
     def __init__(self, leases: LeaseStore) -> None:
         self._leases = leases
         self._moved: dict[int, list[bytes]] = {}
-        """The keys that each lease has gained or lost. They are few enough to be undone in a step."""
+        """The keys that each lease has gained or lost, as long as they are few enough to be undone in one step."""
         self._before: dict[int, SortedKeys] = {}
-        """The earlier keys of the leases with more changes."""
+        """For each lease with too many changes to undo, the keys that it had before the entry."""
 
     def attach(self, lease_id: int, key: bytes, /) -> None:
         self._leases.attach(lease_id, key)
@@ -46,7 +46,7 @@ class LeaseMoves:
         return keys
 
     def forget(self) -> None:
-        """Call it at the end of each entry."""
+        """Forget the remembered changes. Call it at the end of each entry."""
         if self._moved or self._before:
             self._moved, self._before = {}, {}
 

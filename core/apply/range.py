@@ -136,7 +136,7 @@ def count_field(count: int) -> bytes:
 
 
 def _keys_only(found: RangeReader, limit: int, meter: Meter) -> Iterator[bytes]:
-    """Yield the records without values, in pieces. Those of live keys are cached until the key changes."""
+    """Yield the records without values, in pieces. The record of a live key is cached until it changes."""
     if min(limit or found.count, found.count) > KEY_RECORDS_MAX:
         for records in found.records(limit):
             yield _piece(records, keys_only=True)
@@ -167,7 +167,7 @@ def _cache_keys(found: RangeReader, records: list[bytes]) -> dict[bytes, bytes]:
 
 
 def _select(found: RangeReader, request: RangeRequest, meter: Meter) -> Steps[list[bytes]]:
-    """Filter and sort the records. Those beyond the first one after the limit are left out as soon as possible.
+    """Filter and sort the records. One more than the limit is kept, to show that there are more.
 
     A target without an order is sorted in ascending order. As in etcd, the limit is then applied before sorting.
     """

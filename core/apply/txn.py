@@ -2,7 +2,7 @@
 
 All compares are evaluated first, on the state before the transaction. Then the chosen operations are checked, and only
 then executed, so that a rejected transaction changes nothing. Read-only transactions are evaluated on a view.
-Both parts run in steps, because a few operations can read or delete any number of keys.
+Compares and operations run in steps, because a few operations can read or delete any number of keys.
 """
 
 from __future__ import annotations

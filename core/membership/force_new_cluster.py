@@ -125,6 +125,7 @@ def _leaving(conf_state: ConfState, local: MemberId) -> tuple[ConfChange, ...]:
 def is_removal_credible(voters: Collection[MemberId], claimants: Collection[MemberId]) -> bool:
     """Return whether a member may stop because *claimants* say that it was removed.
 
-    A forced member says so of all others. They believe it only if the remaining *voters* cannot form a majority.
+    A member that has forced a new cluster says this of all others. So the claim counts only if the remaining *voters*
+    cannot form a majority.
     """
     return len(set(voters) - set(claimants)) < quorum(len(voters))

@@ -77,7 +77,7 @@ class Store:
         self.applied_index = applied_index
         self.applied_term = applied_term
         self.frozen: View | None = None
-        """If set, view() returns it, because the store itself is slow or impossible to read for now."""
+        """The view that view() returns while the store itself is slow or impossible to read; None at other times."""
         self.emptied: list[tuple[bytes, bytes]] = []
         """Ranges of the backend in which staged changes delete very many rows. The writer may compact them."""
         self._sealed_index = applied_index

@@ -2,7 +2,7 @@
 
 A view is a revision and a reader. It costs nothing to create, because it reads the store as it is, and ignores newer
 changes. That holds until the next compaction, and on the store's thread. A pinned view stays readable for any time, and
-on any thread; only its key index belongs to the store's.
+on any thread; only its key index must be used on the store's thread.
 
 Scans are generator functions, never generator expressions, which become complete lists when they are compiled.
 """
@@ -73,7 +73,7 @@ class View:
         return View(self.reader, self.revision, self.compact_revision, self.applied_index, self.applied_term)
 
     def hold(self) -> None:
-        """Pin this view. Everything without revisions, which is all data except for keys, is as in the store now."""
+        """Pin this view. Keys stay at its revision; all other data has no revisions, and is as in the store now."""
         self.reader = self.reader.pin()
 
     def pin(self) -> View:

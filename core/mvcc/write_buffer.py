@@ -53,7 +53,8 @@ class LayeredReader:
         self.revision = revision
         """Revision of the latest change. Its transaction may not have ended."""
         self.key_index = key_index
-        """The store's own, for what it knows of the past. Only the store's thread may use it."""
+        """The store's key index, which a pinned reader needs for earlier revisions. Only the store's thread may use
+        it."""
         self._live_keys = live_keys
         self._origin = origin
 
@@ -359,7 +360,7 @@ class WriteBuffer(LayeredReader):
         }
 
     def pin(self) -> LayeredReader:
-        """Only the newest generation still changes, so all else is shared."""
+        """Return a pinned reader. It copies only the newest generation, because the others no longer change."""
         newest, keys = self.staged.copy(), self.live_keys
         newest.others.rows.update(self.progress())
         layers, keys = [newest, *self._layers[1:]], None if keys is None else keys.copy()

@@ -32,7 +32,7 @@ ASK_TIMEOUT_S = 3.0
 """Time limit for all peers together.  Some may accept connections but never respond."""
 
 JOIN_TIMEOUT_S = 10.0
-"""The same for a member that joins, which cannot start without a response (etcd's value)."""
+"""Time limit for all peers together if this member joins, and so cannot start without a response (etcd's value)."""
 
 DOWNGRADE_TIMEOUT_S = 1.0
 """Time limit for asking whether a downgrade is in progress.  While a second member joins, the first one cannot

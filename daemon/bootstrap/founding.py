@@ -32,10 +32,10 @@ def consult_extensions(
         return
     from actcd.actors.extensions.founding import Founding, FoundingRefused  # only needed with extensions
 
-    # Each on the file system of its destination, which may be a mount point.
+    # Each new folder is on the file system of its destination, which may be a mount point.
     new_dir, new_wal = directory.member / "restoring", directory.wal / "restoring"
     if not directory.db.exists():
-        for folder in (new_dir, new_wal):  # of an interrupted attempt
+        for folder in (new_dir, new_wal):  # left by an interrupted attempt
             shutil.rmtree(folder, ignore_errors=True)
         members = ",".join(f"{each.name}={url}" for each in clustering.initial_cluster for url in each.peer_urls)
         flags = (

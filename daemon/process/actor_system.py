@@ -160,7 +160,7 @@ class ThreadActorSystem:
         for ref in reversed(self._refs):
             try:
                 ref.stop(timeout=STOP_TIMEOUT_S)
-            except pykka.Timeout as error:  # it still uses what the caller would close
+            except pykka.Timeout as error:  # the actor still uses files that the caller would close
                 self.crashed(ref.actor_class.__name__, error)
             self.exit_if_crashed()
         for loop in self._loops.values():

@@ -108,7 +108,7 @@ def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
         tick_s=config.member.heartbeat_interval_ms / 1000.0,
         held_s_max=wiring.request_timeout_s,
         cluster_id=booted.metadata.cluster_id,
-        is_new=booted.raft.log.last_term <= BOOTSTRAP_TERM and len(booted.known) != 1,  # nobody knows a sole founder
+        is_new=booted.raft.log.last_term <= BOOTSTRAP_TERM and len(booted.known) != 1,  # no peer knows a sole founder
     )
     watch = wiring.spawn(
         WatchActor,

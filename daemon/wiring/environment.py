@@ -78,7 +78,7 @@ class Environment(NamedTuple):
     disk: DiskEnv
     log: structlog.stdlib.BoundLogger
     random: Random
-    """Generates tokens, and numbers that no earlier run of the member has used. Nobody may be able to predict them."""
+    """Generates tokens, and numbers that no earlier run of the member has used. They must be unpredictable."""
     samples: Callable[[], Sequence[Sample]] = tuple
     """Returns the metrics that belong to no actor.  Called on any thread."""
     report: Callable[[], Sequence[ActorReport]] = tuple

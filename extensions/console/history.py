@@ -42,7 +42,7 @@ class Point(NamedTuple):
     sync_s: float
     """Duration of the longest disk sync, rounded up to the histogram's bucket; 0 without syncs."""
     apply_s: float
-    """The same for applying a batch of changes."""
+    """Longest time to apply a batch of changes, rounded up to the histogram's bucket; 0 without any."""
     has_leader: bool
 
 
@@ -216,7 +216,7 @@ class ArchiveState(NamedTuple):
     is_writer: bool
     """Whether this member writes it, and not another one."""
     timeline: int = 0
-    """That of this member's store; 0 if it has none."""
+    """The timeline of this member's store; 0 if it has none."""
     failing_count: int = 0
 
 

@@ -46,7 +46,7 @@ class TransportHandler(Protocol):
         """Handle the loss of a message to *member*."""
 
     def report_removal(self, claimants: Collection[MemberId]) -> None:
-        """Handle that one more peer says that this member was removed from the cluster.  *claimants* are all so far."""
+        """Handle a peer's claim that this member was removed. *claimants* are all peers that have claimed it."""
 
     def activity_changed(self) -> None:
         """Handle a peer's change between active and inactive."""

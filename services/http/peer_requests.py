@@ -40,7 +40,7 @@ RENEW_PATH = "/leases"
 TIMES_PATH = "/leases/internal"
 MEMBERS_PATH = "/members"
 CONFIRMED_MEMBERS_PATH = "/actcd/members"
-"""The same after a linearizable read. etcd does not have it."""
+"""Lists the members after a linearizable read. etcd does not have this path."""
 HASH_PATH = "/members/hashkv"
 
 _NOT_FOUND = "membership: ID not found"

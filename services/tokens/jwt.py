@@ -86,7 +86,7 @@ class _Claims(NamedTuple):
     identity: AuthInfo
     not_before_s: float
     end_s: float
-    """Both in wall-clock seconds."""
+    """The token is valid from `not_before_s` until this time, in wall-clock seconds."""
 
 
 def parse_keys(algorithm: str, private: bytes, public: bytes) -> JwtKeys:

@@ -71,7 +71,7 @@ class SimpleTokenProvider(TokenProvider):
 
     @override
     def ready_at(self, token: str) -> int:
-        # A member that is behind must not reject a new token.  One of the older form names a later entry than its own.
+        # A member that is behind must not reject a new token.  Tokens of earlier releases name the next entry.
         return 0 if token in self._tokens else index_of(token) or 0
 
     @override

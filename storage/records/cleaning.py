@@ -21,7 +21,8 @@ GARBAGE_SHARE_MIN: Final = 0.5
 """A file is rewritten when at least this fraction of its bytes is removed. So the files have at most twice the live
 bytes, and each byte is copied once at most, on average."""
 DYING_GARBAGE_SHARE_MIN: Final = 0.9
-"""The same for a file from which a compaction is removing records, because those that are copied may be next."""
+"""The fraction of removed bytes at which a file is rewritten while a compaction is still removing its records. It is
+higher, because the copied records may be removed next."""
 SMALL_SIZE_BYTES: Final = 1 << 20
 """Files with less live data than this are merged with a neighbour that is rewritten, because few of many revisions
 remain permanently."""

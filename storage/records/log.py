@@ -97,7 +97,7 @@ class RecordLog:
         self._retired: dict[int, tuple[Path, int]] = {}
         """Path and size of the files that have left the log, by number."""
         self._obsolete: list[int] = []
-        """Those of them whose readers have ended."""
+        """The numbers of the files that have left the log and have no readers any more."""
 
     def tidy(self) -> None:
         """Delete the files that the manifest does not name, and write missing indexes."""

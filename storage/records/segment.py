@@ -143,7 +143,7 @@ class RecordSegment:
 
     @property
     def live_bytes(self) -> int:
-        """The same without removed records."""
+        """The size of the file and its index, without removed records."""
         return self.size_bytes - self.dead.size_bytes - BYTES_PER_FRAME * self.dead.records_count
 
     @property

@@ -1,6 +1,7 @@
 """Which recent revisions have created or deleted keys. All others leave the set of keys as it is.
 
-Neighbouring ones are kept as one span, so that a bulk load needs hardly any memory. Belongs to the store's thread.
+Neighbouring revisions with such changes are kept as one span, so that a bulk load needs hardly any memory. Belongs to
+the store's thread.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from bisect import bisect_right
 from typing import Final
 
 GAP_MAX: Final = 64
-"""A span includes this many revisions between two changes. Reading them takes as long as beginning another read."""
+"""Maximum number of revisions between two changes of one span. Reading them takes as long as starting a new read."""
 CHANGES_PER_SPAN: Final = 256
 """A span with this many changes ends with their revision, so that counts of whole spans are nearly exact."""
 

@@ -48,7 +48,7 @@ class KeyIndex:
         return self._records
 
     def age(self) -> None:
-        """Drop what earlier reads have left, unless it is still used. Call it about once a second."""
+        """Drop the caches of earlier reads, unless they are still used. Call it about once a second."""
         self.past_keys.age()
         self._idle_count += 1
         if self._idle_count == IDLE_AGES_MAX:

@@ -1,8 +1,8 @@
 """The keys that a range had at an earlier revision, as an index that counts and lists them.
 
-It is a copy of the live keys in which the creations and deletions since then are undone. If those are more than the
-range has keys, the range is scanned instead. The result is kept for a while, so that each further page of a list costs
-only as much as the page.
+It is a copy of the live keys in which the creations and deletions since then are undone. If there are more such changes
+than the range has keys, the range is scanned instead. The result is kept for a while, so that each further page of a
+list costs only as much as the page.
 """
 
 from __future__ import annotations
@@ -23,9 +23,9 @@ if TYPE_CHECKING:
 
 KEPT_MAX: Final = 16
 IDLE_AGES_MAX: Final = 10
-"""An index is dropped after this many calls of age() without a use. It keeps the blocks that have changed since."""
+"""An unused index is dropped after this many calls of age(), because it keeps old key blocks in memory."""
 UNDONE_MIN = 1000
-"""This many changes are undone however few keys the range has, because their history may be long."""
+"""Up to this many changes are undone even for a range with few keys, because a scan of its history may take long."""
 
 
 class _Kept:

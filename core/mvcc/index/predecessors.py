@@ -1,8 +1,8 @@
 """The version that each recent change has replaced, in memory until a compaction removes that version.
 
-A write knows it anyway, whereas finding it in the history takes five times as long as reading or removing it. Watchers'
-previous values and compaction search only for changes that are missing here: those from before the start, and the
-oldest beyond the limit. Belongs to the store's thread.
+A write knows the replaced version anyway, whereas finding it in the history takes five times as long as reading or
+removing it. Watchers' previous values and compaction search only for changes that are missing here: those from before
+the start, and the oldest beyond the limit. Belongs to the store's thread.
 """
 
 from __future__ import annotations
@@ -12,10 +12,10 @@ from bisect import bisect_left
 from typing import Final
 
 CHANGES_MAX: Final = 1 << 21
-"""They take 32 MiB."""
+"""Maximum number of changes that are kept, which take 32 MiB."""
 _SUB_BITS: Final = 24
 _MAIN_BITS: Final = 38
-"""A revision is packed into one small number. Those that do not fit are left out."""
+"""Main and sub revision are packed into one small number. Revisions that do not fit are left out."""
 
 
 class Predecessors:

@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from actcd.core.steps import Steps
 
 _ROWS_PER_KEY = 4
-"""Checking a key takes about as long as reading this many."""
+"""Checking a key takes about as long as reading this many rows."""
 
 
 def check_integrity(view: View) -> str:

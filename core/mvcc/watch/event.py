@@ -11,10 +11,10 @@ if TYPE_CHECKING:
     from actcd.core.mvcc.watch.watcher_group import WatcherGroup
 
 EVENTS_AT_A_TIME = 1024
-"""Number of events that are read or encoded in one step. A deletion with more keeps none of them in memory."""
+"""Number of events that are read or encoded in one step. A deletion of more keys keeps no events in memory."""
 
 EVENT_BYTES_AT_A_TIME = 4 << 20
-"""A step also ends when the KeyValues of its events exceed this size."""
+"""Size of the events' KeyValues after which a step ends, however few the events are."""
 
 
 class EventType(IntEnum):

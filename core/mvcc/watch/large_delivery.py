@@ -1,6 +1,6 @@
 """Encodes large messages for watchers in short steps, between which the member does other work.
 
-They are those of a revision with very many events, or large events for very many watchers.
+Messages are large if a revision has very many events, or if large events go to very many watchers.
 A revision reaches a watcher in one message or in consecutive fragments, however many keys it changes.
 """
 
@@ -61,7 +61,7 @@ class LargeDelivery:
     ) -> None:
         self.revision = revision
         self._watchers = dict.fromkeys(watchers)
-        """Those that are not removed yet."""
+        """The watchers that are not removed yet."""
         self._header = header
         self._fragment_size_bytes = fragment_size_bytes
         self._encoded = {_kind_of(watcher): _Encoded() for watcher in watchers}
