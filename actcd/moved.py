@@ -42,6 +42,7 @@ MOVED: Final = {
     "actcd.daemon.moved": "actcd.moved",
     "actcd.extensions.console.archives": "actcd.extensions.console.history",
     "actcd.net.tls.trust": "actcd.net.tls.context",
+    "actcd.storage.ballast": "actcd.storage.reserve",
     "actcd.wal.chunked_delete": "actcd.files.piecewise_delete",
 }
 """Former modules, and the modules that now contain their names."""

@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 
     from actcd.actors.runtime.address import Address
     from actcd.core.alarms.disk_space import DiskSpaceMonitor
-    from actcd.storage.ballast import BallastFile
+    from actcd.storage.reserve import ReserveFile
 
 
 @final
@@ -54,7 +54,7 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         dispatcher: Dispatcher,
         *,
         bounds: DiskSpaceMonitor,
-        reserve: BallastFile,
+        reserve: ReserveFile,
         log_free_bytes: Callable[[], int],
         is_published: Callable[[], bool],
         wal: Address[ObserveDiskFull],

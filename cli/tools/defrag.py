@@ -15,8 +15,8 @@ from actcd.cli.tools.offline import LOCK_TIMEOUT, Kind, find_member, lock_store
 from actcd.cli.tools.output import Progress, human_size, put_line
 from actcd.core.mvcc.key_encoding import ATTACHED, CURRENT, HISTORY, RECORDS, Bucket
 from actcd.files.filesystem import PosixFileSystem
-from actcd.storage.ballast import BallastFile
 from actcd.storage.leveldb import open_leveldb
+from actcd.storage.reserve import ReserveFile
 
 if TYPE_CHECKING:
     from actcd.cli.tools.commands import Given
@@ -32,7 +32,7 @@ def _defrag(given: Given) -> None:
     advice = f"; use 'etcdutl defrag --data-dir {data_dir}', or convert it with 'actcd migrate --to actcd'"
     place = find_member(data_dir, Kind.LEVELDB, advice)
     with lock_store(place, given[LOCK_TIMEOUT], change=True), Progress() as progress:
-        BallastFile(place.store.with_name("reserve"), PosixFileSystem()).give_up()  # the next start creates it again
+        ReserveFile(place.store.with_name("reserve"), PosixFileSystem()).give_up()  # the next start creates it again
         with closing(open_leveldb(place.store)) as backend:
             before = backend.size_bytes()
             for done, (start, stop) in enumerate(pairwise([None, *_BORDERS, None])):

@@ -111,7 +111,7 @@ class Backend(Reader, Protocol):
     """Whether a write has found the disk full in a way that needs reopen()."""
 
     def accept(self) -> None:
-        """Confirm that the start uses this store. Until then, no record may be written, and close() undoes all changes."""
+        """Confirm the start on this store. Until then, no record may be written, and close() undoes all changes."""
 
     def reopen(self) -> None:
         """Try to clear `has_failed`. This needs free space, and that no snapshot is open and no job is running."""

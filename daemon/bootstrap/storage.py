@@ -36,9 +36,9 @@ from actcd.core.types import Index, MemberId, Term
 from actcd.core.version import RELEASES
 from actcd.daemon.bootstrap.existing_cluster import expect_new, expect_no_majority, match_member_id
 from actcd.daemon.process.system import resolve
-from actcd.storage.ballast import BallastFile
 from actcd.storage.bbolt.pages import BoltError
 from actcd.storage.received_snapshot import discard_received, replace_store, snapshot_path
+from actcd.storage.reserve import ReserveFile
 from actcd.storage.schema import is_unfinished
 from actcd.wal.codec import Metadata, decode_change, encode_conf_change
 from actcd.wal.log import WriteAheadLog, exists
@@ -108,7 +108,7 @@ class BootstrappedServer(NamedTuple):
     snap_folder: Path
     """Folder for snapshots from other members."""
     space_guard: DiskSpaceMonitor
-    reserve: BallastFile
+    reserve: ReserveFile
     log_free_bytes: Callable[[], int]
     """Returns the free space on the disk with the log."""
 
@@ -134,7 +134,7 @@ def bootstrap_storage(
     Raises BootstrapError, WalError or StorageError if the data is unusable.  After a missing or damaged file, all
     others are unchanged.
     """
-    reserve = BallastFile(directory.reserve, env.fs)
+    reserve = ReserveFile(directory.reserve, env.fs)
     reserve.give_up()  # on a full disk, the start needs this space
     snapshots = Snapshotter(directory.snap, env.fs, config.member.max_snapshots)
     restarted = exists(directory.wal, env.fs)
@@ -177,7 +177,7 @@ def _stand_up(
     recovered: _Recovered,
     backend: Backend,
     snapshots: Snapshotter,
-    reserve: BallastFile,
+    reserve: ReserveFile,
     *,
     restarted: bool,
 ) -> BootstrappedServer:

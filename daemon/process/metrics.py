@@ -37,7 +37,7 @@ STAYING_ZERO_BY_ACTION = {
     "etcd_debugging_store_writes_total": ("create", "set", "update", "delete"),
     "etcd_debugging_store_writes_failed_total": ("create", "set", "update", "delete"),
 }
-"""Metrics of etcd's v2 store that have the label action, with its values. They are always 0."""
+"""Metrics of the store of the v2 API, which are always 0, each with the values of its label action."""
 
 STAYING_EMPTY = {
     "etcd_debugging_disk_backend_commit_rebalance_duration_seconds": SYNC_BOUNDS_S,

@@ -16,7 +16,7 @@ from actcd.actors.messages.wal import ObserveDiskFull
 from actcd.actors.messages.worker import Work
 from actcd.core.alarms.disk_space import BOUNDLESS_BYTES, DiskSpaceMonitor
 from actcd.core.metrics import Sample
-from actcd.storage.ballast import BallastFile
+from actcd.storage.reserve import ReserveFile
 from tests.actors.dispatcher import TestDispatcher
 from tests.fakes import Told
 from tests.memory_filesystem import MemoryFileSystem
@@ -50,7 +50,7 @@ class Disk:
         self.unapplied_bytes = 0
         self.lacks_space = False
         self.is_published = True
-        self.reserve = BallastFile(FOLDER / "reserve", self.fs)
+        self.reserve = ReserveFile(FOLDER / "reserve", self.fs)
         self.fs.capacity_bytes = 1 << 40
         if free_bytes is not None:
             self.leave(free_bytes)

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from actcd.files.filesystem import File, FileSystem
 
 
-class BallastFile:
+class ReserveFile:
     """The file that reserves disk space for one member.
 
     The file may be deleted at any time: by the store's writer, on its own thread, or by an operator who needs space.
