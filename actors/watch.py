@@ -14,11 +14,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, final
 
 from actcd.actors.messages.apply import ObserveAuth, ObserveChanges
-from actcd.actors.messages.common import Tick
+from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.serve import AuthUpdate, TokensUsed, WatchFrames
 from actcd.actors.messages.watch import (
     FlushBatch,
+    ListBacklogs,
     Restored,
     RevisionsApplied,
     StreamBlocked,
@@ -160,6 +161,8 @@ class WatchActor(NodeActor[WatchMessage | _BatchDue]):
                 started_s = self._clock.monotonic_s()
                 if self._send(hub.tick(message.now_s)):
                     self._progress_times.observe(self._clock.monotonic_s() - started_s)
+            case ListBacklogs():
+                message.reply_to.tell(Reply(message.token, hub.backlogs()))
             case Collect():
                 message.reply_to.tell(Collected(message.round, self._samples()))
         if hub.unsynced_count and not self._catching_up:

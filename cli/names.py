@@ -21,6 +21,8 @@ MODULES: Final = {
     **dict.fromkeys(("user", "role", "auth"), "auth"),
     **dict.fromkeys(("lock", "elect"), "lock"),
     "make-mirror": "mirror",
+    "du": "du",
+    "top": "top",
     "archive": "archive",
 }
 """Commands of cli/client, each with the module that contains it."""

@@ -298,3 +298,6 @@
 #log-sync: kernel
 # Extensions to run, as a list of {actor: "package.module:Class", options: {...}}.
 #extensions: []
+# Limits, as a list of {prefix, keys, bytes}, {user, requests-per-second, bytes-per-second}, or the same with address
+# instead of user; each may have report-only. A running member follows changes.
+#limits: []

@@ -19,6 +19,7 @@ from actcd.config.value_types import (
     GATES,
     INITIAL_CLUSTER,
     LEVEL,
+    LIMITS,
     LIST,
     LOG_LEVEL,
     OPTIONAL_URLS,
@@ -38,6 +39,7 @@ if TYPE_CHECKING:
 
     from actcd.config.extensions import ExtensionEntry
     from actcd.config.feature_gates import GateSwitch
+    from actcd.core.usage.limits import Limit
 
 DEFAULT_NAME = "default"
 DEFAULT_PEER_URLS = parse_urls("http://localhost:2380")
@@ -867,6 +869,15 @@ class ActcdOptions(NamedTuple):
         (),
         'Extensions to run, as a list of {actor: "package.module:Class", options: {...}}.',
         flag=False,
+    )
+    limits: tuple[Limit, ...] = setting(
+        "limits",
+        LIMITS,
+        (),
+        "Limits, as a list of {prefix, keys, bytes}, {user, requests-per-second, bytes-per-second}, or the same with"
+        " address instead of user; each may have report-only. A running member follows changes.",
+        flag=False,
+        reloads=True,
     )
 
 

@@ -7,17 +7,20 @@ which etcd's users know.  Spec: Go's ``flag`` and ``strconv``, etcd's ``pkg/flag
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Generic, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Generic, NamedTuple, NoReturn, TypeVar
 
 from actcd.config.booleans import parse_bool
 from actcd.config.durations import format_duration, parse_duration_s, to_nanoseconds, to_seconds
 from actcd.config.errors import BadValue
 from actcd.config.extensions import ExtensionEntry, read_extensions, write_extensions
 from actcd.config.feature_gates import GateSwitch, format_gates, parse_gates
+from actcd.config.limits import read_limits, write_limits
 from actcd.config.urls import InitialMember, Url, parse_initial_cluster, parse_urls
 
 if TYPE_CHECKING:
     from collections.abc import Callable
+
+    from actcd.core.usage.limits import Limit
 
 T = TypeVar("T")
 
@@ -220,10 +223,13 @@ GATES: ValueType[tuple[GateSwitch, ...]] = ValueType(
 )
 
 
-def _no_flag(text: str) -> tuple[ExtensionEntry, ...]:
+def _no_flag(text: str) -> NoReturn:
     raise BadValue(f'can be set in the configuration file only, not as "{text}"')
 
 
 EXTENSIONS: ValueType[tuple[ExtensionEntry, ...]] = ValueType(
     "list of {actor, options}", _no_flag, read_extensions, str, write_extensions
+)
+LIMITS: ValueType[tuple[Limit, ...]] = ValueType(
+    "list of limits", _no_flag, read_limits, lambda limits: ", ".join(each.name for each in limits), write_limits
 )

@@ -8,6 +8,11 @@ def printable(text: str) -> str:
     return text if text.isprintable() else "".join([each if each.isprintable() else _escape(each) for each in text])
 
 
+def printable_key(key: bytes) -> str:
+    """Return a key as printable text. Backslashes are doubled, so that different keys look different."""
+    return printable(key.replace(b"\\", b"\\\\").decode(errors="surrogateescape"))
+
+
 def shortened(text: str, length_max: int) -> str:
     """Return *text* without its middle if it is too long. Messages name their subject first, and their reason last."""
     if len(text) <= length_max:

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
     States = Sequence[dict[str, object]]
 
-BUILT_IN_SERVICES: Final = ("etcdserverpb.", "v3lockpb.", "v3electionpb.", "grpc.", "v3rpc.")
+BUILT_IN_SERVICES: Final = ("etcdserverpb.", "v3lockpb.", "v3electionpb.", "grpc.", "v3rpc.", "actcdpb.")
 BUILT_IN_PAGES: Final = ("/v3/", "/v3beta/", "/v3alpha/", "/debug/", "/livez/", "/readyz/", "/raft/", "/members/")
 """Prefixes of the server's own pages."""
 BUILT_IN_PATHS: Final = frozenset(

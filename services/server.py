@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from actcd.net.rpc import Call, Context, Status, Stream
     from actcd.proto.rpc_pb2 import DeleteRangeRequest, TxnRequest
     from actcd.services.http.requests import InFlight
+    from actcd.services.interceptors.admission import Admission
     from actcd.services.interceptors.request_duration import RequestDurations
     from actcd.services.interceptors.slow_requests import SlowRequest
     from actcd.services.snapshot_exports import SnapshotExports
@@ -247,6 +248,8 @@ class EtcdServer(Protocol):
     queries: Queries
     watches: WatchStreams
     """Watch streams."""
+    admission: Admission
+    """Rates and measurements of calls."""
     exports: SnapshotExports
     """Snapshots for clients."""
     headers: ResponseHeaders

@@ -67,6 +67,10 @@ class LevelDbReader:
         """Return the approximate size of resolve(*rows*)."""
         return self.records.size_bytes(rows)
 
+    def kv_sizes(self, rows: list[bytes]) -> list[int]:
+        """Return the sizes of the KeyValues that live *rows* refer to."""
+        return self.records.kv_sizes(_in_log_or_whole(rows, self.log_start, self.get))
+
     def record_parts(self, start: bytes, stop: bytes, ignored: list[bytes]) -> Iterator[list[bytes]]:
         """Yield keys without their prefix and values alternately, several records at a time."""
         return record_parts(self, start, stop, ignored)
@@ -187,6 +191,10 @@ class LevelDbSnapshot:
         """Return the approximate size of resolve(*rows*)."""
         return self.records.size_bytes(rows)
 
+    def kv_sizes(self, rows: list[bytes]) -> list[int]:
+        """Return the sizes of the KeyValues that live *rows* refer to."""
+        return self.records.kv_sizes(_in_log_or_whole(rows, self.log_start, self.get))
+
     def record_parts(self, start: bytes, stop: bytes, ignored: list[bytes]) -> Iterator[list[bytes]]:
         """Yield keys without their prefix and values alternately, several records at a time."""
         return record_parts(self, start, stop, ignored)
@@ -269,9 +277,12 @@ class LevelDbSnapshot:
 
 def resolve(rows: list[bytes], first: int, records: RecordReader, get: Callable[[bytes], bytes | None]) -> list[bytes]:
     """Return the records that live *rows* refer to. *get* reads those before *first*, the start of the log."""
-    if first:
-        rows = [_from_first_layout(row, first, get) for row in rows]
-    return records.resolve(rows)
+    return records.resolve(_in_log_or_whole(rows, first, get))
+
+
+def _in_log_or_whole(rows: list[bytes], first: int, get: Callable[[bytes], bytes | None]) -> list[bytes]:
+    """Replace the pointers to records before *first* by these records."""
+    return [_from_first_layout(row, first, get) for row in rows] if first else rows
 
 
 def _from_first_layout(row: bytes, first: int, get: Callable[[bytes], bytes | None]) -> bytes:

@@ -22,6 +22,7 @@ from actcd.core.types import LeaseId, MemberId, Term
 from actcd.core.version import SERVER_VERSION
 from actcd.services.errors import status_of
 from actcd.services.http.requests import InFlight
+from actcd.services.interceptors.admission import Admission
 from actcd.services.interceptors.request_duration import RequestDurations
 from actcd.services.server import ApiLimits, EtcdServer, Queries, Reads, WatchStreams, Writes
 from actcd.services.snapshot_exports import SnapshotExports
@@ -106,6 +107,7 @@ class FakeNode(EtcdServer, Writes, Reads, Queries):
         self.asked: list[tuple[Any, ...]] = []
         self.deadlines: list[tuple[float, Callable[[], None]]] = []
         self.watches = FakeWatches()
+        self.admission = Admission(self, lambda: 0.0, structlog.get_logger())
         self.exports = SnapshotExports(no_export, lambda job, then: then(job()), lambda: 0.0, structlog.get_logger())
         self.downgrade = Downgrade()
         self.identity: AuthInfo | EtcdError | None = ANONYMOUS

@@ -35,7 +35,7 @@ MODULES: Final = {
     "actors/apply": "actor background_compaction snapshot_trigger store_writer subscribers",
     "actors/raft": "actor",
     "actors/runtime": "actor_stats loop_dispatcher scheduler",
-    "actors/serve": "actor authenticator proposal_queue queries reads watch_streams writes",
+    "actors/serve": "actor authenticator prefix_limits proposal_queue queries reads watch_streams writes",
     "core": "metrics request_id steps tuples types",
     "core/alarms": "alarm_store quota",
     "core/apply": "applier cost effects entry_kinds fast_path header kv lease_moves metrics operations"
@@ -47,6 +47,7 @@ MODULES: Final = {
     "core/mvcc/watch": "event history hub large_delivery messages replay streams watcher_group",
     "core/raft": "candidate election follower leader log messages node quorum read_index ready replication role"
     " tracker",
+    "core/usage": "disk_usage load rates stored_versions",
     "core/wire": "tags varint",
     "net": "fair_queue rpc_counters server_state timer_wheel",
     "net/http1": "parser response",
@@ -55,7 +56,7 @@ MODULES: Final = {
     "net/rafthttp": "body messages response stream_codec",
     "services": "decode",
     "services/gateway": "json_codec",
-    "services/interceptors": "availability request_duration",
+    "services/interceptors": "admission availability request_duration",
     "services/rpc": "kv watch",
     "storage": "gate leveldb leveldb_reader leveldb_writer",
     "storage/bbolt": "builder",

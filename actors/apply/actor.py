@@ -307,6 +307,8 @@ class ApplyActor(NodeActor[_Message]):
             raft.tell(ConfChangeApplied(change))
         for scheduled in effects.compactions:
             self._compaction.begin(scheduled)
+        if effects.became_full:
+            subscribers.tell_full()
         if effects.over_quota:
             raft.tell(Propose([(RequestId(0), applier.nospace_alarm())], IgnoreRef()))
         # After a snapshot, the store may be ahead of the entries that raft has handed out.

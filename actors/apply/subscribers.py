@@ -5,9 +5,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from actcd.actors.messages.apply import (
+    IgnoreChanges,
     ObserveAuth,
     ObserveChanges,
     ObserveCluster,
+    ObserveFullStore,
     ObserveLeases,
     ObserveOutcomes,
     ObserveView,
@@ -15,6 +17,7 @@ from actcd.actors.messages.apply import (
 )
 from actcd.actors.messages.common import MembershipUpdate
 from actcd.actors.messages.serve import AuthUpdate, Completed, CompletionDeferred, Published, TokensUsed
+from actcd.actors.messages.usage import StoreFull
 from actcd.actors.messages.watch import Restored, RevisionsApplied
 from actcd.core.lease.lease_events import Checkpointed, Granted, Promote, Revoked
 from actcd.core.request_id import owner_of
@@ -63,6 +66,7 @@ class Subscribers:
         self._leases: list[Address[LeaseEvent]] = []
         self._auth: list[Address[AuthEvent]] = []
         self._cluster: list[Address[MembershipUpdate]] = []
+        self._full_store: list[Address[StoreFull]] = []
 
     def add(self, subscription: Subscription) -> None:
         """Register an observer, and send it the current state."""
@@ -76,8 +80,13 @@ class Subscribers:
                 self._views.append(self._dispatcher.inline_ref(subscription.observer) or subscription.observer)
                 subscription.observer.tell(self._published(self._applier.store.view()))
             case ObserveChanges():
-                self._changes.append(subscription.observer)
+                if subscription.observer not in self._changes:
+                    self._changes.append(subscription.observer)
                 subscription.observer.tell(RevisionsApplied((), self._applier.store.view(), self.term))
+            case IgnoreChanges():
+                self._changes.remove(subscription.observer)
+            case ObserveFullStore():
+                self._full_store.append(subscription.observer)
             case ObserveCluster():
                 self._cluster.append(subscription.observer)
                 subscription.observer.tell(self._membership())
@@ -169,6 +178,10 @@ class Subscribers:
         now = self._membership()
         for observer in self._cluster:
             observer.tell(now)
+
+    def tell_full(self) -> None:
+        for observer in self._full_store:
+            observer.tell(StoreFull(self._applier.store.view().pin(), self._applier.allocated_bytes))
 
     def freeze(self) -> None:
         """Give all observers a pinned view, and keep it as the store's own until that is reset or replaced."""

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from actcd.actors.messages.lease import AppliedIndex
     from actcd.actors.messages.raft import RaftMessage
     from actcd.actors.messages.serve import AuthEvent, Completed, CompletionDeferred, Published
+    from actcd.actors.messages.usage import StoreFull
     from actcd.actors.messages.watch import Restored, RevisionsApplied
     from actcd.actors.runtime.address import Address
     from actcd.core.apply.applier import Applier
@@ -60,6 +61,18 @@ class ObserveChanges(NamedTuple):
     """Send the changed keys to *observer* after each batch. The first message is sent now, without events."""
 
     observer: Address[RevisionsApplied | Restored]
+
+
+class IgnoreChanges(NamedTuple):
+    """End ObserveChanges."""
+
+    observer: Address[RevisionsApplied | Restored]
+
+
+class ObserveFullStore(NamedTuple):
+    """Notify *observer* when a NOSPACE alarm is raised while there is none."""
+
+    observer: Address[StoreFull]
 
 
 class ObserveLeases(NamedTuple):
@@ -116,7 +129,16 @@ class Defragment(NamedTuple):
     reply_to: Address[Reply]
 
 
-Subscription = ObserveView | ObserveOutcomes | ObserveChanges | ObserveLeases | ObserveCluster | ObserveAuth
+Subscription = (
+    ObserveView
+    | ObserveOutcomes
+    | ObserveChanges
+    | ObserveLeases
+    | ObserveCluster
+    | ObserveAuth
+    | IgnoreChanges
+    | ObserveFullStore
+)
 
 ApplyMessage = (
     ApplyEntries

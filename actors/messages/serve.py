@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply, SoftState, Tick
 from actcd.actors.messages.metrics import Collect
+from actcd.actors.messages.usage import ListenerUpdate
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -156,5 +157,6 @@ ServeMessage = (
     | StartServing
     | Drain
     | Barrier
+    | ListenerUpdate
     | Collect
 )

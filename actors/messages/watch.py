@@ -11,6 +11,7 @@ from actcd.actors.messages.serve import AuthEvent
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from actcd.actors.messages.common import Reply
     from actcd.actors.messages.serve import WatchFrames
     from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.mvcc.view import View
@@ -78,6 +79,13 @@ class StreamDrained(NamedTuple):
     stream: StreamId
 
 
+class ListBacklogs(NamedTuple):
+    """Reply with the StreamBacklog of each stream."""
+
+    token: int
+    reply_to: Address[Reply]
+
+
 WatchMessage = (
     AuthEvent
     | RevisionsApplied
@@ -87,6 +95,7 @@ WatchMessage = (
     | StreamClosed
     | StreamBlocked
     | StreamDrained
+    | ListBacklogs
     | Tick
     | Collect
 )

@@ -33,14 +33,17 @@ from actcd.actors.messages.serve import (
     TokensUsed,
     WatchFrames,
 )
+from actcd.actors.messages.usage import LimitsUpdate, ObserveLimits, SpaceUpdate, TakeLoad
 from actcd.actors.pending_replies import PendingReplies
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.scheduler import READING
 from actcd.actors.runtime.tasks import Tasks
 from actcd.actors.serve.authenticator import Authenticator
+from actcd.actors.serve.prefix_limits import PrefixLimits
 from actcd.actors.serve.proposal_queue import ProposalQueue
 from actcd.actors.serve.queries import ServerQueries
 from actcd.actors.serve.reads import ServerReads
+from actcd.actors.serve.usage import ListenerUsage
 from actcd.actors.serve.watch_streams import WatchStreams
 from actcd.actors.serve.writes import ServerWrites
 from actcd.core.errors import (
@@ -59,6 +62,7 @@ from actcd.services.extension_routes import NO_ADDITIONS, ExtensionRoutes
 from actcd.services.http.access_control import ListenerRole
 from actcd.services.http.client import ClientHttp
 from actcd.services.http.requests import InFlight, Waiting
+from actcd.services.interceptors.admission import Admission
 from actcd.services.interceptors.auth import refuse
 from actcd.services.interceptors.availability import requires_leader
 from actcd.services.interceptors.grpc_metrics import samples as grpc_samples
@@ -70,6 +74,7 @@ from actcd.services.proposal_timeouts import Leadership
 from actcd.services.routes import client_routes
 from actcd.services.rpc.health import Health
 from actcd.services.rpc.reflection import with_reflection
+from actcd.services.rpc.usage import with_usage
 from actcd.services.server import EtcdServer
 from actcd.services.snapshot_exports import SnapshotExports
 
@@ -169,6 +174,8 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
             refs.raft, me, dispatcher.scheduler, workers, self._replies, self._slow, self._now_s, self._schedule_flush
         )
         self._proposals = ProposalQueue(refs.raft, me, self._leadership, self.reads.times, self._slow, self.call_later)
+        self.admission = Admission(self, self._now_s, logger)
+        prefix_limits = PrefixLimits(self.admission.events)
         self.writes = ServerWrites(
             refs.raft,
             me,
@@ -178,6 +185,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
             self._proposals,
             self.reads,
             self._authenticator,
+            prefix_limits,
             self._schedule_flush,
         )
         self.queries = ServerQueries(
@@ -191,6 +199,9 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
             self._schedule_flush,
         )
         self.watches = WatchStreams(refs.watch, me, request_ids.owner)
+        self._usage = ListenerUsage(
+            refs.usage, me, self._replies, self.admission, prefix_limits, self.watches, has_rates=options.has_rates
+        )
         self.exports = SnapshotExports(
             make_export, partial(self._replies.run_in_worker, workers.exporter), self._now_s, logger
         )
@@ -223,10 +234,11 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         refs.raft.tell(ObserveRole(me))
         refs.peers.tell(ObserveActivity(me))
         refs.space.tell(ObserveDiskSpace(me))
+        refs.usage.tell(ObserveLimits(me))
 
     def _intercepted(self, routes: Routes) -> Routes:
         """Return *routes* with all interceptors. The last one added is the first to process a call."""
-        routes = self._additions.routes(self, routes)
+        routes = self._additions.routes(self, with_usage(self, routes, self._usage.measure))
         if self._options.http.reflection:
             routes = with_reflection(routes)
         routes = self._long_times.timed(routes)
@@ -282,6 +294,8 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
             case FromExtensions():
                 assert self._extensions is not None
                 self._extensions.take(message.content, self._routes)
+            case SpaceUpdate() | LimitsUpdate() | TakeLoad():
+                self._usage.handle(message)
             case StartServing():
                 self._tasks.run(self._engine.start())
             case Drain():
@@ -384,6 +398,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
             *self._long_times.samples(),
             *self.reads.samples(),
             *self.exports.samples(),
+            *self.admission.events.samples(),
             *self._proposals.samples(),
             Sample(
                 "etcd_mvcc_db_open_read_transactions", len(self.exports) + self._dispatcher.scheduler.counts[READING]
@@ -398,6 +413,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         self._authenticator.tick(now_s)
         self._proposals.tick(now_s, timeout_s)
         self._slow.tick(now_s)
+        self._usage.tick(now_s)
         if not self.leader:
             self._end_leaderless(now_s)
         self.reads.tick(now_s, timeout_s)

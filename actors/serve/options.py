@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from actcd.actors.messages.metrics import Gather
     from actcd.actors.messages.peer_transport import ObserveActivity
     from actcd.actors.messages.raft import RaftMessage
+    from actcd.actors.messages.usage import UsageMessage
     from actcd.actors.messages.watch import WatchMessage
     from actcd.actors.messages.worker import Work
     from actcd.actors.runtime.address import Address
@@ -34,6 +35,7 @@ class ActorRefs(NamedTuple):
     peers: Address[ObserveActivity]
     space: Address[ObserveDiskSpace]
     metrics: Address[Gather]
+    usage: Address[UsageMessage]
 
 
 class Workers(NamedTuple):
@@ -64,3 +66,5 @@ class ServerOptions(NamedTuple):
     """Whether lease revocations have a higher limit than other writes when this member is behind."""
     stops_on_defragment: bool = False
     """Whether the health service reports that the member is not serving while its store is being defragmented."""
+    has_rates: bool = True
+    """Whether the limits of users and addresses apply. The member's own extensions have none."""

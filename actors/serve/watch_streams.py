@@ -31,6 +31,8 @@ class WatchStreams:
         self._opened_count = 0
         self._streams: dict[StreamId, Stream] = {}
         self._blocked: set[StreamId] = set()
+        self.sent_bytes: dict[StreamId, int] | None = None
+        """Counted only while the load is measured."""
 
     def open(self, stream: Stream) -> StreamId:
         """Register a stream, and return its number, which is unique among all listeners of the member."""
@@ -65,10 +67,15 @@ class WatchStreams:
             if stream is None:
                 continue  # closed while the frame was in transit
             stream.send(frame)
+            if self.sent_bytes is not None:
+                self.sent_bytes[number] = self.sent_bytes.get(number, 0) + len(frame)
             if stream.unsent_bytes > UNSENT_BYTES_MAX and number not in self._blocked:
                 self._blocked.add(number)
                 stream.pause_reading()  # otherwise the responses to further requests would accumulate, too
                 self._watch.tell(StreamBlocked(self._listener, number))
+
+    def find(self, number: StreamId) -> Stream | None:
+        return self._streams.get(number)
 
     def streams(self) -> list[Stream]:
         """Return the open streams, oldest first."""

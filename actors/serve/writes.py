@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address
     from actcd.actors.serve.authenticator import Authenticator
     from actcd.actors.serve.options import ServerOptions
+    from actcd.actors.serve.prefix_limits import PrefixLimits
     from actcd.actors.serve.proposal_queue import ProposalQueue
     from actcd.actors.serve.reads import ServerReads
     from actcd.core.request_id import RequestIds
@@ -57,6 +58,7 @@ class ServerWrites:
         proposals: ProposalQueue,
         reads: ServerReads,
         authenticator: Authenticator,
+        prefix_limits: PrefixLimits,
         schedule_flush: Callable[[], float],
     ) -> None:
         """*schedule_flush* flushes *proposals* at the end of this turn of the loop, and returns the turn's time."""
@@ -70,6 +72,7 @@ class ServerWrites:
         self._proposals = proposals
         self._reads = reads
         self._authenticator = authenticator
+        self._prefix_limits = prefix_limits
         self._schedule_flush = schedule_flush
         self._budget = GrowthBudget(options.quota)
         self._disk = DiskSpaceUpdate(BOUNDLESS_BYTES, BOUNDLESS_BYTES)
@@ -113,6 +116,8 @@ class ServerWrites:
             return
         if as_caller and self._authenticator.rules.enabled:
             self._authenticator.identify(call, partial(self._propose_as, call, tag, body), partial(refuse, call))
+            return
+        if self._prefix_limits.is_active and not self._within_limits(call, tag, body, ANONYMOUS):
             return
         request_id, header = self._ids.make_with_header()
         self._enqueue(call, tag, request_id, field(tag, body) + header)
@@ -178,8 +183,13 @@ class ServerWrites:
             # The request would be rejected when it is applied, but anonymous clients must not fill the log.
             self._reads.read(call, lambda _view: self._reject_anonymous(call, tag, body))
             return
+        if self._prefix_limits.is_active and not self._within_limits(call, tag, body, identity):
+            return
         request_id, header = self._ids.make_with_identity(identity.user, identity.revision)
         self._enqueue(call, tag, request_id, field(tag, body) + header)
+
+    def _within_limits(self, call: Call, tag: bytes, body: bytes, identity: AuthInfo) -> bool:
+        return self._prefix_limits.admit(call, tag, body, self._reads.view, self._authenticator.rules, identity)
 
     def _reject_anonymous(self, call: Call, tag: bytes, body: bytes) -> None:
         if self._authenticator.rules.enabled:

@@ -34,16 +34,16 @@ if TYPE_CHECKING:
     from actcd.cli.client.connection import Settings
     from actcd.cli.tools.commands import Given
 
-_WHOLE_CLUSTER = switch("cluster", "Use all members of the cluster, not only --endpoints")
+WHOLE_CLUSTER = switch("cluster", "Use all members of the cluster, not only --endpoints")
 _REVISION = number_option("rev", "Revision of the hash; the latest if not given")
 _DENIED: Final = "etcdserver: permission denied"
 
 
-def _endpoints(given: Given) -> list[Settings]:
+def each_endpoint(given: Given) -> list[Settings]:
     """Return separate settings for each endpoint."""
     settings = settings_of(given)
     endpoints = list(settings.endpoints)
-    if given[_WHOLE_CLUSTER]:
+    if given[WHOLE_CLUSTER]:
         with CommandClient(settings) as client:
             members = client.call(connection.MEMBER_LIST, MemberListRequest(linearizable=True)).members
         endpoints = [url for member in members for url in member.clientURLs]
@@ -62,7 +62,7 @@ def _ask_each(
     given: Given, method: Method, request: Message, kind: type[EndpointStatus | EndpointHash], what: str
 ) -> None:
     options, found, failed = print_options(given), [], False
-    for settings in _endpoints(given):
+    for settings in each_endpoint(given):
         endpoint = settings.endpoints[0]
         try:
             with CommandClient(settings) as client:
@@ -77,7 +77,7 @@ def _ask_each(
 
 
 def _health(given: Given) -> None:
-    options, endpoints = print_options(given), _endpoints(given)
+    options, endpoints = print_options(given), each_endpoint(given)
     with ThreadPoolExecutor(len(endpoints)) as pool:
         found = list(pool.map(health_of, endpoints))
     print_response(found, options)
@@ -110,7 +110,7 @@ def health_of(settings: Settings) -> EndpointHealth:
 
 def _defragment(given: Given) -> None:
     failed = False
-    for settings in _endpoints(given):
+    for settings in each_endpoint(given):
         member, began_s = f"etcd member[{settings.endpoints[0]}]", time.monotonic()
         try:
             with CommandClient(settings) as client:
@@ -138,7 +138,7 @@ _ENDPOINT_STATUS = Command(
     "Print the status of each endpoint: version, size, leader and progress.",
     _status,
     (),
-    (_WHOLE_CLUSTER,),
+    (WHOLE_CLUSTER,),
     examples=("actcd endpoint status --cluster -w table",),
     shared=GLOBAL,
 )
@@ -157,7 +157,7 @@ ENDPOINT = Command(
             "Check whether each endpoint's member is healthy.",
             _health,
             (),
-            (_WHOLE_CLUSTER,),
+            (WHOLE_CLUSTER,),
             examples=("actcd endpoint health --cluster",),
             shared=GLOBAL,
         ),
@@ -166,7 +166,7 @@ ENDPOINT = Command(
             "Print the hash of all keys at a revision, to compare members.",
             _hash,
             (),
-            (_WHOLE_CLUSTER, _REVISION),
+            (WHOLE_CLUSTER, _REVISION),
             examples=("actcd endpoint hashkv --cluster",),
             shared=GLOBAL,
         ),
@@ -179,7 +179,7 @@ DEFRAG = Command(
     "'actcd defrag --data-dir DIR'; see 'actcd defrag --data-dir DIR --help'.",
     _defragment,
     (),
-    (_WHOLE_CLUSTER,),
+    (WHOLE_CLUSTER,),
     examples=("actcd defrag --cluster", "actcd defrag --data-dir default.etcd"),
     shared=GLOBAL,
 )

@@ -419,6 +419,7 @@ class Applier:
                     answer.alarms.add(memberID=holder, alarm=held.value)
             case AlarmRequest.ACTIVATE:
                 if self.alarms.activate(member, alarm):
+                    self._effects.became_full |= alarm is Alarm.NOSPACE and len(self.alarms.active(alarm)) == 1
                     self.store.bucket_put(Bucket.ALARM, stored_alarm(asked), b"")
                     answer.alarms.add(memberID=member, alarm=asked.alarm)
             case AlarmRequest.DEACTIVATE:

@@ -26,6 +26,7 @@ class Effects:
     """The consequences of a batch outside the store. Each list is in the order of the entries."""
 
     __slots__ = (
+        "became_full",
         "cluster_changed",
         "compactions",
         "conf_changes",
@@ -49,3 +50,5 @@ class Effects:
         finds the higher version there."""
         self.over_quota = False
         """Whether a write exceeded the store's quota, so that the alarm must be raised."""
+        self.became_full = False
+        """Whether a NOSPACE alarm was raised while there was none."""

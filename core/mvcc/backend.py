@@ -13,7 +13,7 @@ from sortedcontainers import SortedDict
 
 from actcd.core.mvcc.key_encoding import LAYOUT
 from actcd.core.mvcc.open_snapshots import OpenSnapshots
-from actcd.core.mvcc.record import POINTER_SIZE_BYTES, POINTER_TAG, RECORD_TAG, tagged
+from actcd.core.mvcc.record import POINTER_SIZE_BYTES, POINTER_TAG, RECORD_TAG, tagged, untagged
 from actcd.core.mvcc.record_parts import parts_of, sizes_of
 from actcd.override import override
 
@@ -53,6 +53,9 @@ class Reader(Protocol):
 
     def records_bytes(self, rows: list[bytes]) -> int:
         """Return the approximate size of resolve(*rows*) without reading the records, which may be unwritten."""
+
+    def kv_sizes(self, rows: list[bytes]) -> list[int]:
+        """Return the exact sizes of the KeyValues that live *rows* refer to, if possible without reading them."""
 
     def record_parts(self, start: bytes, stop: bytes, ignored: list[bytes]) -> Iterator[list[bytes]]:
         """Yield the records of a range as in etcd's bucket "key", several at a time, for hashes and snapshots.
@@ -198,6 +201,10 @@ class MemoryReader(Reader):
     @override
     def resolve(self, rows: list[bytes]) -> list[bytes]:
         return [row if row[0] == RECORD_TAG else tagged(self._items[row[1:POINTER_SIZE_BYTES]]) for row in rows]
+
+    @override
+    def kv_sizes(self, rows: list[bytes]) -> list[int]:
+        return [len(untagged(record)) for record in self.resolve(rows)]
 
     @override
     def records_bytes(self, rows: list[bytes]) -> int:

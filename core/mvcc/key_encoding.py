@@ -164,6 +164,12 @@ def bounds(prefix: bytes, key: bytes, range_end: bytes) -> tuple[bytes, bytes]:
     return prefix + key, after(prefix) if range_end == FROM_KEY else prefix + range_end
 
 
+def prefix_range(prefix: bytes) -> tuple[bytes, bytes]:
+    """Return key and range_end of the user keys that begin with *prefix*."""
+    stem = prefix.rstrip(b"\xff")
+    return prefix or b"\x00", stem[:-1] + bytes((stem[-1] + 1,)) if stem else FROM_KEY
+
+
 def history_bounds(key: bytes, range_end: bytes) -> tuple[bytes, bytes]:
     """Return start and stop of the history rows of the user keys [key, range_end)."""
     start = history_prefix(key)

@@ -122,6 +122,20 @@ class LayeredReader:
         """Return the approximate size of resolve(*rows*) without reading the records."""
         return self._committed.records_bytes(rows)
 
+    def kv_sizes(self, rows: list[bytes]) -> list[int]:
+        """Return the sizes of the KeyValues that live *rows* refer to."""
+        staged: dict[int, int] = {}
+        for layer in self._layers:
+            records = layer.records.rows
+            for number, row in enumerate(rows if records else []):
+                kv = None if row[0] == RECORD_TAG else records.get(row[1:POINTER_SIZE_BYTES])
+                if kv is not None:
+                    staged[number] = len(kv)
+        if not staged:
+            return self._committed.kv_sizes(rows)
+        others = iter(self._committed.kv_sizes([row for number, row in enumerate(rows) if number not in staged]))
+        return [staged[number] if number in staged else next(others) for number in range(len(rows))]
+
     def live_kv(self, row: bytes) -> bytes:
         """Return the KeyValue that a live *row* refers to."""
         if row[0] != RECORD_TAG:

@@ -87,6 +87,7 @@ def spawn_listeners(
                 client_cert_auth=config.security.client_cert_auth,
                 revokes_first=is_on(member.feature_gates, "PriorityRequest"),
                 stops_on_defragment=is_on(member.feature_gates, "StopGRPCServiceOnDefrag"),
+                has_rates=bool(urls),
             ),
             passwords=passwords,
             tokens=tokens,

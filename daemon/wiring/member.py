@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.actors.metrics import MetricsActor
 from actcd.actors.serve.options import ActorRefs
+from actcd.actors.usage.actor import UsageActor
 from actcd.daemon.wiring.clients import spawn_listeners
 from actcd.daemon.wiring.cluster import spawn_cluster, spawn_maintenance
 from actcd.daemon.wiring.environment import Environment, Wiring
@@ -65,6 +66,15 @@ def assemble(
         from actcd.daemon.wiring.extensions import spawn_extensions  # only needed with extensions
 
         supervisor, additions = spawn_extensions(wiring, cluster.raft, metrics, extensions)
+    usage = wiring.spawn(
+        UsageActor,
+        limits=config.own.limits,
+        apply=storage.apply,
+        watch=cluster.watch,
+        later=env.ticker.after,
+        clock=env.clock,
+        logger=env.log_of("usage"),
+    )
     refs = ActorRefs(
         raft=cluster.raft,
         apply=storage.apply,
@@ -74,6 +84,7 @@ def assemble(
         peers=cluster.peers,
         space=space,
         metrics=metrics,
+        usage=usage,
     )
     clients, inside = spawn_listeners(wiring, storage, refs, supervisor, additions)
     wiring.connect(metrics)

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import json
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
 
@@ -25,6 +26,7 @@ from actcd.extension import (
     Metrics,
     PageRequest,
     StreamEnded,
+    StreamMessage,
     WatchUpdate,
 )
 from actcd.extensions.console.access import Denied, Sessions, check_origin
@@ -34,6 +36,7 @@ from actcd.extensions.console.members import Members, MemberState
 from actcd.extensions.console.overview import UNWATCHED_S, Overview
 from actcd.extensions.console.pages import Pages, TailTimeout
 from actcd.extensions.console.pending import PendingRequests, Visitor
+from actcd.extensions.console.usage import load, space
 from actcd.proto import rpc_pb2 as pb
 
 if TYPE_CHECKING:
@@ -113,9 +116,11 @@ class ConsoleActor(ExtensionActor):
             "archives": pages.archives,
             "archived": pages.archived,
             "leases": pages.leases,
+            "load": partial(load, self._pending),
             "login": self._login,
             "logout": self._logout,
             "session": self._session,
+            "space": partial(space, self.node, self._pending),
             "tail": pages.tail,
         }
         self.actor_ref.tell(TakeSample())
@@ -124,7 +129,14 @@ class ConsoleActor(ExtensionActor):
         """Continue the request that waits for *message*."""
         match message:
             case (
-                CallResult() | Metrics() | Actors() | WatchUpdate() | StreamEnded() | TailTimeout() | ArchivedHistory()
+                CallResult()
+                | Metrics()
+                | Actors()
+                | WatchUpdate()
+                | StreamEnded()
+                | StreamMessage()
+                | TailTimeout()
+                | ArchivedHistory()
             ):
                 self._pending.resume(message.token, message)
             case PageRequest():

@@ -53,6 +53,12 @@ FAMILIES: dict[str, Family] = {
     "actcd_extension_mailbox_depth": Family("gauge", "Messages in an extension's mailbox.", ("extension",)),
     "actcd_extension_restarts_total": Family("counter", "Restarts of an extension after a crash.", ("extension",)),
     "actcd_extension_state": Family("gauge", "State of an extension; always 1.", ("extension", "state")),
+    "actcd_limit_requests_total": Family(
+        "counter", "Requests that a limit has delayed or refused, or would have.", ("limit", "report_only", "action")
+    ),
+    "actcd_limit_used_ratio": Family(
+        "gauge", "Part of a prefix's limit that is in use: of its keys or its bytes.", ("limit", "report_only")
+    ),
     "actcd_proxy_endpoints_connected": Family("gauge", "Members to which the gRPC proxy is connected."),
     "actcd_proxy_leased_keys": Family("gauge", "Keys that the gRPC proxy owns through its leasing prefix."),
     "actcd_proxy_leased_reads_total": Family(

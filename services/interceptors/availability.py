@@ -2,6 +2,8 @@
 
 A learner serves only stale reads, its status and snapshots.  Clients that send the metadata ``hasleader`` are rejected
 by a member that knows no leader, so that they try another one.  Behaviour: etcd's interceptors.
+
+Accepted calls go on to their admission, if that is active.  A wrapper of its own would cost every call some time.
 """
 
 from __future__ import annotations
@@ -14,6 +16,8 @@ from actcd.core.errors import NoLeader, NotSupportedForLearner
 from actcd.net.rpc import ClosedStreamHandler, Routes
 from actcd.proto.rpc_pb2 import RangeRequest
 from actcd.services.errors import status_of
+from actcd.services.interceptors.admission import Entrance
+from actcd.services.interceptors.metering import StreamedCall
 
 if TYPE_CHECKING:
     from actcd.core.errors import EtcdError
@@ -23,6 +27,7 @@ if TYPE_CHECKING:
 _STATUS: Final = "/etcdserverpb.Maintenance/Status"
 _SNAPSHOT: Final = "/etcdserverpb.Maintenance/Snapshot"
 _RANGE: Final = "/etcdserverpb.KV/Range"
+_RANGE_STREAM: Final = "/etcdserverpb.KV/RangeStream"
 _CHECKED_SERVICES: Final = ("/etcdserverpb.", "/v3electionpb.", "/v3lockpb.")
 
 
@@ -42,6 +47,8 @@ def requires_leader(context: Context) -> bool:
 def _unary(node: EtcdServer, path: str, method: UnaryMethod) -> UnaryMethod:
     if not path.startswith(_CHECKED_SERVICES):
         return method
+    admission = node.admission
+    entrance = Entrance(admission, path.rpartition("/")[2])
 
     def checked(call: Call, payload: bytes) -> None:
         if node.is_learner or not node.leader:
@@ -51,7 +58,10 @@ def _unary(node: EtcdServer, path: str, method: UnaryMethod) -> UnaryMethod:
             if refusal is not None:
                 call.fail(status_of(refusal))
                 return
-        method(call, payload)
+        if admission.is_active:
+            entrance.enter(method, call, payload)
+        else:
+            method(call, payload)
 
     return checked
 
@@ -59,6 +69,7 @@ def _unary(node: EtcdServer, path: str, method: UnaryMethod) -> UnaryMethod:
 def _stream(node: EtcdServer, path: str, method: StreamMethod) -> StreamMethod:
     if not path.startswith(_CHECKED_SERVICES):
         return method
+    entrance = Entrance(node.admission, "RangeStream") if path == _RANGE_STREAM else None
 
     def checked(stream: Stream) -> StreamHandler:
         if node.is_learner or not node.leader:
@@ -66,6 +77,8 @@ def _stream(node: EtcdServer, path: str, method: StreamMethod) -> StreamMethod:
             if refusal is not None:
                 stream.finish(status_of(refusal))
                 return ClosedStreamHandler()
+        if entrance is not None and node.admission.is_active:
+            return StreamedCall(stream, method, entrance.enter)
         return method(stream)
 
     return checked

@@ -188,6 +188,8 @@ class KeepAliveStream:
         except DecodeError as error:
             self._stream.finish(undecodable_message(error))
             return
+        if self._node.admission.is_measuring:
+            self._node.admission.renewals.count(self._stream, len(message))
         renewal = _Renewal(lease)
         self._renewals.append(renewal)
         self._read_or_wait()

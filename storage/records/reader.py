@@ -6,8 +6,8 @@ from bisect import bisect_right
 from struct import Struct
 from typing import TYPE_CHECKING, Final
 
-from actcd.core.mvcc.record import POINTER_SIZE_BYTES, RECORD_TAG
-from actcd.storage.records.frame import CHECKSUM_SIZE_BYTES, decode_frames
+from actcd.core.mvcc.record import POINTER_SIZE_BYTES, RECORD_TAG, untagged
+from actcd.storage.records.frame import CHECKSUM_SIZE_BYTES, decode_frames, kv_size_in
 from actcd.storage.records.manifest import Garbage
 from actcd.storage.records.omitted import Omitted
 from actcd.storage.records.places import KEY_SIZE_BYTES, key_of_place, place_of_key
@@ -69,6 +69,19 @@ class RecordReader:
                 segment, start, end = self._find(row[1:])
                 size_bytes += _UNKNOWN_SIZE_BYTES if segment is None else end - start
         return size_bytes
+
+    def kv_sizes(self, rows: list[bytes]) -> list[int]:
+        """Return the sizes of the KeyValues that *rows* refer to, from hints or the index. Raises DamagedRecord."""
+        sizes: list[int] = []
+        for row in rows:
+            if row[0] == RECORD_TAG:
+                sizes.append(len(untagged(row)))
+            elif len(row) > POINTER_SIZE_BYTES:  # a frame keeps its size when its file is rewritten
+                sizes.append(kv_size_in(_number_at(row, _HINTED_END) - _number_at(row, _HINTED_START), KEY_SIZE_BYTES))
+            else:
+                _, start, end = self._locate(row[1:])
+                sizes.append(kv_size_in(end - start, KEY_SIZE_BYTES))
+        return sizes
 
     def _cached(self, row: bytes) -> bytes:
         record = row if row[0] == RECORD_TAG else self._cache.by_row.get(row)

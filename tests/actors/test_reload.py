@@ -69,6 +69,13 @@ def test_a_setting_that_needs_a_restart_is_logged_once(file, save):
     assert file.observer.take() == []
 
 
+def test_observers_get_new_limits_and_the_other_settings_of_the_start(file):
+    file.rename(FIRST + "snapshot-count: 5\nlimits: [{prefix: a, keys: 1}]\n")
+    file.poll(6)
+    (update,) = file.observer.take()
+    assert (update.config.member.snapshot_count, update.config.own.limits[0].name) == (10_000, "prefix a")
+
+
 def test_a_file_that_is_being_written_is_not_loaded(file):
     file.path.unlink()
     assert file.poll(1) == []

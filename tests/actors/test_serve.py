@@ -141,6 +141,7 @@ class Listener:
                     peers=Told(),
                     space=self.space,
                     metrics=Told(),
+                    usage=Told(),
                 ),
                 workers=Workers(self.worker, exporter=Told(), profiler=Told(), hashers=[self.hasher]),
                 options=ServerOptions(

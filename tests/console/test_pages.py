@@ -211,6 +211,33 @@ def test_changes_are_followed_live(server: Server, open_page: Callable[[str], An
     expect(events.first).to_contain_text("PUT live/later")
 
 
+def test_the_tree_map_can_be_entered_and_shows_keys_as_text(server: Server, open_page: Callable[[str], Any]) -> None:
+    name = "<img src=x onerror=alert(1)>/"
+    with connect(server.endpoint) as client:
+        client.kv.Put(pb.PutRequest(key=f"/large/{name}key".encode(), value=bytes(100_000)))
+    page = open_page("space")
+    page.locator("a.tile", has_text="/large/").click(position={"x": 10, "y": 10})
+    expect(page.get_by_role("heading", level=1)).to_have_text("Space /large/")
+    expect(page.locator("a.tile")).to_contain_text(name)
+    assert page.locator("main img").count() == 0
+    page.get_by_role("link", name=f"/large/{name}key").click()
+    expect(page.get_by_role("heading", level=2)).to_contain_text("key")
+
+
+def test_the_load_page_shows_written_keys_and_watchers(server: Server, open_page: Callable[[str], Any]) -> None:
+    page, ended = open_page("load"), threading.Event()
+    with connect(server.endpoint) as client:
+        _stream = watch(client, ended)
+
+        def is_shown() -> bool:
+            client.kv.Put(pb.PutRequest(key=b"/hot/<b>"))
+            return bool(page.get_by_role("cell", name="/hot/<b>").count())
+
+        wait_for(is_shown, 60, "the written key")
+        expect(page.get_by_role("cell", name="orders/")).to_be_visible()
+        ended.set()
+
+
 def test_leases_and_access(open_page: Callable[[str], Any]) -> None:
     """Each key of a lease is a link to its page."""
     page = open_page("leases")
@@ -322,6 +349,13 @@ def test_users_see_what_their_roles_permit(browser: Any, guarded: Server) -> Non
         page.goto(f"http://{guarded.endpoint}/console#keys/bob%2f/bob%2fsecret/")
         expect(page.get_by_role("status")).to_contain_text("permission denied")
         assert "of bob" not in page.content()
+        page.get_by_role("link", name="Load").click()
+        expect(page.get_by_role("status")).to_contain_text("permission denied")
+        page.get_by_role("link", name="Space").click()
+        page.get_by_label("Prefix").fill("ann/")
+        page.get_by_role("button", name="Count").click()
+        expect(page.get_by_role("link", name="ann/tea")).to_be_visible()
+        assert "bob" not in page.content()
         (cookie,) = page.context.cookies()
         assert (cookie["httpOnly"], cookie["sameSite"], cookie["path"]) == (True, "Strict", "/console")
         page.get_by_role("button", name="Log out").click()

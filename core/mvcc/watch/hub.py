@@ -21,7 +21,7 @@ from actcd.core.mvcc.watch import messages as watch_messages
 from actcd.core.mvcc.watch.event import ManyEvents
 from actcd.core.mvcc.watch.large_delivery import LargeDelivery, encoded_batches
 from actcd.core.mvcc.watch.replay import split_into_messages, watcher_batches
-from actcd.core.mvcc.watch.streams import StreamId, Watcher, WatchStream, is_special, wants_prev_kv
+from actcd.core.mvcc.watch.streams import StreamBacklog, StreamId, Watcher, WatchStream, is_special, wants_prev_kv
 from actcd.core.mvcc.watch.watcher_group import WatcherGroup
 
 if TYPE_CHECKING:
@@ -103,6 +103,19 @@ class WatchHub:
     def unsynced_count(self) -> int:
         """The number of watchers that `catch_up` has to process now."""
         return len(self._unsynced) + len(self._deliveries)
+
+    def backlogs(self) -> tuple[StreamBacklog, ...]:
+        """Return the backlog of each stream that has watchers."""
+        found: list[StreamBacklog] = []
+        for stream, watching in self._streams.items():
+            last, most = None, -1
+            for watcher in watching.watchers.values():
+                behind = 0 if watcher.synced else max(self._revision + 1 - watcher.next_revision, 0)
+                if behind > most:
+                    last, most = watcher, behind
+            if last is not None:
+                found.append(StreamBacklog(stream, len(watching.watchers), last.user or "", last.key, most))
+        return tuple(found)
 
     def open_stream(self, stream: StreamId, *, now_s: float, progress_interval_s: float) -> None:
         """Open a stream. Watchers can be created and cancelled, and progress can be requested, only on open streams.

@@ -41,6 +41,16 @@ class WatchCreate(NamedTuple):
     """The client's user; None while auth is disabled."""
 
 
+class StreamBacklog(NamedTuple):
+    """The number of a stream's watchers; the user, key and backlog of the one that is furthest behind."""
+
+    stream: StreamId
+    watchers: int
+    user: str
+    key: bytes
+    revisions: int
+
+
 class EventHistory(Protocol):
     """Access to the store's history as of one revision, for watchers."""
 

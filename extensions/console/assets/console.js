@@ -6,9 +6,11 @@ import { h } from "./dom.js";
 import actors from "./actors.js";
 import keys from "./keys.js";
 import leases from "./leases.js";
+import load from "./load.js";
 import overview from "./overview.js";
+import space from "./space.js";
 
-const PAGES = { overview, actors, keys, leases, access };
+const PAGES = { overview, load, actors, keys, space, leases, access };
 
 const main = document.getElementById("main");
 const visitor = document.getElementById("visitor");
@@ -41,15 +43,17 @@ function every(pause, name, question, show) {
   const gone = new AbortController();
   let timer = 0;
   async function turn() {
+    let wait = pause;
     if (!document.hidden) {
       try {
         show(await ask(name, question(), gone.signal));
         say("");
       } catch (error) {
         fail(error);
+        wait = Math.max(pause, 1000);
       }
     }
-    if (!gone.signal.aborted) timer = setTimeout(turn, pause);
+    if (!gone.signal.aborted) timer = setTimeout(turn, wait);
   }
   turn();
   return () => {

@@ -1,0 +1,91 @@
+"""Checks one listener's writes against the limits of prefixes, before they are proposed.
+
+Apply never checks them, because members with other limits, and etcds, must get the same results. The space of a write
+is reserved until UsageActor has counted it, so that concurrent writes at this listener cannot take the same space.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import TYPE_CHECKING
+
+from actcd.core.apply.auth import check_txn
+from actcd.core.auth.permissions import WRITE
+from actcd.core.errors import EtcdError, NoSpace
+from actcd.core.usage.quotas import NO_SPACE, Quotas, Space, exceeds
+from actcd.core.wire import tags
+from actcd.proto.rpc_pb2 import PutRequest, TxnRequest
+from actcd.services.interceptors.auth import refuse
+from actcd.services.interceptors.limit_events import REFUSED
+from actcd.services.rpc.kv import no_lease
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from actcd.core.auth.rules import AuthInfo, AuthRules
+    from actcd.core.mvcc.view import View
+    from actcd.core.usage.limits import Limit
+    from actcd.net.rpc import Call
+    from actcd.services.interceptors.limit_events import LimitEvents
+
+
+class PrefixLimits:
+    """Belongs to the listener's thread."""
+
+    def __init__(self, events: LimitEvents) -> None:
+        self.is_active = False
+        self._events = events
+        self._quotas = Quotas()
+        self._used: dict[bytes, Space] = {}
+        self._reserved: dict[bytes, Space] = {}
+        self._reservations: deque[tuple[Call, dict[bytes, Space]]] = deque()
+
+    def set_limits(self, limits: Sequence[Limit]) -> None:
+        self._quotas = Quotas(limits)
+        self._used = {prefix: self._used.get(prefix, NO_SPACE) for prefix in self._quotas.by_prefix}
+        self.is_active = bool(self._used)
+
+    def set_used(self, used: Sequence[tuple[bytes, Space]]) -> None:
+        self._used.update(used)
+        self.release()
+
+    def release(self) -> None:
+        """Release the space of the writes that have ended."""
+        while self._reservations and self._reservations[0][0].done:
+            for prefix, space in self._reservations.popleft()[1].items():
+                self._reserved[prefix] = self._reserved[prefix].minus(space)
+        if not self._reservations:
+            self._reserved.clear()
+
+    def admit(self, call: Call, tag: bytes, body: bytes, view: View, rules: AuthRules, identity: AuthInfo) -> bool:
+        """Return whether a valid request may be proposed. If not, reject *call*."""
+        try:
+            growth = self._growth(tag, body, view, rules, identity)
+        except EtcdError:
+            return True  # apply denies it; until then it must not hold the space of others
+        for prefix, space in growth.items():
+            taken = self._used[prefix].plus(self._reserved.get(prefix, NO_SPACE))
+            for limit in self._quotas.by_prefix[prefix]:
+                if exceeds(limit, taken, space):
+                    self._events.note(limit, REFUSED, call, identity.user)
+                    if not limit.report_only:
+                        refuse(call, NoSpace())
+                        return False
+        if growth:
+            self._reservations.append((call, growth))
+            for prefix, space in growth.items():
+                self._reserved[prefix] = self._reserved.get(prefix, NO_SPACE).plus(space)
+        return True
+
+    def _growth(self, tag: bytes, body: bytes, view: View, rules: AuthRules, identity: AuthInfo) -> dict[bytes, Space]:
+        """Return what a request adds, by prefix. Raises an EtcdError if the user lacks a permission."""
+        if tag == tags.ENTRY_PUT:
+            put = PutRequest.FromString(body)
+            rules.check_key(identity, put.key, b"", WRITE)
+            return self._quotas.put_growth(view, put)
+        if tag == tags.ENTRY_TXN:
+            txn = TxnRequest.FromString(body)
+            if rules.enabled:
+                check_txn(rules, identity, txn, no_lease)
+            return self._quotas.txn_growth(view, txn)
+        return {}

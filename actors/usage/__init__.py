@@ -1,0 +1,1 @@
+"""UsageActor and its parts."""

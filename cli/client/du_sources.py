@@ -1,0 +1,122 @@
+"""Counts a store for `actcd du`: at a running actcd or etcd, in a snapshot, or in the data of a stopped member."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from tempfile import TemporaryFile
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from actcd.cli.client.connection import RANGE, SNAPSHOT, CommandClient, Method
+from actcd.cli.client.errors import CallError, CommandError
+from actcd.core.mvcc.key_encoding import prefix_range
+from actcd.core.usage.disk_usage import DiskUsage, Usage, UsageCounter
+from actcd.proto.rpc_pb2 import RangeRequest, SnapshotRequest
+from actcd.proto.usage_pb2 import DiskUsageRequest, DiskUsageResponse
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from actcd.cli.tools.output import Progress
+    from actcd.core.usage.disk_usage import Version
+
+DISK_USAGE: Final = Method("/actcdpb.Usage/DiskUsage", DiskUsageResponse, reads=True)
+UNIMPLEMENTED: Final = "rpc error: code = Unimplemented"
+DENIED: Final = "permission denied"
+PAGE_BYTES: Final = 8 << 20
+PAGE_KEYS_MAX: Final = 50_000
+"""etcd counts the rest of the range for each page, so small pages take long."""
+
+
+class Counted(NamedTuple):
+    """The result. Without *has_history*, the source shows only live keys."""
+
+    usage: DiskUsage
+    has_history: bool = True
+
+
+def count_running(client: CommandClient, request: DiskUsageRequest, progress: Progress) -> Counted:
+    """Count in the best way that the member and the user's permissions allow. Raises CommandError or OSError."""
+    try:
+        return Counted(_ask(client, request, progress))
+    except CallError as error:
+        if not str(error).startswith(UNIMPLEMENTED):
+            raise
+    try:
+        return Counted(_count_download(client, request, progress))
+    except CallError as error:
+        if DENIED not in str(error):
+            raise
+    return Counted(_count(request, _live_versions(client, request.prefix, progress)), has_history=False)
+
+
+def count_stopped(path: Path, request: DiskUsageRequest, progress: Progress) -> Counted:
+    """Count a snapshot or a data directory, without changing it. Raises CommandError or OSError."""
+    from actcd.cli.data.sorted_versions import sorted_versions  # a running actcd needs none of these
+    from actcd.cli.tools.offline import LOCK_TIMEOUT, Kind, NotUsable, locate_store, lock_store, open_store
+    from actcd.core.usage.stored_versions import stored_versions
+    from actcd.storage.bbolt.pages import BoltError
+    from actcd.storage.schema import StorageError
+
+    try:
+        place = locate_store(path)
+        with lock_store(place, LOCK_TIMEOUT.default):
+            if place.kind is Kind.BBOLT:
+                return Counted(_count(request, sorted_versions(place.store, request.prefix, progress)))
+            with open_store(place, progress) as store:
+                view = store.view().pin()
+                total = sum(len(sizes) // 2 for sizes in view.revision_part_sizes()) if not request.prefix else 0
+                return Counted(_count(request, _shown(stored_versions(view, request.prefix), total, progress)))
+    except NotUsable as error:
+        raise CommandError(str(error).replace("wait longer with --timeout", "use --endpoints")) from error
+    except (BoltError, StorageError) as error:
+        raise CommandError(str(error)) from error
+
+
+def _ask(client: CommandClient, request: DiskUsageRequest, progress: Progress) -> DiskUsage:
+    for response in client.stream(DISK_USAGE, request, last=True):
+        if response.HasField("total"):
+            return DiskUsage(_usage(response.total), [*map(_usage, response.prefixes)], [*map(_usage, response.keys)])
+        progress("keys", response.counted_keys, response.expected_keys)
+    raise CommandError("the member sent no result")
+
+
+def _usage(entry: DiskUsageResponse.Entry) -> Usage:
+    return Usage(entry.name, entry.depth, entry.keys, entry.live_bytes, entry.history_bytes)
+
+
+def _count_download(client: CommandClient, request: DiskUsageRequest, progress: Progress) -> DiskUsage:
+    with TemporaryFile() as file:  # without a name, so that not even a kill leaves a copy of the store
+        for response in client.stream(SNAPSHOT, SnapshotRequest(), last=True):
+            file.write(response.blob)
+            progress("bytes", file.tell(), file.tell() + response.remaining_bytes)
+        file.flush()
+        return count_stopped(Path(f"/dev/fd/{file.fileno()}"), request, progress).usage
+
+
+def _live_versions(client: CommandClient, prefix: bytes, progress: Progress) -> Iterator[list[Version]]:
+    key, range_end = prefix_range(prefix)
+    limit, count = 16, 0
+    while True:
+        page = client.call(RANGE, RangeRequest(key=key, range_end=range_end, limit=limit, serializable=True))
+        versions = [(kv.key, kv.ByteSize()) for kv in page.kvs]
+        progress("keys", count + len(versions), count + page.count)
+        yield versions
+        if not page.more:
+            return
+        key, count = versions[-1][0] + b"\x00", count + len(versions)
+        limit = min(PAGE_BYTES * limit // sum(size for _, size in versions) + 1, 4 * limit, PAGE_KEYS_MAX)
+
+
+def _shown(lists: Iterable[list[Version]], total: int, progress: Progress) -> Iterator[list[Version]]:
+    count = 0
+    for versions in lists:
+        count += len(versions)
+        progress("versions", count, total)
+        yield versions
+
+
+def _count(request: DiskUsageRequest, lists: Iterable[list[Version]]) -> DiskUsage:
+    counter = UsageCounter(request.prefix, request.depth, request.prefixes_max, request.keys_max, request.separator)
+    for versions in lists:
+        counter.add(versions)
+    return counter.result()

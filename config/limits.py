@@ -1,0 +1,102 @@
+"""Parses the setting `limits`: space below a prefix, and rates of a user or an address."""
+
+from __future__ import annotations
+
+import re
+from ipaddress import ip_network
+from typing import Final
+
+from actcd.config.config_warnings import nearest
+from actcd.config.errors import BadValue
+from actcd.core.usage.limits import ADDRESS, PREFIX, USER, Limit
+
+LIMITS_MAX: Final = 1000
+REPORT_ONLY: Final = "report-only"
+_RATES: Final = ("requests-per-second", "bytes-per-second")
+AMOUNTS: Final = {PREFIX: ("keys", "bytes"), USER: _RATES, ADDRESS: _RATES}
+"""The keys of count_max and bytes_max for each kind of limit."""
+
+_SIZE: Final = re.compile(r"(\d{1,19}(?:\.\d{1,9})?)\s*(?:([kmgt])(i?))?b?", re.IGNORECASE)
+_RATE_MIN: Final = 0.001
+
+
+def read_limits(value: object) -> tuple[Limit, ...]:
+    """Return the limits in *value*, which is parsed YAML; raise BadValue for the first fault."""
+    if not isinstance(value, list):
+        raise BadValue("limits must be a list, with a dash before each limit")
+    if len(value) > LIMITS_MAX:
+        raise BadValue(f"limits has {len(value)} entries; the maximum is {LIMITS_MAX}")
+    limits: dict[tuple[str, bytes, bool], Limit] = {}
+    for position, entry in enumerate(value):
+        try:
+            limit = _limit(entry)
+        except BadValue as error:
+            raise BadValue(f"limits, entry {position + 1}: {error}", (position, *error.inside)) from None
+        if limits.setdefault((limit.kind, limit.subject, limit.report_only), limit) is not limit:
+            raise BadValue(f"limits, entry {position + 1}: {limit.name} has a limit already", (position,))
+    return tuple(limits.values())
+
+
+def write_limits(limits: tuple[Limit, ...]) -> list[dict[str, object]]:
+    return [
+        {
+            limit.kind: limit.subject.decode(errors="backslashreplace"),
+            **{key: amount for key, amount in zip(AMOUNTS[limit.kind], limit[2:4], strict=True) if amount is not None},
+            REPORT_ONLY: limit.report_only,
+        }
+        for limit in limits
+    ]
+
+
+def _limit(entry: object) -> Limit:
+    if not isinstance(entry, dict):
+        raise BadValue("expected keys and values, such as {prefix: /a/, keys: 1000}")
+    given = {str(key).lower(): value for key, value in entry.items()}
+    kinds = [kind for kind in AMOUNTS if kind in given]
+    if len(kinds) != 1:
+        raise BadValue("expected exactly one of prefix, user and address")
+    (kind,) = kinds
+    count_key, bytes_key = AMOUNTS[kind]
+    known = {kind, count_key, bytes_key, REPORT_ONLY}
+    for key in given:
+        if key not in known:
+            near = nearest(key, known, 0.6)
+            advice = f"did you mean {near}?" if near else f"it has {count_key}, {bytes_key} and {REPORT_ONLY}"
+            raise BadValue(f"a limit for this {kind} has no key {key}; {advice}", (key,))
+    if count_key not in given and bytes_key not in given:
+        raise BadValue(f"expected {count_key} or {bytes_key}")
+    report_only = given.get(REPORT_ONLY, False)
+    if not isinstance(report_only, bool):
+        raise BadValue(f"{REPORT_ONLY} must be true or false, not {report_only!r}", (REPORT_ONLY,))
+    count_max, bytes_max = (_amount(key, given[key]) if key in given else None for key in (count_key, bytes_key))
+    return Limit(kind, _subject(kind, given[kind]), count_max, bytes_max, report_only)
+
+
+def _subject(kind: str, value: object) -> bytes:
+    if kind == PREFIX and isinstance(value, bytes):  # !!binary
+        return value
+    if not isinstance(value, str) or (kind != PREFIX and not value):
+        raise BadValue(f"{kind} must be a text (put it into quotes), not {value!r}", (kind,))
+    if kind != ADDRESS and value.endswith("*"):
+        raise BadValue(f"{kind} {value} ends with *, but limits have no wildcards", (kind,))
+    try:
+        if kind == ADDRESS:
+            network = ip_network(value.strip(), strict=False)
+            value = str(network.network_address if network.num_addresses == 1 else network)
+        return value.encode()
+    except ValueError:
+        expected = "an IP address without a port, or a network such as 10.1.0.0/16" if kind == ADDRESS else "UTF-8"
+        raise BadValue(f"{kind} must be {expected}, not {value!r}", (kind,)) from None
+
+
+def _amount(key: str, value: object) -> float:
+    is_size, is_rate = key.startswith("bytes"), key in _RATES
+    amount = value
+    if isinstance(value, str) and (size := _SIZE.fullmatch(value.strip())):
+        number, unit, binary = size.groups()
+        amount = float(number) * (1024 if binary else 1000) ** " kmgt".index((unit or " ").lower())
+    least = _RATE_MIN if is_rate else 0
+    if isinstance(amount, bool) or not isinstance(amount, int | float) or not least <= amount < 2**63:
+        expected = "a size such as 500kB, 1.5GB or 64MiB" if is_size else "a number"
+        raise BadValue(f"{key} must be {expected}{', above 0' if is_rate else ''}, not {value!r}", (key,))
+    return amount if is_rate else round(amount)

@@ -1,0 +1,1 @@
+"""Who fills the store and who loads it, and the limits for them."""

@@ -1,0 +1,114 @@
+// The space of the store by prefix, as a tree map. A click enters a prefix.
+
+import { ask } from "./api.js";
+import { fromText, name, quote, unquote } from "./binary.js";
+import { bytes, fill, h, table, whole } from "./dom.js";
+import { tiles } from "./treemap.js";
+
+const HEAD_PX = 24;
+const SIDE_PX_MIN = 5;
+const ROWS = 20;
+
+const link = (prefix) => `#space/${quote(prefix)}`;
+
+function entry({ name: key = "", depth = 0, keys = 0, live_bytes: live = 0, history_bytes: history = 0 }) {
+  return { key: atob(key), depth, keys: +keys, live: +live, history: +history, size: +live + +history, below: [] };
+}
+
+/** The root of the response's prefixes. Below each, an entry without a key has what the others leave. */
+function tree(response) {
+  const path = [entry(response.total)];
+  const all = [path[0], ...(response.prefixes ?? []).map(entry)];
+  for (const each of all.slice(1)) {
+    path[each.depth - 1].below.push(each);
+    path[each.depth] = each;
+  }
+  for (const parent of all) {
+    const left = (field) => parent.below.reduce((rest, each) => rest - each[field], parent[field]);
+    const rest = { key: null, keys: left("keys"), live: left("live"), history: left("history"), size: left("size"), below: [] };
+    if (rest.size && (parent.below.length || !parent.depth)) parent.below.push(rest);
+  }
+  return all[0];
+}
+
+const label = (each, parent) => each.key === null ? (parent.below.length > 1 ? "other keys" : "keys") : name(each.key.slice(parent.key.length));
+
+/** The tiles of the entries below parent, in a rectangle of pixels. Large ones contain their own. */
+function draw(parent, left, top, width, height) {
+  const entries = parent.below.toSorted((one, other) => other.size - one.size);
+  return tiles(entries.map((each) => each.size), width, height).map((place, number) => {
+    const each = entries[number];
+    if (Math.min(place.width, place.height) < SIDE_PX_MIN) return null;
+    const isOpen = each.below.length > 0 && place.width > 3 * HEAD_PX && place.height > 2.5 * HEAD_PX;
+    const title = `${each.key === null ? label(each, parent) : name(each.key)}\n${whole(each.keys)} keys, ${bytes(each.live)} live, ${bytes(each.history)} of history`;
+    const hasText = place.width > 2 * HEAD_PX && place.height > HEAD_PX;
+    const tile = h(each.key === null ? "div" : "a", { class: isOpen ? "tile open" : "tile", href: each.key !== null && link(each.key), title },
+      hasText && [h("b", {}, label(each, parent)), " ", h("span", {}, bytes(each.size))]);
+    const [x, y] = [left + place.x, top + place.y];
+    Object.assign(tile.style, { left: `${x}px`, top: `${y}px`, width: `${place.width}px`, height: `${place.height}px` });
+    tile.style.setProperty("--history", `${100 * each.history / each.size}%`);
+    return [tile, isOpen && draw(each, x + 4, y + HEAD_PX, place.width - 8, place.height - HEAD_PX - 4)];
+  });
+}
+
+function trail(prefix) {
+  let path = "";
+  const levels = (prefix.match(/[^][^/]*\/?/g) ?? []).map((level) => [" ", h("a", { href: link(path += level) }, name(level))]);
+  return h("span", { class: "trail" }, prefix ? h("a", { href: link("") }, "Space") : "Space", levels);
+}
+
+export default {
+  title: "Space",
+
+  open(main, page) {
+    const prefix = unquote(page.rest[0] ?? "");
+    const gone = new AbortController();
+    const summary = h("p", { class: "quiet" }, "Counting…");
+    const map = h("div", { class: "map", hidden: true });
+    const tables = h("div", { class: "pair" });
+    main.append(h("h1", {}, trail(prefix)), summary, map, tables);
+    let root = null;
+    const resized = new ResizeObserver(() => root && fill(map, draw(root, 0, 0, map.clientWidth, map.clientHeight)));
+    resized.observe(map);
+
+    function show(response) {
+      root = tree(response);
+      map.hidden = !root.size;
+      if (!root.size) return fill(summary, "There are no keys.");
+      fill(summary, `${whole(root.keys)} keys `, h("span", { class: "swatch" }), `${bytes(root.live)} live `,
+        h("span", { class: "swatch history" }), `${bytes(root.history)} of history, which a compaction removes`);
+      fill(tables,
+        table(["Prefix", "Keys", "Live", "History"], root.below.slice(0, ROWS).map((each) => [
+          each.key === null ? label(each, root) : h("a", { href: link(each.key) }, name(each.key)), whole(each.keys), bytes(each.live), bytes(each.history),
+        ]), { class: "figures" }),
+        table(["Largest keys", "Live", "History"], response.keys.map(entry).map((each) => [
+          h("a", { href: `#keys//${quote(each.key)}/` }, name(each.key)), each.keys ? bytes(each.live) : "deleted", bytes(each.history),
+        ]), { class: "figures" }));
+    }
+
+    /** Users who cannot read all keys choose a prefix. */
+    function denied() {
+      const input = h("input", { "aria-label": "Prefix", required: true });
+      const enter = (event) => {
+        event.preventDefault();
+        location.hash = link(fromText(input.value));
+      };
+      fill(summary, "You cannot read all keys here. Enter a prefix that you can read.");
+      fill(tables, h("form", { class: "tools", onsubmit: enter }, input, h("button", {}, "Count")));
+    }
+
+    page.attempt(async () => {
+      try {
+        show(await ask("space", { prefix: btoa(prefix), depth: 2, prefixes_max: 400, keys_max: 10 }, gone.signal));
+      } catch (error) {
+        if (error.status === 403) return denied();
+        fill(summary);
+        throw error;
+      }
+    });
+    return () => {
+      gone.abort();
+      resized.disconnect();
+    };
+  },
+};

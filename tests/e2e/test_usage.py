@@ -1,0 +1,202 @@
+"""`actcd du`, `actcd top` and limits, on members that run as processes."""
+
+import json
+import signal
+import threading
+from base64 import b64decode, b64encode
+from contextlib import contextmanager
+from http.client import HTTPConnection
+from random import Random
+
+import pytest
+
+from actcd import Client
+from actcd.cli.client.program import run
+from actcd.client import errors
+from actcd.proto import rpc_pb2 as pb
+from actcd.storage.bbolt.reader import BoltFile
+from tests.e2e.harness import CONFIG_FILE_NAME, real_etcd, wait_for
+from tests.usage_model import counted, random_key, random_txn
+
+pytestmark = pytest.mark.e2e
+
+FAST = {"unsafe-no-fsync": True, "bcrypt-cost": 4, "heartbeat-interval": 20, "election-timeout": 100}
+EVERYTHING = ("--depth=3", "--prefixes=1000", "-w", "json")
+HOSTILE = b"/<b>\x1b[2J\n\xff/key"
+
+
+@pytest.fixture
+def command(capsys):
+    """Return a function that runs a command at a server, and returns its output, or its error."""
+
+    def run_at(server, *arguments, code=0):
+        assert run([*arguments, f"--endpoints={server.endpoint}", "--command-timeout=60s"], {}) == code
+        return capsys.readouterr()[bool(code)]
+
+    return run_at
+
+
+def by_name(output):
+    found = json.loads(output)
+    fields = ("depth", "keys", "live_bytes", "history_bytes")
+    return {
+        (name := b64decode(each["name_base64"])): (name, *(each[field] for field in fields))
+        for each in (found["total"], *found["prefixes"])
+    }
+
+
+def enable_auth(client):
+    """Add root, and ann, who has the prefix a."""
+    admin = client.admin
+    for name in ("root", "ann"):
+        admin.add_user(name, "secret")
+        admin.add_role(name)
+        admin.grant_role(name, name)
+    admin.grant_permission("ann", "readwrite", prefix="a")
+    admin.enable_auth()
+
+
+@pytest.mark.parametrize("is_etcd", [False, True])
+def test_du_equals_the_count_of_a_snapshot_from_every_source(is_etcd, make_server, command, tmp_path_factory):
+    server, random = make_server(real_etcd() if is_etcd else None, FAST), Random(7)
+    keys, snapshot = [random_key(random) for _ in range(300)], tmp_path_factory.mktemp("du") / "snapshot"
+    with Client(server.endpoint, timeout=60) as client:
+        for number in range(250):
+            client.call("Txn", random_txn(random, keys))
+            if number == 120:
+                client.compact(client.revision() - 30, physical=True)
+        client.put(HOSTILE, bytes(900_000))
+        client.admin.snapshot(snapshot)
+        with BoltFile(snapshot) as file:
+            records = list(file.items(b"key"))
+        assert by_name(command(server, "du", *EVERYTHING)) == counted(records, b"", 3)
+        assert "  /<b>\\x1b[2J\\n\\xff/\n" in command(server, "du")
+        enable_auth(client)
+    assert "permission denied" in command(server, "du", "--user=ann:secret", code=1)
+    own = {name: (*each[:4], None if is_etcd else each[4]) for name, each in counted(records, b"a", 3).items()}
+    own = {name: each for name, each in own.items() if each[2] or not is_etcd}
+    assert by_name(command(server, "du", "a", "--user=ann:secret", *EVERYTHING)) == own
+    assert ("is an etcd" if is_etcd else "needs the role root") in command(server, "top", "--user=ann:secret", code=1)
+    server.stop()
+    for path in (snapshot, server.data_dir):
+        assert by_name(command(server, "du", f"--from={path}", *EVERYTHING)) == counted(records, b"", 3)
+    snapshot.write_bytes(snapshot.read_bytes()[:20_000])
+    assert "cut off" in command(server, "du", f"--from={snapshot}", code=1)
+
+
+@contextmanager
+def repeating(action):
+    ended = threading.Event()
+
+    def repeat():
+        while not ended.wait(0.005):
+            action()
+
+    thread = threading.Thread(target=repeat)
+    thread.start()
+    try:
+        yield
+    finally:
+        ended.set()
+        thread.join()
+
+
+@pytest.mark.parametrize("engine", ["native", "grpcio"])
+def test_top_names_the_writer_its_key_and_the_watchers(engine, make_server, command):
+    server = make_server(settings=FAST)
+    with Client(server.endpoint, timeout=60) as client:
+        enable_auth(client)
+    if engine == "grpcio":
+        server.stop()
+        server.settings = {**FAST, "engine": engine}
+        server.launch()
+    top = {}
+
+    def sees_all():
+        top.update(json.loads(command(server, "top", "--user=root:secret", "--interval=0.2s", "-w", "json")))
+        return {"Put", "Watch"} <= {row["name"] for row in top["methods"]} and top["written_keys"]
+
+    ann = Client(server.endpoint, user="ann", password="secret", timeout=60, connect_timeout=60)
+    with ann, ann.watch(prefix="a"), repeating(lambda: ann.put(b"a" + HOSTILE, "v")):
+        wait_for(sees_all, 60, "the load")
+    assert (top["users"][0]["name"], top["addresses"][0]["name"]) == ("ann", "127.0.0.1")
+    assert b64decode(top["written_keys"][0]["name_base64"]) == b"a" + HOSTILE
+    assert [(row["user"], row["name"], row["watchers"]) for row in top["watchers"]] == [("ann", "a", 1)]
+
+
+def set_limits(server, *limits):
+    """Replace the limits in the file, and wait for the member's verdict."""
+    before = server.log_path.read_text().count('"actor":"reload"')
+    server.settings = {**server.settings, "limits": limits}
+    (server.directory / "new").write_text(json.dumps(server.config(), indent=1))
+    (server.directory / "new").replace(server.directory / CONFIG_FILE_NAME)
+    server.process.send_signal(signal.SIGHUP)
+    wait_for(lambda: server.log_path.read_text().count('"actor":"reload"') > before, 60, "the reload")
+
+
+def put_by_gateway(server, key, size=1):
+    connection = HTTPConnection("127.0.0.1", server.client_port, timeout=60)
+    body = {"key": b64encode(key).decode(), "value": b64encode(bytes(size)).decode()}
+    connection.request("POST", "/v3/kv/put", json.dumps(body))
+    response = connection.getresponse()
+    outcome = response.status, json.loads(response.read()).get("message")
+    connection.close()
+    return outcome
+
+
+def wait_until_full(server):
+    full = b'actcd_limit_used_ratio{limit="prefix /a/",report_only="false"} 1.0'
+    wait_for(lambda: full in server.page("/metrics")[1], 60, "the count")
+
+
+def test_limits_follow_the_file_and_hold_after_a_kill(make_server):
+    server = make_server(settings={**FAST, "unsafe-no-fsync": False, "log-level": "info"})
+    with Client(server.endpoint, timeout=60) as client:
+        for key in ("/a/1", "/a/2"):
+            client.put(key, "v")
+        set_limits(server, {"prefix": "/a/", "keys": 2})
+        wait_until_full(server)
+        server.kill()
+        server.start()
+    with Client(server.endpoint, timeout=60) as client:
+        wait_until_full(server)
+        set_limits(server, {"prefix": "/a/", "keys": "many"})
+        assert "keys must be a number, not 'many' (line " in server.log_tail()
+        with pytest.raises(errors.NoSpace):
+            client.put("/a/3", "v")
+        assert put_by_gateway(server, b"/a/3") == (429, "etcdserver: mvcc: database space exceeded")
+        client.put("/b/1", "v")
+        assert client.admin.alarms() == []
+        client.delete("/a/1")
+        wait_for(lambda: put_by_gateway(server, b"/a/3")[0] == 200, 60, "the freed space")
+
+        set_limits(server, {"address": "127.0.0.1", "bytes-per-second": 1000})
+        wait_for(lambda: b'limit="address' in server.page("/metrics")[1], 60, "the rate")
+        lease = client.grant_lease(600)
+        assert put_by_gateway(server, b"/a/4", 500_000)[0] == 200
+        assert put_by_gateway(server, b"/a/5") == (429, "etcdserver: too many requests")
+        client.renew_lease(lease)
+        client.revoke_lease(lease)
+        client.compact(client.call("DeleteRange", pb.DeleteRangeRequest(key=b"/a/4")).header.revision)
+
+
+@pytest.mark.parametrize("filled_by", ["history", "live data"])
+def test_the_alarm_names_the_largest_prefixes(filled_by, make_server):
+    server = make_server(settings={**FAST, "quota-backend-bytes": 2 << 20})
+    kinds = (("leases", 1), ("pods", 20_000), ("secrets", 5000), ("events", 100_000))
+
+    def fill(client):
+        for number in range(10_000):
+            for kind, size in kinds:
+                client.put(
+                    f"/registry/{kind}/{number if filled_by == 'live data' else 0}", Random(number).randbytes(size)
+                )
+
+    with Client(server.endpoint, timeout=60) as client, pytest.raises(errors.NoSpace):
+        fill(client)
+    wait_for(lambda: "store-full" in server.log_tail(), 60, "the line of the alarm")
+    (line,) = [json.loads(line) for line in server.log_path.read_text().splitlines() if "store-full" in line]
+    assert line["filled_by"] == filled_by
+    assert [each["name"] for each in line["largest_prefixes"]] == [
+        f"/registry/{kind}/" for kind in ("events", "pods", "secrets")
+    ]
