@@ -12,7 +12,7 @@ COMPILE_BEHIND = $(BIN)/python -m tools.compiled background
 # Earlier versions put compiled modules next to their sources, where Python prefers them even if they are outdated.
 REMOVE_OLD = find $(addprefix actcd/,actors/ core/ net/ services/ storage/ wal/) -name '*.so' -delete
 
-.PHONY: run cluster pure compiled test test-busy test-archive test-client test-console test-extended test-programs test-pythons test-torchrun check lint types fast proto lock reference interop examples bench profile fuzz fuzz-decoders fuzz-wire sim nemesis clean
+.PHONY: run cluster pure compiled test test-busy test-archive test-client test-console test-extended test-programs test-pythons test-threads test-torchrun check lint types fast proto lock reference interop examples bench profile fuzz fuzz-decoders fuzz-wire sim nemesis clean
 
 # ACTCD_PURE skips compiling during the installation; "make run" and "make test" compile later (tools/compiled.py).
 $(VENV)/run.stamp: pyproject.toml constraints.txt
@@ -52,6 +52,14 @@ test: $(VENV)/dev.stamp
 # Runs the slow tests that "make test" leaves out, which has a sample of each kind.
 test-extended: compiled
 	$(BIN)/pytest -n 4 --dist worksteal -m extended -k '$(ONLY)'
+
+# Runs the tests with processes, the simulation and the nemesis with a thread for each actor (dispatcher: threads).
+# ACTCD_TEST_DISPATCHER=threads does the same for any other target.
+test-threads: export ACTCD_TEST_DISPATCHER = threads
+test-threads: compiled
+	$(BIN)/pytest -n 4 --dist worksteal -m e2e -k '$(ONLY)'
+	$(BIN)/python -m tests.sim --seeds 20
+	$(BIN)/python -m tests.nemesis --minutes 2
 
 compiled: $(VENV)/dev.stamp
 	-$(BIN)/python -m tools.compiled build
@@ -166,10 +174,11 @@ examples: $(VENV)/dev.stamp
 	cd examples/node && npm install --no-package-lock --no-audit --no-fund && PATH="$(abspath $(BIN)):$$PATH" npm test
 
 # Takes about two minutes. make bench ROWS='put|txn' measures some rows, ROWS=. all rows (half an hour).
+# PROGRAMS=actcd,threads,etcd adds a column for `dispatcher: threads`.
 ROWS ?=
 bench: $(VENV)/dev.stamp
 	-$(BIN)/python -m tools.compiled build
-	$(BIN)/python -m tools.bench --rows '$(ROWS)'
+	$(BIN)/python -m tools.bench --rows '$(ROWS)' $(if $(PROGRAMS),--programs $(PROGRAMS))
 
 # Writes a flame graph of the server under load: make profile LOAD=txn; see python -m tools.bench.profile --help.
 LOAD ?= put

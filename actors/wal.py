@@ -18,7 +18,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Final, NamedTuple, final
+from typing import TYPE_CHECKING, ClassVar, Final, NamedTuple, final
 
 from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.disk_space import DiskFullUpdate
@@ -88,6 +88,8 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
     reason.
     """
 
+    needs_loop: ClassVar[bool] = True
+
     def __init__(
         self,
         dispatcher: Dispatcher,
@@ -150,7 +152,7 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
                 self._flush_scheduled = False
                 self._write()
             case _SyncEnded():
-                self._finish_write(self._outcome(partial(self._log.synced, message.error), self._writing_since_s))
+                self._finish_write(_timed(partial(self._log.synced, message.error), self._clock, self._writing_since_s))
                 self._write()
             case Reply():
                 self._handle_reply(message)
@@ -217,10 +219,10 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
             if not batch.must_sync:
                 self._finish_write(None)
             elif not self._log.waits_for_disk:
-                self._finish_write(self._sync())
+                self._finish_write(_timed(self._log.sync, self._clock))
             elif not self._begin_in_background(lone=len(batch.entries) == 1 and size_bytes <= LONE_BYTES_MAX):
                 self._syncer_syncs = True
-                self._syncer.tell(Work(_SYNCED, self._sync, self.actor_ref))
+                self._syncer.tell(Work(_SYNCED, partial(_timed, self._log.sync, self._clock), self.actor_ref))
 
     def _begin_in_background(self, *, lone: bool) -> bool:
         """Start a sync in the background, and wait briefly for that of a *lone* entry.
@@ -254,18 +256,6 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
             self._write()
         elif message.token == _SAVED:
             self._finish_file(message.outcome)
-
-    def _sync(self) -> float | DiskFull:
-        """Sync on the current thread, and return the duration in seconds."""
-        return self._outcome(self._log.sync, self._clock.monotonic_s())
-
-    def _outcome(self, end_sync: Callable[[], None], since_s: float) -> float | DiskFull:
-        """Finish a sync that started at *since_s*, and return its duration in seconds."""
-        try:
-            end_sync()
-        except DiskFull as error:
-            return error
-        return self._clock.monotonic_s() - since_s
 
     def _finish_write(self, outcome: object) -> None:
         """Continue after a sync. *outcome* is its duration in seconds, or an error."""
@@ -320,11 +310,8 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
     def _save_next_file(self) -> None:
         snapshot = self._order.next_file()
         if snapshot is not None:
-            self._syncer.tell(Work(_SAVED, partial(self._save_file, snapshot), self.actor_ref))
-
-    def _save_file(self, snapshot: Snapshot) -> float | DiskFull:
-        """Write a snapshot's file on the syncer's thread, and return the duration in seconds."""
-        return self._outcome(partial(self._snapshots.save, snapshot), self._clock.monotonic_s())
+            job = partial(_timed, partial(self._snapshots.save, snapshot), self._clock)
+            self._syncer.tell(Work(_SAVED, job, self.actor_ref))
 
     def _finish_file(self, outcome: object) -> None:
         if isinstance(outcome, DiskFull):
@@ -341,12 +328,8 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
         """Delete what the snapshot *recorded* replaces: earlier segments, and files of older snapshots."""
         self._logger.info("saved raft snapshot", index=recorded.metadata.index, term=recorded.metadata.term)
         segments = self._log.release(before=recorded.metadata.index)
-        self._janitor.tell(Work(_REMOVED, partial(self._remove, segments, recorded), self.actor_ref))
-
-    def _remove(self, segments: Sequence[Path], recorded: Snapshot) -> None:
-        """Delete files, on the janitor's thread."""
-        self._log.remove(segments)
-        self._snapshots.purge(recorded)
+        job = partial(_remove, self._log, segments, self._snapshots, recorded)
+        self._janitor.tell(Work(_REMOVED, job, self.actor_ref))
 
     def _try_again(self) -> None:
         self._order.room()
@@ -364,3 +347,19 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
         self._full = full
         for observer in self._observers:
             observer.tell(DiskFullUpdate(full))
+
+
+def _timed(write: Callable[[], object], clock: Clock, since_s: float | None = None) -> float | DiskFull:
+    """Call *write*, and return the seconds from *since_s*, or from now, until its end."""
+    began_s = clock.monotonic_s() if since_s is None else since_s
+    try:
+        write()
+    except DiskFull as error:
+        return error
+    return clock.monotonic_s() - began_s
+
+
+def _remove(log: WriteAheadLog, segments: Sequence[Path], snapshots: Snapshotter, recorded: Snapshot) -> None:
+    """Delete files, on the janitor's thread."""
+    log.remove(segments)
+    snapshots.purge(recorded)

@@ -296,6 +296,8 @@
 #proxy: 'off'
 # How the log is synced beside the event loop: by the kernel (io_uring or Linux AIO) where available, or by a thread.
 #log-sync: kernel
+# Where the actors run: on one shared event loop, which is faster, or each on a thread of its own.
+#dispatcher: loop
 # Extensions to run, as a list of {actor: "package.module:Class", options: {...}}.
 #extensions: []
 # Limits, as a list of {prefix, keys, bytes}, {user, requests-per-second, bytes-per-second}, or the same with address

@@ -863,6 +863,12 @@ class ActcdOptions(NamedTuple):
         "How the log is synced beside the event loop: by the kernel (io_uring or Linux AIO) where available, or by a"
         " thread.",
     )
+    dispatcher: str = setting(
+        "dispatcher",
+        choice("loop", "threads"),
+        "loop",
+        "Where the actors run: on one shared event loop, which is faster, or each on a thread of its own.",
+    )
     extensions: tuple[ExtensionEntry, ...] = setting(
         "extensions",
         EXTENSIONS,

@@ -15,8 +15,9 @@ from random import Random, SystemRandom
 from typing import TYPE_CHECKING, Protocol
 
 from actcd.actors.corruption.actor import CorruptionError
+from actcd.actors.messages.common import Barrier
 from actcd.actors.messages.membership import StepDown
-from actcd.actors.messages.serve import Barrier, Drain, StartServing
+from actcd.actors.messages.serve import Drain, StartServing
 from actcd.actors.messages.watch import FlushBatch
 from actcd.actors.runtime.address import Delivery
 from actcd.config.effective import effective_config
@@ -300,6 +301,7 @@ def launch(
         )
         try:
             node = assemble(config, booted, outside, extensions)
+            host.settle()  # a listener must not serve before it has the view and the rules of auth
         except BaseException:
             host.abandon()  # stop the actors that run already
             raise

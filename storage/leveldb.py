@@ -18,6 +18,7 @@ from collections import deque
 from contextlib import suppress
 from itertools import islice, pairwise, takewhile
 from threading import Lock
+from time import monotonic, sleep
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.key_encoding import CURRENT, DEAD, HISTORY, LAYOUT, RECORDS, after, record_start
@@ -91,6 +92,8 @@ _SPARE_BYTES_MIN: Final = 1 << 30
 """Free space needed to shorten the log, because LevelDB accepts no writes after it has failed to write a table."""
 _REOPEN_BYTES: Final = 2 << 20
 """Free space needed to open LevelDB again, beside that for turning its logs into a table."""
+_SNAPSHOTS_WAIT_S: Final = 1.0
+"""Time that a defragmentation waits for snapshots from before its end. Published views are replaced on each tick."""
 _ROLL_TIMEOUT_S: Final = 2.0
 """Timeout of a defragmentation's wait for pending writes to the last record file. These normally take 0.1 s."""
 
@@ -212,6 +215,7 @@ class LevelDbBackend(LevelDbWriter):
 
     def compact(self, start: bytes | None = None, stop: bytes | None = None) -> None:
         """Merge the tables of a range, and delete the files that this replaces."""
+        is_whole = start is None
         start, stop = start or _FIRST_KEY, stop or BEHIND_LAST_KEY  # plyvel does not pass None on to LevelDB correctly
         with self._gate:
             if start <= RECORDS < stop:  # first, because on a full disk this makes room for the rest
@@ -222,7 +226,18 @@ class LevelDbBackend(LevelDbWriter):
             for first, end in pairwise([start, *markers[_MARKERS_PER_MERGE::_MARKERS_PER_MERGE], stop]):
                 self.check_cancelled()
                 self._source.compact_range(start=first, stop=end)
+            if is_whole:
+                self._outwait_snapshots()
             self._write_tables()
+
+    def _outwait_snapshots(self) -> None:
+        """Wait briefly for the end of the open snapshots, which keep replaced files, and delete such record files."""
+        newest, until_s = self.open_snapshots.newest, monotonic() + _SNAPSHOTS_WAIT_S
+        while not self.open_snapshots.all_after(newest) and monotonic() < until_s:
+            self.check_cancelled()
+            sleep(_SNAPSHOTS_WAIT_S / 100)
+        with self._cleaning:
+            self.log.delete_obsolete()
 
     def _clean_all(self) -> None:
         """Rewrite all record files with garbage. Files with the most garbage are first, to make room for the others."""

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, TypeVar
 from actcd.actors.apply.actor import ApplyActor
 from actcd.actors.lease import LeaseActor
 from actcd.actors.messages.apply import ObserveChanges
+from actcd.actors.messages.common import Barrier
 from actcd.actors.messages.peer_transport import Send
 from actcd.actors.messages.raft import SetTransport
 from actcd.actors.raft.actor import RaftActor
@@ -99,9 +100,11 @@ class Interception(FailpointInjector):
             return SetTransport(InterceptingRef(message.transport, self._lose))
         return message
 
-    def tell(self, message: RevisionsApplied | Restored) -> None:
+    def tell(self, message: RevisionsApplied | Restored | Barrier) -> None:
         """Pass ApplyActor's changes on to the recorder."""
-        if self.recorder is not None:
+        if isinstance(message, Barrier):
+            message.after.send()
+        elif self.recorder is not None:
             self.recorder.tell(message)
 
     def _call(self, path: str, method: UnaryMethod, call: Call, message: bytes) -> None:

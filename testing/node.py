@@ -77,6 +77,8 @@ class Node(embed.Node):
     clock: SharedClock
     """All members of a cluster share one."""
 
+    _needs_one_loop = True
+
     def __init__(
         self,
         data_dir: str | Path | None = None,
@@ -99,6 +101,8 @@ class Node(embed.Node):
         self._data = read_data(data)  # first, because an error must not leave ports reserved
         own_settings = {**QUICK, **(AUTO_TLS if tls else {}), **(LENIENT if auth else {})}
         all_settings = {**own_settings, **(settings or {})}
+        if all_settings.get("dispatcher") == "threads" and self._needs_one_loop:
+            raise ValueError("pauses, skipped time and recordings need `dispatcher: loop`; use actcd.Node for threads")
         super().__init__(data_dir, name=name, settings=all_settings, extensions=extensions, port=port)
         self.cacert = self.data_dir / CERTIFICATE if tls else None
         """Path of the certificate that clients need to verify the node; None without TLS."""

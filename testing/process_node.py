@@ -31,6 +31,8 @@ ETCDS_OWN: Final = ("ETCD_", "ETCDCTL_")
 class ProcessNode(Node):
     """A member that runs *program*.  Call its methods from one thread at a time."""
 
+    _needs_one_loop = False
+
     def __init__(self, program: Sequence[str], data_dir: str | Path | None = None, **options: Any) -> None:
         """Create it without starting it.  *program* is the command before ``--config-file``."""
         if options.get("snapshot") and Path(program[-1]).name != "actcd":

@@ -15,6 +15,14 @@ jobs:
           python-version: "3.11"
       - run: make test
       - run: make test-extended
+  threads:
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v6
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.11"
+      - run: make test-threads
   console:
     runs-on: ubuntu-24.04
     steps:

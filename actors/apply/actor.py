@@ -20,7 +20,7 @@ from actcd.actors.apply.background_compaction import BackgroundCompaction, Compa
 from actcd.actors.apply.snapshot_trigger import SnapshotPolicy, SnapshotTrigger
 from actcd.actors.apply.store_maintenance import StoreMaintenance
 from actcd.actors.apply.store_writer import RETRY_S, StoreWriter
-from actcd.actors.apply.subscribers import Subscribers
+from actcd.actors.apply.subscribers import CaughtUp, Subscribers
 from actcd.actors.messages.apply import (
     ApplyEntries,
     ApplyMessage,
@@ -80,7 +80,7 @@ class _WriteDue:
     """Sent to the actor itself: write the accumulated changes."""
 
 
-_Message = ApplyMessage | _Step | _WriteDue
+_Message = ApplyMessage | _Step | _WriteDue | CaughtUp
 
 
 @final
@@ -139,7 +139,7 @@ class ApplyActor(NodeActor[_Message]):
         self._held: list[_Message] = []
         self._metrics = ApplyMetrics()
         self._replies = PendingReplies(self.actor_ref, self.actor_ref)
-        self._subscribers = Subscribers(applier, dispatcher, logger)
+        self._subscribers = Subscribers(applier, dispatcher, self.actor_ref, logger)
         self._writer = StoreWriter(
             applier,
             writer,
@@ -155,7 +155,7 @@ class ApplyActor(NodeActor[_Message]):
             applier, snapshot, wal, worker, self._replies, discard_received, self._writer.sync
         )
         self._maintenance = StoreMaintenance(
-            applier, janitor, defragmenter, self._replies, self._subscribers.publish, logger
+            applier, janitor, defragmenter, self._replies, self._subscribers.renew_views, logger
         )
         self._compaction = BackgroundCompaction(
             applier,
@@ -213,6 +213,12 @@ class ApplyActor(NodeActor[_Message]):
                 self._resume()
             case Tick():
                 self._maintenance.tick(message.now_s)
+                if self._subscribers.pins_views:
+                    self._expect_writable()
+                    self._subscribers.renew_views()
+            case CaughtUp():
+                self._subscribers.caught_up()
+                self._resume()
             case Collect():
                 message.reply_to.tell(Collected(message.round, self._samples()))
             case _:
@@ -236,16 +242,19 @@ class ApplyActor(NodeActor[_Message]):
         install, self._next_install = self._next_install, None
         if install is not None:
             self._begin_install(install)
-        elif self._entries and not self._writer.full:
+        elif self._entries and self._may_apply():
             self._is_applying = True
             self._dispatcher.scheduler.run(
                 self._apply(), self._end_job, APPLYING, None, self._announce, at_once=at_once
             )
 
+    def _may_apply(self) -> bool:
+        return not self._writer.full and not self._subscribers.are_behind
+
     def _apply(self) -> Steps[None]:
         """Apply the waiting entries. The job ends with an entry that takes several steps, so that it can be written."""
         entries = self._entries
-        while entries and self._next_install is None and not self._writer.full:
+        while entries and self._next_install is None and self._may_apply():
             entry = entries.popleft()
             if not self._unannounced:
                 self._began_s = self._clock.monotonic_s()
@@ -295,14 +304,13 @@ class ApplyActor(NodeActor[_Message]):
             waiter.tell(completed)
         self._metrics.applied(entries, effects.outcomes, applied_s - started_s)
         changes = applier.take_changes()
-        # The view is published before the other results, so that a client can read its own change on any listener.
-        view = subscribers.publish()
-        for waiter, completed in late:
-            waiter.tell(completed)
+        # A client that has read the view may ask the actors of watches, leases and members next, so they are first.
+        view = subscribers.view()
         subscribers.tell_changes(changes, view)
         subscribers.tell_leases(effects.leases)
         if effects.cluster_changed:
             subscribers.tell_cluster()
+        subscribers.publish(view)
         for change in effects.conf_changes:
             raft.tell(ConfChangeApplied(change))
         for scheduled in effects.compactions:
@@ -313,6 +321,10 @@ class ApplyActor(NodeActor[_Message]):
             raft.tell(Propose([(RequestId(0), applier.nospace_alarm())], IgnoreRef()))
         # After a snapshot, the store may be ahead of the entries that raft has handed out.
         raft.tell(make_tuple(Applied, (entries[-1].index,)))
+        for waiter, completed in late:
+            subscribers.tell_after_view(waiter, completed)
+        if subscribers.pins_views:
+            subscribers.count_batch()
         took_s = now() - started_s
         if took_s > self._slow_s:
             self._metrics.slow_count += 1
@@ -338,7 +350,7 @@ class ApplyActor(NodeActor[_Message]):
         self._replies.run_in_worker(self._worker, job, partial(self._end_install, message))
 
     def _expect_writable(self) -> None:
-        """Fail if the backend has to be opened again, which is impossible under the frozen view of an installation."""
+        """Fail if the backend has to be opened again, which is impossible while observers keep pinned views."""
         if self._applier.store.backend.has_failed:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 

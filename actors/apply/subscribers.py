@@ -1,8 +1,12 @@
-"""Notifies other actors of changes of the applied state: results, views, events, leases, members and permissions."""
+"""Notifies other actors of changes of the applied state: results, views, events, leases, members and permissions.
+
+Observers on this thread get views that cost nothing, and use them only between the steps of ApplyActor. As soon as one
+observer has another thread, all views are pinned, and barriers replace the order and the pace of a shared thread.
+"""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, Final
 
 from actcd.actors.messages.apply import (
     IgnoreChanges,
@@ -15,10 +19,12 @@ from actcd.actors.messages.apply import (
     ObserveView,
     Subscription,
 )
-from actcd.actors.messages.common import MembershipUpdate
+from actcd.actors.messages.common import Barrier, MembershipUpdate
 from actcd.actors.messages.serve import AuthUpdate, Completed, CompletionDeferred, Published, TokensUsed
 from actcd.actors.messages.usage import StoreFull
 from actcd.actors.messages.watch import Restored, RevisionsApplied
+from actcd.actors.runtime.actor import NodeRef
+from actcd.actors.runtime.address import Delivery
 from actcd.core.lease.lease_events import Checkpointed, Granted, Promote, Revoked
 from actcd.core.request_id import owner_of
 from actcd.core.tuples import make_tuple
@@ -31,7 +37,7 @@ if TYPE_CHECKING:
 
     from actcd.actors.messages.serve import AuthEvent
     from actcd.actors.runtime.actor import Dispatcher
-    from actcd.actors.runtime.address import Address
+    from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.apply.applier import Applier
     from actcd.core.auth.tokens import TokenEvent
     from actcd.core.errors import EtcdError
@@ -43,12 +49,22 @@ if TYPE_CHECKING:
     Notification = tuple[Address[Completed | CompletionDeferred], Completed]
     """A waiting actor, and the results of its requests."""
 
+BATCHES_PER_BARRIER: Final = 16
+"""Observers on other threads are at most twice this many batches behind. Each batch has events and a pinned view."""
+
+
+class CaughtUp:
+    """Sent to ApplyActor through the mailboxes of its observers, which have then handled all earlier batches."""
+
 
 class Subscribers:
     """Belongs to ApplyActor. New observers receive the current state immediately."""
 
-    def __init__(self, applier: Applier, dispatcher: Dispatcher, logger: structlog.stdlib.BoundLogger) -> None:
+    def __init__(
+        self, applier: Applier, dispatcher: Dispatcher, owner: Address[CaughtUp], logger: structlog.stdlib.BoundLogger
+    ) -> None:
         self._applier = applier
+        self._owner = owner
         self._dispatcher = dispatcher
         self._logger = logger
         self.term = Term(applier.store.applied_term)
@@ -61,12 +77,16 @@ class Subscribers:
         """By the owner number in their request ids."""
         self._inline_owners: set[int] = set()
         """Owners whose actors run on this thread."""
-        self._views: list[Address[Published]] = []
-        self._changes: list[Address[RevisionsApplied | Restored]] = []
+        self._views: list[Address[Published | Barrier]] = []
+        self._changes: list[Address[RevisionsApplied | Restored | Barrier]] = []
         self._leases: list[Address[LeaseEvent]] = []
         self._auth: list[Address[AuthEvent]] = []
         self._cluster: list[Address[MembershipUpdate]] = []
         self._full_store: list[Address[StoreFull]] = []
+        self.pins_views = False
+        """Whether an observer of views or changes has another thread."""
+        self._unconfirmed_count = 0
+        """The number of batches that these observers may not have handled yet."""
 
     def add(self, subscription: Subscription) -> None:
         """Register an observer, and send it the current state."""
@@ -77,12 +97,14 @@ class Subscribers:
                 if inline_ref is not None:
                     self._inline_owners.add(subscription.owner)
             case ObserveView():
+                self.pins_views |= self._has_other_thread(subscription.observer)
                 self._views.append(self._dispatcher.inline_ref(subscription.observer) or subscription.observer)
-                subscription.observer.tell(self._published(self._applier.store.view()))
+                subscription.observer.tell(self._published(self.view()))
             case ObserveChanges():
+                self.pins_views |= self._has_other_thread(subscription.observer)
                 if subscription.observer not in self._changes:
                     self._changes.append(subscription.observer)
-                subscription.observer.tell(RevisionsApplied((), self._applier.store.view(), self.term))
+                subscription.observer.tell(RevisionsApplied((), self.view(), self.term))
             case IgnoreChanges():
                 self._changes.remove(subscription.observer)
             case ObserveFullStore():
@@ -97,13 +119,22 @@ class Subscribers:
                 self._auth.append(subscription.observer)
                 subscription.observer.tell(AuthUpdate(self._rules, ()))
 
-    def publish(self) -> View:
-        """Send the current view to all observers, and return it."""
+    def view(self) -> View:
+        """Return the current view, in the form that all observers may read."""
         view = self._applier.store.view()
+        return view.pin() if self.pins_views else view
+
+    def publish(self, view: View) -> None:
+        """Send *view*, which is the current one, to the listeners."""
         published = self._published(view)
         for observer in self._views:
             observer.tell(published)
-        return view
+
+    def renew_views(self) -> None:
+        """Send the current view to all observers. Their pinned ones keep written rows in memory, and obsolete files."""
+        view = self.view()
+        self.tell_changes((), view)
+        self.publish(view)
 
     def tell_changes(self, changes: Sequence[RevisionEvents], view: View) -> None:
         """Send *changes* to the observers, even if there are none, because old views keep obsolete data on the disk."""
@@ -137,6 +168,28 @@ class Subscribers:
         """Send results whose effects are already readable."""
         for waiter, completed in self.sort_outcomes(outcomes, early=False)[1]:
             waiter.tell(completed)
+
+    def tell_after_view(self, waiter: Address[Any], completed: Completed) -> None:
+        """Send results once the observers have handled their changes, as they have on a shared thread.
+
+        A client then reads its writes on any listener, and the limits of prefixes count them.
+        """
+        observers: list[Address[Barrier]] = [*self._changes, *self._views] if self.pins_views else []
+        _send_through([observer for observer in observers if observer is not waiter], Delivery(waiter, completed))
+
+    @property
+    def are_behind(self) -> bool:
+        """Whether no further entries may be applied until CaughtUp arrives."""
+        return self._unconfirmed_count >= 2 * BATCHES_PER_BARRIER
+
+    def count_batch(self) -> None:
+        """Count a published batch. Call it only if views are pinned."""
+        self._unconfirmed_count += 1
+        if self._unconfirmed_count % BATCHES_PER_BARRIER == 0:
+            _send_through([*self._changes, *self._views], Delivery(self._owner, CaughtUp()))
+
+    def caught_up(self) -> None:
+        self._unconfirmed_count -= BATCHES_PER_BARRIER
 
     def defer(self, request_id: RequestId) -> None:
         """Notify the waiting actor that this request takes longer."""
@@ -187,7 +240,7 @@ class Subscribers:
         """Give all observers a pinned view, and keep it as the store's own until that is reset or replaced."""
         store = self._applier.store
         store.frozen = store.view().pin()
-        self.publish()
+        self.publish(store.frozen)
         self.replace_watched_view()
 
     def replace_watched_view(self) -> None:
@@ -195,13 +248,13 @@ class Subscribers:
 
         Their jobs may otherwise run before their next messages.
         """
-        current = RevisionsApplied((), self._applier.store.view(), self.term)
+        current = RevisionsApplied((), self.view(), self.term)
         for observer in self._changes:
             (self._dispatcher.inline_ref(observer) or observer).tell(current)
 
     def tell_restored(self, leases_before: set[LeaseId]) -> None:
         """Notify all observers that the store was replaced, including its leases."""
-        view = self.publish()
+        view = self.view()
         for watcher in self._changes:
             watcher.tell(Restored(view, self.term))
         revoked = sorted(leases_before - {lease for lease, _, _ in self._applier.stored_leases()})
@@ -209,6 +262,11 @@ class Subscribers:
             observer.tell(Revoked(revoked))
             self._introduce_leases(observer)
         self.tell_cluster()
+        self.publish(view)
+
+    def _has_other_thread(self, observer: Address[Any]) -> bool:
+        """Whether *observer* is an actor of another dispatcher. Other addresses run on the thread of the sender."""
+        return isinstance(observer, NodeRef) and self._dispatcher.inline_ref(observer) is None
 
     def _published(self, view: View) -> Published:
         unwritten_bytes = self._applier.store.staging.unwritten_bytes
@@ -229,3 +287,10 @@ class Subscribers:
             cluster.downgrade,
             self._applier.storage_version,
         )
+
+
+def _send_through(actors: Sequence[Address[Barrier]], delivery: AnyDelivery) -> None:
+    """Send *delivery* when *actors*, one after the other, have handled the messages in their mailboxes."""
+    for actor in reversed(actors):
+        delivery = Delivery(actor, Barrier(delivery))
+    delivery.send()

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from actcd.actors.extensions.api import ExtensionActor
     from actcd.actors.messages.extension import SupervisorMessage
-    from actcd.actors.runtime.actor import M, NodeActor
+    from actcd.actors.runtime.actor import NodeActor
     from actcd.actors.runtime.address import Address
 
 
@@ -70,14 +70,6 @@ class ExtensionDispatcher(Dispatcher):
     @override
     def make_mailbox(self, _actor: NodeActor[Any]) -> Mailbox:
         return self.inbox
-
-    @override
-    def run_and_drain(self, tell: Callable[[], None]) -> None:
-        tell()
-
-    @override
-    def inline_ref(self, _address: Address[M]) -> Address[M] | None:
-        return None  # no other actor uses this thread
 
     @override
     def start(self, actor: NodeActor[Any]) -> None:

@@ -11,7 +11,7 @@ from actcd.actors.messages.serve import TokensUsed
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from actcd.actors.messages.common import Question
+    from actcd.actors.messages.common import Barrier, Question
     from actcd.actors.messages.disk_space import StoreSizeUpdate
     from actcd.actors.messages.lease import AppliedIndex
     from actcd.actors.messages.raft import RaftMessage
@@ -47,7 +47,7 @@ class InstallSnapshot(NamedTuple):
 class ObserveView(NamedTuple):
     """Send the current view to *observer*, now and after each batch."""
 
-    observer: Address[Published]
+    observer: Address[Published | Barrier]
 
 
 class ObserveOutcomes(NamedTuple):
@@ -60,13 +60,13 @@ class ObserveOutcomes(NamedTuple):
 class ObserveChanges(NamedTuple):
     """Send the changed keys to *observer* after each batch. The first message is sent now, without events."""
 
-    observer: Address[RevisionsApplied | Restored]
+    observer: Address[RevisionsApplied | Restored | Barrier]
 
 
 class IgnoreChanges(NamedTuple):
     """End ObserveChanges."""
 
-    observer: Address[RevisionsApplied | Restored]
+    observer: Address[RevisionsApplied | Restored | Barrier]
 
 
 class ObserveFullStore(NamedTuple):

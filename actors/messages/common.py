@@ -7,8 +7,9 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeVar
 from actcd.core.membership.downgrade import Downgrade
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Mapping
 
+    from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.config.schema import Config
     from actcd.core.membership.member import Member
     from actcd.core.types import MemberId, Term
@@ -28,14 +29,20 @@ class Tick(NamedTuple):
 
     now_s: float
     """Monotonic seconds."""
-    taken: Callable[[], None] | None = None
-    """Called when this tick is about to be handled, after which the next one may be sent."""
+    taken: Address[None] | None = None
+    """Notified when this tick is about to be handled, after which the next one may be sent."""
 
 
 class ConfigUpdate(NamedTuple):
     """From ReloadActor: a setting that can be reloaded has changed. All others have their values from the start."""
 
     config: Config
+
+
+class Barrier(NamedTuple):
+    """Send *after*, which shows that the receiver has handled all earlier messages. NodeActor does it for any actor."""
+
+    after: AnyDelivery
 
 
 class Question(Protocol[S_contra, A_co]):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply, SoftState, Tick
+from actcd.actors.messages.common import Barrier, MembershipUpdate, PeerActivityUpdate, Reply, SoftState, Tick
 from actcd.actors.messages.metrics import Collect
 from actcd.actors.messages.usage import ListenerUpdate
 
@@ -125,12 +125,6 @@ class Drain(NamedTuple):
     """Stop accepting connections, wait up to *timeout_s* for pending calls, fail the rest, then send *after*."""
 
     timeout_s: float
-    after: AnyDelivery
-
-
-class Barrier(NamedTuple):
-    """Send *after*, which shows that the listener has handled all earlier messages."""
-
     after: AnyDelivery
 
 

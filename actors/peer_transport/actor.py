@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from functools import partial
 from http import HTTPStatus
-from typing import TYPE_CHECKING, final
+from typing import TYPE_CHECKING, ClassVar, final
 
 import google_crc32c
 
@@ -91,6 +91,8 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
     Owns: the connections, the peer listeners' engine, pending requests for pages. Tells: RaftActor, ApplyActor
     (queries), the senders of requests. Fails when: never by itself.
     """
+
+    needs_loop: ClassVar[bool] = True
 
     def __init__(
         self,

@@ -5,20 +5,22 @@ one in on_start, and ignores one in on_stop. Therefore all three hooks run under
 escapes ends the process, because recovery from disk is the only repair path.
 
 An actor does not know whether messages are delivered by a thread of its own, a shared loop or a simulator. Its
-dispatcher decides: see loop_dispatcher.py and thread_dispatcher.py.
+dispatcher decides: see loop_dispatcher.py and thread_dispatcher.py. docs/internals/library-internals.md lists the
+private names of Pykka that they use.
 """
 
 from __future__ import annotations
 
 from abc import abstractmethod
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar, cast, final
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, ClassVar, Generic, Protocol, TypeVar, cast, final
 
 import pykka
 from pykka._envelope import Envelope  # Pykka does not export this class
 from pykka.messages import _ActorStop
 
-from actcd.actors.messages.common import Tick
+from actcd.actors.messages.common import Barrier, Tick
 from actcd.actors.runtime.scheduler import Scheduler, unsliced
 
 if TYPE_CHECKING:
@@ -65,12 +67,14 @@ class Dispatcher(Protocol):
 
     def run_and_drain(self, tell: Callable[[], None]) -> None:
         """Call *tell*. Its messages to actors on the calling thread are delivered before this method returns."""
+        tell()
 
-    def inline_ref(self, address: Address[M]) -> Address[M] | None:
+    def inline_ref(self, _address: Address[M], /) -> Address[M] | None:
         """Return an address whose tell() handles the message before it returns; None for actors on other threads.
 
         For use by actors of this dispatcher, except for messages to themselves.
         """
+        return None
 
     def start(self, actor: NodeActor[Any]) -> None:
         """Run the actor's setup, then deliver its messages until it has stopped."""
@@ -78,6 +82,10 @@ class Dispatcher(Protocol):
 
 class StartupProbe:
     """Sent with ask after the start. The reply shows that setup has finished."""
+
+
+class SchedulerTurn:
+    """Sent by the dispatcher of an actor with a thread of its own: continue the actor's long work."""
 
 
 class NodeRef(pykka.ActorRef[Any]):
@@ -95,10 +103,13 @@ class NodeRef(pykka.ActorRef[Any]):
 class NodeActor(pykka.ThreadingActor, Generic[M]):
     """Base class of all actors. Subclasses implement setup, handle and teardown, which run under one guard."""
 
+    needs_loop: ClassVar[bool] = False
+    """Whether the actor uses the running asyncio loop, for sockets or other descriptors."""
+
     def __init__(self, dispatcher: Dispatcher, /) -> None:
         self._dispatcher = dispatcher
         super().__init__()
-        self._actor_ref = self.actor_ref = NodeRef(self)
+        self.actor_ref = NodeRef(self)
 
     def setup(self) -> None:
         """Prepare the actor before the first message. Runs on the actor's thread."""
@@ -127,18 +138,17 @@ class NodeActor(pykka.ThreadingActor, Generic[M]):
         if kind is StartupProbe:
             return
         if kind is Tick and message.taken is not None:
-            message.taken()
+            message.taken.tell(None)
         try:
-            self.handle(message)
+            if kind is SchedulerTurn:
+                self._dispatcher.scheduler.turn()
+            elif kind is Barrier:
+                message.after.send()
+            else:
+                self.handle(message)
         except Exception as error:
             self._dispatcher.fatal(type(self).__name__, error)
             raise
-
-    def _handle_receive(self, message: Any) -> Any:  # Pykka's signature
-        # Pykka's version checks every message for calls by proxies, which are not used here.
-        if type(message) is _ActorStop:
-            return super()._handle_receive(message)
-        return self.on_receive(message)
 
     def _guard(self, step: Callable[[], None]) -> None:
         try:
@@ -158,6 +168,18 @@ class NodeActor(pykka.ThreadingActor, Generic[M]):
     def _start_actor_loop(self) -> None:
         self._dispatcher.start(self)
 
+    def start_thread(self) -> None:
+        """Let Pykka run this actor on a thread of its own. For dispatchers."""
+        super()._start_actor_loop()
+
+
+def set_up(actor: NodeActor[Any]) -> None:
+    """Run the setup of *actor*, as Pykka's loop would."""
+    try:
+        actor.on_start()
+    except Exception:  # noqa: BLE001 - NodeActor has called the fatal hook
+        mark_stopped(actor)
+
 
 def deliver(actor: NodeActor[Any], envelope: Envelope[Any]) -> None:
     """Deliver one message to *actor*, as Pykka's loop would."""
@@ -166,18 +188,23 @@ def deliver(actor: NodeActor[Any], envelope: Envelope[Any]) -> None:
             envelope.reply_to.set_exception((pykka.ActorDeadError, pykka.ActorDeadError(str(actor)), None))
         return
     try:
-        response = actor._handle_receive(envelope.message)  # noqa: SLF001
+        if type(envelope.message) is _ActorStop:
+            mark_stopped(actor)
+            with suppress(Exception):  # NodeActor has called the fatal hook
+                actor.on_stop()
+        else:
+            actor.on_receive(envelope.message)
     except Exception:  # noqa: BLE001 - NodeActor has called the fatal hook; a caller of ask() must not hang
         if envelope.reply_to is None:
-            fail(actor)
+            mark_stopped(actor)
             return
         envelope.reply_to.set_exception()
     else:
         if envelope.reply_to is not None:
-            envelope.reply_to.set(response)
+            envelope.reply_to.set(None)
 
 
-def fail(actor: NodeActor[Any]) -> None:
-    """Stop delivering messages to *actor*, which has crashed. The fatal hook was called, and the process is ending."""
+def mark_stopped(actor: NodeActor[Any]) -> None:
+    """Deliver no more messages to *actor*, which has crashed or stops."""
     pykka.ActorRegistry.unregister(actor.actor_ref)
     actor.actor_stopped.set()

@@ -30,7 +30,7 @@ class ActorReport(NamedTuple):
     mailbox_depth: int
     message_count: int
     busy_s: float
-    """0 for actors with a thread of their own, where it is not measured."""
+    """Time spent on its messages. On a thread of its own, that includes waiting for the disk or the GIL."""
     kinds: Mapping[str, KindReport]
     """Only for actors on a shared loop, since tracing started, like the next one."""
     told: Mapping[str, Mapping[str, int]]

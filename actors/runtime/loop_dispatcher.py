@@ -1,4 +1,4 @@
-"""The dispatcher of the actors of the hot path, which share an asyncio loop with the sockets.
+"""The dispatcher of actors on an asyncio loop: by default all of the hot path, or one actor with sockets.
 
 Measurements on two cores show that under the GIL, a second busy Python thread adds switches between threads, not speed.
 Messages are stored directly in the mailbox. Only requests that need a reply are wrapped in Pykka's envelope.
@@ -16,8 +16,8 @@ from typing import TYPE_CHECKING, Any, Final
 from pykka._envelope import Envelope
 from pykka.messages import _ActorStop
 
-from actcd.actors.messages.common import Tick
-from actcd.actors.runtime.actor import StartupProbe, deliver, fail
+from actcd.actors.messages.common import Barrier, Tick
+from actcd.actors.runtime.actor import StartupProbe, deliver, mark_stopped, set_up
 from actcd.actors.runtime.actor_stats import ActorStats
 from actcd.actors.runtime.message_trace import MessageTrace, TracedMailbox
 from actcd.actors.runtime.scheduler import Scheduler
@@ -45,7 +45,7 @@ Only their processor time counts, because on an overloaded machine one wait for 
 CANCEL_TIMEOUT_S: Final = 1.0
 """Maximum time that a closing loop waits for cancelled coroutines. They normally need a few turns."""
 
-APART: Final = frozenset({Envelope, StartupProbe, Tick, _ActorStop})
+APART: Final = frozenset({Barrier, Envelope, StartupProbe, Tick, _ActorStop})
 """Messages that are delivered through Pykka's hooks. All others go directly to the actor's handle."""
 
 
@@ -90,7 +90,7 @@ class LoopMailbox:
 
     def set_up(self) -> None:
         """Run the actor's setup."""
-        self.actor._actor_loop_setup()  # noqa: SLF001 - replaces Pykka's loop
+        set_up(self.actor)
         self.renew_handle()
 
     def deliver(self, message: Any) -> Callable[[Any], None]:
@@ -100,7 +100,7 @@ class LoopMailbox:
 
     def fail(self) -> None:
         """Drop all further messages: the actor has crashed."""
-        fail(self.actor)
+        mark_stopped(self.actor)
         self.handle = dropped
         self.scheduled = True
 
@@ -192,6 +192,11 @@ class LoopDispatcher:
     def loads(self) -> list[tuple[ActorStats, int]]:
         """Return the statistics of each actor and the number of messages in its mailbox."""
         return [(inbox.load, len(inbox.queue)) for inbox in self._inboxes]
+
+    @property
+    def is_current(self) -> bool:
+        """Whether the caller runs on this loop's thread."""
+        return threading.get_ident() == self._thread_id
 
     def traced(self) -> MessageTrace:
         """Return the trace of messages between the actors, and keep tracing active. Call it on the loop's thread."""

@@ -1,4 +1,4 @@
-"""The scheduler of long work on a thread that also serves sockets.
+"""The scheduler of long work on a thread that also handles messages, and perhaps sockets.
 
 A job is a generator (core/steps.py). It runs at once for a slice, in which most jobs end. The rest is queued, and runs
 between the turns of the sockets: applying first, then reads in equal shares for each client, then upkeep. Each of the
@@ -148,6 +148,6 @@ class Scheduler:
 
 
 def unsliced() -> Scheduler:
-    """Return the scheduler of an actor with a thread of its own. It runs each job to its end at once."""
+    """Return a scheduler for a thread that may block. It runs each job to its end at once."""
     scheduler: Scheduler = Scheduler(lambda: 0.0, lambda: scheduler.turn(), 1.0)  # noqa: PLW0108 - not defined yet
     return scheduler

@@ -1,80 +1,87 @@
-"""The dispatcher of actors with a thread each, for work that blocks outside the GIL (syncs, files, passwords)."""
+"""The dispatcher of an actor with a thread of its own, which Pykka starts and runs.
+
+Workers always have one, because their jobs block. With `dispatcher: threads`, so has every actor that needs no loop.
+"""
 
 from __future__ import annotations
 
-import threading
 from queue import SimpleQueue
 from typing import TYPE_CHECKING, Any
 
-from actcd.actors.runtime.actor import Mailbox, deliver
+from actcd.actors.runtime.actor import Dispatcher, Mailbox, SchedulerTurn
 from actcd.actors.runtime.actor_stats import ActorStats
-from actcd.actors.runtime.scheduler import Scheduler, unsliced
+from actcd.actors.runtime.scheduler import Scheduler
+from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from pykka._envelope import Envelope
 
-    from actcd.actors.runtime.actor import FatalHook, M, NodeActor
-    from actcd.actors.runtime.address import Address
+    from actcd.actors.runtime.actor import FatalHook, NodeActor
 
 
 class ThreadMailbox(SimpleQueue["Envelope[Any]"], Mailbox):
-    """The mailbox of an actor with a thread of its own. The duration of messages is not measured."""
+    """An unbounded queue, which is faster than Pykka's. Only the actor's thread takes messages from it."""
 
-    def __init__(self, load: ActorStats) -> None:
+    def __init__(self, load: ActorStats, now_s: Callable[[], float]) -> None:
         super().__init__()
+        self._now_s = now_s
         self.load = load
+        self._handled: Envelope[Any] | None = None
+        self._handled_since_s = 0.0
 
     def get(self, block: bool = True, timeout: float | None = None) -> Envelope[Any]:
         """Wait for the oldest message, then remove and return it."""
-        envelope = super().get(block, timeout)
+        if self._handled is not None:
+            # Pykka keeps the envelope until the next one arrives, and so everything that an idle worker's job has read.
+            self._handled.message = None
+            self.load.busy_s += self._now_s() - self._handled_since_s
+        envelope = self._handled = super().get(block, timeout)
+        self._handled_since_s = self._now_s()
         self.load.message_count += 1
         self.load.batch_count += 1
         return envelope
 
 
-class ThreadDispatcher:
-    """Runs each actor on a thread of its own. Its queue is faster than Pykka's."""
+class ThreadDispatcher(Dispatcher):
+    """Runs one actor. The turns of its scheduler are messages, so long work takes turns with the mailbox."""
 
-    def __init__(self, fatal: FatalHook) -> None:
-        self.fatal = fatal
-        self._inboxes: list[ThreadMailbox] = []
+    def __init__(self, fatal: FatalHook, now_s: Callable[[], float]) -> None:
+        """*now_s* returns monotonic seconds."""
+        self._now_s = now_s
+        self._fatal = fatal
+        self._inbox: ThreadMailbox | None = None
+        self._scheduler = Scheduler(now_s, self._wake_scheduler)
 
     @property
-    def scheduler(self) -> Scheduler:
-        return unsliced()
+    @override
+    def fatal(self) -> FatalHook:
+        return self._fatal
 
+    @property
+    @override
+    def scheduler(self) -> Scheduler:
+        return self._scheduler
+
+    @override
     def make_mailbox(self, actor: NodeActor[Any]) -> Mailbox:
-        """Return an unbounded queue."""
-        inbox = ThreadMailbox(ActorStats(type(actor)))
-        self._inboxes.append(inbox)
-        return inbox
+        assert self._inbox is None, "one actor"
+        self._inbox = ThreadMailbox(ActorStats(type(actor)), self._now_s)
+        return self._inbox
+
+    @override
+    def start(self, actor: NodeActor[Any]) -> None:
+        actor.start_thread()
 
     def loads(self) -> list[tuple[ActorStats, int]]:
-        """Return the statistics of each actor and the number of messages in its mailbox."""
-        return [(inbox.load, inbox.qsize()) for inbox in self._inboxes]
+        """Return the statistics of the actor and the number of messages in its mailbox."""
+        return [] if self._inbox is None else [(self._inbox.load, self._inbox.qsize())]
 
-    def run_and_drain(self, tell: Callable[[], None]) -> None:
-        """Call *tell*. The threads of the receivers deliver its messages by themselves."""
-        tell()
+    def close(self) -> None:
+        """Drop the unfinished jobs, and with them their views. Call it after the actor has stopped."""
+        self._scheduler.cancel_all()
 
-    def inline_ref(self, _address: Address[M]) -> Address[M] | None:
-        """Return None, because no two actors share a thread."""
-        return None
-
-    def start(self, actor: NodeActor[Any]) -> None:
-        """Start the actor's thread, named after its class."""
-        threading.Thread(target=run, args=(actor,), name=type(actor).__name__).start()
-
-
-def run(actor: NodeActor[Any]) -> None:
-    """Run *actor* on the current thread.
-
-    Pykka's own loop would keep the last message in memory until the next one arrives, with everything that an idle
-    worker's last job has read.
-    """
-    actor._actor_loop_setup()  # noqa: SLF001 - replaces Pykka's loop
-    while not actor.actor_stopped.is_set():
-        deliver(actor, actor.actor_inbox.get())
-    actor._actor_loop_teardown()  # noqa: SLF001
+    def _wake_scheduler(self) -> None:
+        assert self._inbox is not None
+        self._inbox.tell(SchedulerTurn())

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from functools import partial
-from typing import TYPE_CHECKING, final
+from typing import TYPE_CHECKING, ClassVar, final
 
 from actcd.actors.messages.apply import ObserveAuth, ObserveCluster, ObserveOutcomes, ObserveView
 from actcd.actors.messages.common import NO_DOWNGRADE, MembershipUpdate, PeerActivityUpdate, Reply, SoftState, Tick
@@ -18,7 +18,6 @@ from actcd.actors.messages.peer_transport import ObserveActivity
 from actcd.actors.messages.raft import ObserveRole
 from actcd.actors.messages.serve import (
     AuthUpdate,
-    Barrier,
     Completed,
     CompletionDeferred,
     DiskSpaceUpdate,
@@ -113,6 +112,8 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
     Owns: the engine; pending calls, reads and streams. Tells: RaftActor (proposals, reads), ApplyActor (queries),
     WatchActor, LeaseActor, WorkerActor. Fails when: a service raises an error that is not an EtcdError.
     """
+
+    needs_loop: ClassVar[bool] = True
 
     def __init__(
         self,
@@ -300,8 +301,6 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
                 self._tasks.run(self._engine.start())
             case Drain():
                 self._tasks.run(self._drain(message))
-            case Barrier():
-                message.after.send()
 
     def teardown(self) -> None:
         """Fail all pending requests."""

@@ -8,8 +8,9 @@ import time
 from itertools import count
 from typing import TYPE_CHECKING, Any
 
+from actcd.actors.runtime.actor import Dispatcher, deliver, set_up
 from actcd.actors.runtime.actor_stats import ActorStats
-from actcd.actors.runtime.thread_dispatcher import ThreadDispatcher, ThreadMailbox, run
+from actcd.actors.runtime.thread_dispatcher import ThreadMailbox
 from actcd.override import override
 
 if TYPE_CHECKING:
@@ -19,17 +20,22 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address
 
 
-class ThreadHost(ThreadDispatcher):
+class ThreadHost(Dispatcher):
     """Its threads are daemons, so that a request that hangs does not keep the process alive."""
 
     def __init__(self, fatal: FatalHook) -> None:
-        super().__init__(fatal)
+        self._fatal = fatal
         self._changed = threading.Condition()
         self._due: list[tuple[float, int, Address[Any], object]] = []
         self._order = count()
         self._actors: dict[threading.Thread, NodeRef] = {}
         self._is_closed = False
         threading.Thread(target=self._send_due, name="archive-timer", daemon=True).start()
+
+    @property
+    @override
+    def fatal(self) -> FatalHook:
+        return self._fatal
 
     def spawn(self, make: Callable[..., NodeActor[Any]], *arguments: object) -> NodeRef:
         """Start the actor that *make* returns for this dispatcher and *arguments*."""
@@ -57,11 +63,11 @@ class ThreadHost(ThreadDispatcher):
 
     @override
     def make_mailbox(self, actor: NodeActor[Any]) -> Mailbox:
-        return ThreadMailbox(ActorStats(type(actor)))  # not kept, because each session has new actors
+        return ThreadMailbox(ActorStats(type(actor)), time.monotonic)
 
     @override
     def start(self, actor: NodeActor[Any]) -> None:
-        thread = threading.Thread(target=run, args=(actor,), name=type(actor).__name__, daemon=True)
+        thread = threading.Thread(target=_run, args=(actor,), name=type(actor).__name__, daemon=True)
         with self._changed:
             self._actors = {each: ref for each, ref in self._actors.items() if each.is_alive()}
             self._actors[thread] = actor.actor_ref
@@ -76,3 +82,9 @@ class ThreadHost(ThreadDispatcher):
                 else:
                     *_, to, message = heapq.heappop(self._due)
                     to.tell(message)
+
+
+def _run(actor: NodeActor[Any]) -> None:
+    set_up(actor)
+    while not actor.actor_stopped.is_set() or not actor.actor_inbox.empty():
+        deliver(actor, actor.actor_inbox.get())

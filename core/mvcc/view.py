@@ -2,7 +2,7 @@
 
 A view is a revision and a reader. It costs nothing to create, because it reads the store as it is, and ignores newer
 changes. That holds until the next compaction, and on the store's thread. A pinned view stays readable for any time, and
-on any thread; only its key index must be used on the store's thread.
+on any thread.
 
 Scans are generator functions, never generator expressions, which become complete lists when they are compiled.
 """

@@ -36,41 +36,24 @@ ROW_SIZE_BYTES: Final = 200
 class LayeredReader:
     """Reads through generations of staged rows, the newest first, and then from a reader of the written data."""
 
-    __slots__ = ("_committed", "_layers", "_live_keys", "_origin", "key_index", "revision")
+    __slots__ = ("_committed", "_layers", "is_pinned", "key_index", "revision")
 
-    def __init__(
-        self,
-        committed: Reader,
-        layers: list[Generation],
-        revision: int,
-        key_index: KeyIndex,
-        live_keys: SortedKeys | None = None,
-        origin: LayeredReader | None = None,
-    ) -> None:
-        """Give a pinned reader its own *live_keys*, and the store's reader as its *origin*."""
+    def __init__(self, committed: Reader, layers: list[Generation], revision: int, key_index: KeyIndex) -> None:
         self._committed = committed
         self._layers = layers
         self.revision = revision
         """Revision of the latest change. Its transaction may not have ended."""
         self.key_index = key_index
-        """The store's key index, which a pinned reader needs for earlier revisions. Only the store's thread may use
-        it."""
-        self._live_keys = live_keys
-        self._origin = origin
-
-    @property
-    def is_pinned(self) -> bool:
-        return self._origin is not None
+        self.is_pinned = True
 
     @property
     def live_keys(self) -> SortedKeys | None:
         """The keys that have a live row; None until the key index is complete."""
-        return self._live_keys if self.is_pinned else self.key_index.live_keys
+        return self.key_index.live_keys
 
     def key_records(self, revision: int) -> dict[bytes, bytes] | None:
-        """Return the cache of records without values, if the store is still at *revision*."""
-        store = self if self._origin is None else self._origin
-        return self.key_index.records() if store.revision == revision else None
+        """Return the cache of records without values, if this reader is at *revision*."""
+        return self.key_index.records() if self.revision == revision else None
 
     @property
     def log_start(self) -> int:
@@ -252,6 +235,7 @@ class WriteBuffer(LayeredReader):
     def __init__(self, backend: Backend, key_index: KeyIndex) -> None:
         """*key_index* contains the known live keys."""
         super().__init__(backend, [], 0, key_index)
+        self.is_pinned = False
         self.backend = backend
         self.applied_index = self.applied_term = 0
         self._recent: dict[bytes, bytes | None] = {}
@@ -375,10 +359,9 @@ class WriteBuffer(LayeredReader):
 
     def pin(self) -> LayeredReader:
         """Return a pinned reader. It copies only the newest generation, because the others no longer change."""
-        newest, keys = self.staged.copy(), self.live_keys
+        newest = self.staged.copy()
         newest.others.rows.update(self.progress())
-        layers, keys = [newest, *self._layers[1:]], None if keys is None else keys.copy()
-        return LayeredReader(self.backend.snapshot(), layers, self.revision, self.key_index, keys, self)
+        return LayeredReader(self.backend.snapshot(), [newest, *self._layers[1:]], self.revision, self.key_index.copy())
 
     def get_current(self, key: bytes) -> bytes | None:
         """Return the live row of *key*, or None. Recently used rows are not read again.

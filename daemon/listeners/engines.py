@@ -89,7 +89,7 @@ def client_security(
     if transport.clients is None or not any(url.secure for url in urls):
         return None
     compared = serves is ListenerRole.METRICS and not config.security.client_skip_client_san_verification
-    return TlsPolicy(transport.clients, plain_too=not all(url.secure for url in urls), address_must_fit=compared)
+    return TlsPolicy(transport.clients.copy(), plain_too=not all(url.secure for url in urls), address_must_fit=compared)
 
 
 def peer_security(config: Config, url: Url, transport: MemberTls) -> TlsPolicy | None:

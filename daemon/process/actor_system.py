@@ -19,6 +19,7 @@ from actcd.actors.runtime.actor import NodeActor, StartupProbe
 from actcd.actors.runtime.actor_report import ActorReport, report_actors
 from actcd.actors.runtime.loop_dispatcher import LoopDispatcher
 from actcd.actors.runtime.thread_dispatcher import ThreadDispatcher
+from actcd.actors.runtime.worker import WorkerActor
 from actcd.core.membership.lost_data import DataLost
 from actcd.core.metrics import Sample
 from actcd.daemon.process.system import SYSTEM_CLOCK
@@ -45,10 +46,10 @@ class ActorSystem(Protocol):
     """Provides the dispatchers of one member's actors, and spawns the actors: on threads, or in the simulation."""
 
     def own_thread(self) -> Dispatcher:
-        """Return the dispatcher that gives each actor its own thread."""
+        """Return a dispatcher that gives one actor a thread of its own."""
 
     def loop(self, name: str) -> Dispatcher:
-        """Return the shared loop called *name*."""
+        """Return the loop called *name*."""
 
     def spawn(
         self,
@@ -86,15 +87,16 @@ class ThreadActorSystem:
         self.retired = False
         """Whether this member was removed from its cluster."""
         self._refs: list[pykka.ActorRef[Any]] = []
-        self._own = ThreadDispatcher(self.crashed)
+        self._threads: list[ThreadDispatcher] = []
         self._loops: dict[str, LoopDispatcher] = {}
 
     def own_thread(self) -> ThreadDispatcher:
-        """Return the dispatcher that gives each actor its own thread."""
-        return self._own
+        """Return a dispatcher that gives one actor a thread of its own."""
+        self._threads.append(ThreadDispatcher(self.crashed, self.clock.monotonic_s))
+        return self._threads[-1]
 
     def loop(self, name: str) -> LoopDispatcher:
-        """Return the shared loop called *name*, which is started on first use."""
+        """Return the loop called *name*, which is started on first use."""
         if name not in self._loops:
             self._loops[name] = LoopDispatcher(self.crashed, name, self.clock.monotonic_s, time.thread_time)
         return self._loops[name]
@@ -112,11 +114,22 @@ class ThreadActorSystem:
         self._probe(started)
         return started
 
+    def settle(self) -> None:
+        """Wait until each actor has handled its messages so far. Observers then have the first state in their mailbox.
+
+        Workers are left out, because their jobs may take long.
+        """
+        for ref in self._refs:
+            if ref.actor_class is not WorkerActor:
+                self._probe(ref)
+
+    def _dispatchers(self) -> list[ThreadDispatcher | LoopDispatcher]:
+        return [*self._threads, *self._loops.values()]
+
     def samples(self) -> list[Sample]:
         """Return the load of all actors.  Can be called on any thread."""
         found: list[Sample] = []
-        dispatchers: list[ThreadDispatcher | LoopDispatcher] = [self._own, *self._loops.values()]
-        for dispatcher in dispatchers:
+        for dispatcher in self._dispatchers():
             for load, depth in dispatcher.loads():
                 found += [
                     Sample("actcd_actor_mailbox_depth", depth, (load.name,)),
@@ -129,11 +142,10 @@ class ThreadActorSystem:
     def report(self) -> list[ActorReport]:
         """Return the statistics of each actor.
 
-        Call it on the shared loop, which starts to count messages.
+        A loop on which it is called starts to count the messages between its actors.
         """
-        dispatchers: list[ThreadDispatcher | LoopDispatcher] = [self._own, *self._loops.values()]
-        loads = [load for dispatcher in dispatchers for load in dispatcher.loads()]
-        return report_actors(loads, [loop.traced() for loop in self._loops.values()])
+        loads = [load for dispatcher in self._dispatchers() for load in dispatcher.loads()]
+        return report_actors(loads, [loop.traced() for loop in self._loops.values() if loop.is_current])
 
     def wait(self) -> None:
         """Block until `wake` or a crash."""
@@ -163,8 +175,8 @@ class ThreadActorSystem:
             except pykka.Timeout as error:  # the actor still uses files that the caller would close
                 self.crashed(ref.actor_class.__name__, error)
             self.exit_if_crashed()
-        for loop in self._loops.values():
-            loop.close()
+        for dispatcher in self._dispatchers():
+            dispatcher.close()
 
     def abandon(self) -> None:
         """Stop all threads after a crash, without the teardown of actors, as far as that is possible from outside."""
@@ -175,8 +187,8 @@ class ThreadActorSystem:
             else:
                 with suppress(pykka.Timeout):
                     ref.stop(timeout=ABANDON_TIMEOUT_S)
-        for loop in loops:
-            loop.close()
+        for dispatcher in self._dispatchers():
+            dispatcher.close()
 
     @property
     def crash(self) -> tuple[str, BaseException] | None:

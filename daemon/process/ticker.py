@@ -98,7 +98,8 @@ class _Listener:
         """Send a tick, unless the previous one is still in the mailbox."""
         if not self._untaken:
             self._untaken = True
-            self._address.tell(Tick(now_s, self._take))
+            self._address.tell(Tick(now_s, self))
 
-    def _take(self) -> None:
+    def tell(self, _taken: None) -> None:
+        """Allow the next tick."""
         self._untaken = False

@@ -72,7 +72,7 @@ def spawn_listeners(
     ) -> Address[ServeMessage]:
         return wiring.spawn(
             ServeActor,
-            headers=wiring.headers,
+            headers=wiring.headers(),
             request_ids=wiring.request_ids(),
             refs=refs,
             workers=workers,

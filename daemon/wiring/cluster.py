@@ -112,7 +112,7 @@ def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
     )
     watch = wiring.spawn(
         WatchActor,
-        headers=wiring.headers,
+        headers=wiring.headers(),
         fragment_size_bytes=config.member.max_request_bytes + GRPC_OVERHEAD_BYTES,
         progress_interval_s=max(config.features.watch_progress_notify_interval_s, 0.1),
         random=Random(),

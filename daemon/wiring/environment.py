@@ -1,7 +1,7 @@
 """The environment in which the actors of a member are spawned, and their connection to ticks and metrics.
 
-Actors of the hot path share one loop with the sockets: according to measurements, a second busy Python thread adds
-switches between threads, not speed.  Work that blocks outside the interpreter has its own threads.
+By default, the actors of the hot path share one loop with the sockets: according to measurements, a second busy Python
+thread adds switches between threads, not speed.  Work that blocks outside the interpreter has its own threads.
 """
 
 from __future__ import annotations
@@ -82,7 +82,7 @@ class Environment(NamedTuple):
     samples: Callable[[], Sequence[Sample]] = tuple
     """Returns the metrics that belong to no actor.  Called on any thread."""
     report: Callable[[], Sequence[ActorReport]] = tuple
-    """Returns the statistics of the actors.  Called on the shared loop."""
+    """Returns the statistics of the actors."""
     lease_checkpoint_s: float = LEASE_CHECKPOINT_S
     trace: StartSpan | None = None
     """Starts the spans of calls; None without tracing."""
@@ -94,20 +94,26 @@ class Environment(NamedTuple):
 
 
 class Spawner:
-    """Spawns actors that share a loop.  The host stops them in the reverse order."""
+    """Spawns actors, and chooses their dispatchers.  The host stops them in the reverse order."""
 
-    def __init__(self, host: ActorSystem, ticker: Ticks) -> None:
+    def __init__(self, host: ActorSystem, ticker: Ticks, *, shares_loop: bool = True) -> None:
         self._host = host
+        self._shares_loop = shares_loop
         self._ticker = ticker
         self._spawned: list[tuple[Address[Any], frozenset[type]]] = []
 
     def spawn(
         self, make: Callable[Concatenate[Dispatcher, P], NodeActor[M]], *args: P.args, **kwargs: P.kwargs
     ) -> Address[M]:
-        """Start an actor on the shared loop."""
-        address = self._host.spawn(self._host.loop(CORE), make, *args, **kwargs)
+        """Start an actor on the shared loop, or on a thread of its own."""
+        address = self._host.spawn(self._dispatcher_for(make), make, *args, **kwargs)
         self._spawned.append((address, message_types(make)))
         return address
+
+    def _dispatcher_for(self, make: Any) -> Dispatcher:
+        if self._shares_loop:
+            return self._host.loop(CORE)
+        return self._host.loop(f"{make.__name__}-{len(self._spawned)}") if make.needs_loop else self._host.own_thread()
 
     def worker(self) -> Address[Work]:
         """Start a worker on its own thread."""
@@ -126,12 +132,11 @@ class Wiring(Spawner):
     """Spawns the actors of one member, and provides their common settings."""
 
     def __init__(self, config: Config, booted: BootstrappedServer, env: Environment) -> None:
-        super().__init__(env.host, env.ticker)
+        super().__init__(env.host, env.ticker, shares_loop=config.own.dispatcher == "loop")
         self.config = config
         self.booted = booted
         self.env = env
         self.member_id = MemberId(booted.metadata.node_id)
-        self.headers = ResponseHeaders(booted.metadata.cluster_id, self.member_id)
         self.election_timeout_s = config.member.election_timeout_ms / 1000.0
         self.request_timeout_s = 5.0 + 2.0 * self.election_timeout_s
         """Time limit of the server for its own requests, as in etcd."""
@@ -150,6 +155,10 @@ class Wiring(Spawner):
             later=env.ticker.after,
             logger=env.log_of("reload"),
         )
+
+    def headers(self) -> ResponseHeaders:
+        """Return an encoder of response headers for one actor."""
+        return ResponseHeaders(self.booted.metadata.cluster_id, self.member_id)
 
     def request_ids(self) -> RequestIds:
         """Return the request ids of one more actor that proposes entries."""

@@ -136,6 +136,11 @@ class ServerTls:
         """Read the files; raises TlsConfigurationError."""
         self.files = files
         self._current = ReloadingValue(files, partial(_server_context, _Check(files)), log)
+        self._log = log
+
+    def copy(self) -> ServerTls:
+        """Return the same for another listener, which may have another thread.  Raises TlsConfigurationError."""
+        return ServerTls(self.files, self._log)
 
     def context(self, send: Callable[[bytes], object]) -> ssl.SSLContext:
         """Return a new context for one handshake; *send* is called with the alert if it fails.

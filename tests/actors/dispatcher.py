@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 import structlog
 
 from actcd.actors.messages.common import Reply
-from actcd.actors.runtime.actor import Mailbox, deliver
+from actcd.actors.runtime.actor import Mailbox, deliver, set_up
 from actcd.actors.runtime.scheduler import Scheduler
 from tests.fakes import FakeClock
 
@@ -88,7 +88,7 @@ class TestDispatcher:
 
     def start(self, actor: NodeActor[Any]) -> None:
         """Run the actor's setup."""
-        actor._actor_loop_setup()
+        set_up(actor)
 
     def run_and_drain(self, tell: Callable[[], None]) -> None:
         """Call *tell*. Only the test delivers messages."""

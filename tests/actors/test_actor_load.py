@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from typing import Any
 
 import pytest
@@ -27,7 +28,7 @@ def crashed(actor: str, error: BaseException) -> None:
 @pytest.mark.parametrize("kind", ["loop", "thread"])
 def test_messages_are_counted_and_mailboxes_measured(kind: str) -> None:
     """Every message counts once, even if several are handled together. Handled messages no longer wait."""
-    dispatcher = LoopDispatcher(crashed, "Test") if kind == "loop" else ThreadDispatcher(crashed)
+    dispatcher = LoopDispatcher(crashed, "Test") if kind == "loop" else ThreadDispatcher(crashed, time.monotonic)
     actor = Counter.start(dispatcher)
     try:
         for number in range(10):

@@ -13,6 +13,7 @@ from actcd.actors.apply.background_compaction import HASHES_WAITING_MAX, Compact
 from actcd.actors.apply.snapshot_trigger import SnapshotPolicy
 from actcd.actors.apply.store_maintenance import MEASURE_S, PURGE_S, READERS_WAIT_S, VIEW_HELD_S
 from actcd.actors.apply.store_writer import GATHER_S
+from actcd.actors.apply.subscribers import BATCHES_PER_BARRIER
 from actcd.actors.messages.apply import (
     ApplyEntries,
     Defragment,
@@ -36,6 +37,7 @@ from actcd.actors.messages.state_questions import CurrentRevision, PinnedView
 from actcd.actors.messages.wal import SaveSnapshot
 from actcd.actors.messages.watch import RevisionsApplied
 from actcd.actors.messages.worker import Work
+from actcd.actors.runtime.actor import NodeActor
 from actcd.core.auth.tokens import TokensDropped
 from actcd.core.errors import UserEmpty
 from actcd.core.lease.lease_events import Checkpointed, Granted, LeaseEvent, Promote, Revoked
@@ -176,8 +178,8 @@ def test_the_new_view_is_published_before_the_outcome(machine: Machine) -> None:
     machine.tell(ObserveChanges(machine.listener))
     machine.journal.clear()
     machine.apply(machine.log.put(b"a"))
-    assert [type(message) for message in machine.journal] == [Published, Completed, RevisionsApplied, Applied]
-    published, completed, changed, applied = machine.journal
+    assert [type(message) for message in machine.journal] == [RevisionsApplied, Published, Applied, Completed]
+    changed, published, applied, completed = machine.journal
     assert published.view.get(b"a") is not None
     assert (published.view.revision, published.view.applied_index, published.commit) == (2, 1, 1)
     assert PutResponse.FromString(completed.outcomes[0][1]).header.revision == 2
@@ -394,6 +396,69 @@ def test_a_change_of_members_is_published_before_its_outcome(machine: Machine, m
     machine.apply(machine.log.conf_change(change._replace(id=machine.log.ids.make())))
     kinds = [type(each) for each in machine.journal if isinstance(each, Completed | Published)]
     assert kinds == [Published, Completed]
+
+
+class Remote(NodeActor[Any]):
+    """An observer on another thread, which handles its messages only when the test says so."""
+
+    def __init__(self) -> None:
+        self.dispatcher = TestDispatcher()
+        super().__init__(self.dispatcher)
+        self.handled: list[Any] = []
+
+    def handle(self, message: Any) -> None:
+        self.handled.append(message)
+
+
+def test_an_observer_on_another_thread_gets_views_that_never_change(machine: Machine) -> None:
+    remote = Remote()
+    machine.tell(ObserveView(remote.actor_ref), ObserveChanges(remote.actor_ref))
+    machine.apply(machine.log.put(b"a", b"first"))
+    machine.apply(machine.log.put(b"a"), machine.log.request(compaction=CompactionRequest(revision=3))[0])
+    for _ in range(4):
+        machine.write()
+    remote.dispatcher.run()
+    assert all(message.view.reader.is_pinned for message in remote.handled)
+    assert [b"first" in message.view.get(b"a") for message in remote.handled[2:4]] == [True, True]
+
+
+def test_pinned_views_are_renewed_on_each_tick(machine: Machine) -> None:
+    """An idle member would otherwise keep the files that its last view reads."""
+    remote = Remote()
+    machine.tell(ObserveView(remote.actor_ref), ObserveChanges(remote.actor_ref))
+    newest = machine.backend.open_snapshots.newest
+    machine.tell(Tick(1.0))
+    remote.dispatcher.run()
+    del remote.handled[:2]
+    assert (machine.backend.open_snapshots.all_after(newest), len(remote.handled)) == (True, 2)
+
+
+def test_a_store_that_has_to_be_opened_again_under_pinned_views_ends_the_process(machine: Machine) -> None:
+    machine.tell(ObserveView(Remote().actor_ref))
+    machine.backend.has_failed = True
+    with pytest.raises(OSError, match="No space"):
+        machine.tell(Tick(1.0))
+
+
+def test_an_outcome_waits_until_listeners_on_other_threads_have_the_view(machine: Machine) -> None:
+    """The client may read on one of them next."""
+    remote = Remote()
+    machine.tell(ObserveView(remote.actor_ref), ObserveOutcomes(OWNER, machine.listener))
+    machine.apply(machine.log.put(b"a"))
+    assert machine.of(Completed) == []
+    remote.dispatcher.run()
+    assert len(machine.of(Completed)) == 1
+
+
+def test_applying_waits_for_an_observer_on_another_thread_that_is_far_behind(machine: Machine) -> None:
+    remote = Remote()
+    machine.tell(ObserveChanges(remote.actor_ref))
+    for _ in range(3 * BATCHES_PER_BARRIER):
+        machine.apply(machine.log.put(b"a"))
+    assert machine.applier.store.applied_index == 2 * BATCHES_PER_BARRIER
+    remote.dispatcher.run()
+    machine.dispatcher.run()
+    assert machine.applier.store.applied_index == 3 * BATCHES_PER_BARRIER
 
 
 def test_observers_get_the_current_state_immediately(machine: Machine) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import sys
 import threading
+import time
 from queue import SimpleQueue
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -16,6 +17,7 @@ from actcd.actors.runtime.actor import NodeActor, StartupProbe
 from actcd.actors.runtime.loop_dispatcher import LoopDispatcher
 from actcd.actors.runtime.thread_dispatcher import ThreadDispatcher
 from tests.actors.dispatcher import TestDispatcher
+from tests.fakes import Told
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -118,7 +120,7 @@ def house(request: pytest.FixtureRequest) -> Iterator[House]:
         yield House(loop, crashes, None)
         loop.close()
     elif request.param == "thread":
-        yield House(ThreadDispatcher(fatal), crashes, None)
+        yield House(ThreadDispatcher(fatal, time.monotonic), crashes, None)
     else:
         test_dispatcher = TestDispatcher()
 
@@ -216,10 +218,10 @@ def test_a_tick_is_acknowledged_when_it_is_handled(house: House) -> None:
     journal: list[Any] = []
     ref = Recorder.start(house.dispatcher, journal)
     house.settle(ref, 2)
-    ref.tell(Tick(1.0, lambda: journal.append("taken")))
+    ref.tell(Tick(1.0, Told(journal)))
     house.settle(ref)
     house.stop(ref)
-    assert [type(each) if isinstance(each, Tick) else each for each in journal[2:]] == ["taken", Tick, "teardown"]
+    assert [type(each) if isinstance(each, Tick) else each for each in journal[2:]] == [None, Tick, "teardown"]
 
 
 def test_an_idle_actor_keeps_no_message(house: House) -> None:

@@ -46,6 +46,8 @@ COMMIT_EACH_ENTRY: Final = (("backend-batch-limit", 1),)
 """The periodic commit of etcd 3.5.1 can store the index of an entry without its changes, which a kill then loses (its
 issue 13766). With this setting, there is nothing left for a periodic commit."""
 
+USES_THREADS: Final = os.environ.get("ACTCD_TEST_DISPATCHER") == "threads"
+
 
 class Program(NamedTuple):
     """A server program: its name, and the command before ``--config-file``."""
@@ -70,10 +72,18 @@ def real_etcd() -> Program:
 
 
 def actcd() -> Program:
-    """The server under test. ACTCD_E2E_SUBJECT=etcd replaces it by the real etcd."""
+    """The server under test. ACTCD_E2E_SUBJECT=etcd replaces it by the real etcd.
+
+    ACTCD_TEST_DISPATCHER=threads gives each of its actors a thread.
+    """
     if os.environ.get("ACTCD_E2E_SUBJECT") == "etcd":
         return real_etcd()
-    return Program("actcd", ACTCD)
+    return on_threads() if USES_THREADS else Program("actcd", ACTCD)
+
+
+def on_threads() -> Program:
+    """The server with a thread for each actor."""
+    return Program("actcd", ACTCD, (("dispatcher", "threads"),))
 
 
 def reserve_port() -> socket.socket:

@@ -15,7 +15,7 @@ from actcd.proto import kv_pb2, rpc_pb2
 from tests.e2e.client import CALL_TIMEOUT_S, Stubs, connect
 from tests.e2e.conftest import MakeServer
 from tests.e2e.differential import Failure, Outcome, Twins, outcome, seeds
-from tests.e2e.harness import SHORT_TIMEOUTS, Server, real_etcd
+from tests.e2e.harness import SHORT_TIMEOUTS, Server, on_threads, real_etcd
 from tests.e2e.kv_requests import LEASE_IDS, ODD_LEASE_IDS, RequestMaker
 
 pytestmark = pytest.mark.e2e
@@ -140,6 +140,14 @@ def test_random_requests_get_etcds_answers(pair: tuple[Server, Server], seed: in
     with twins_of(*pair, f"seed {seed}") as twins:
         conversation = Conversation(twins, seed, LEASE_IDS + ODD_LEASE_IDS)
         conversation.run(REQUEST_COUNT)
+        conversation.compare_everything()
+
+
+def test_random_requests_get_etcds_answers_from_actors_on_threads(make_server: MakeServer) -> None:
+    servers = [make_server(program, settings=SHORT_TIMEOUTS) for program in (on_threads(), real_etcd())]
+    with twins_of(servers[0], servers[1], "threads") as twins:
+        conversation = Conversation(twins, 3)
+        conversation.run(REQUEST_COUNT // 3)
         conversation.compare_everything()
 
 

@@ -8,8 +8,11 @@ import pytest
 
 from actcd.proto import rpc_pb2, rpc_pb2_grpc
 from tests.e2e.client import connect
-from tests.e2e.harness import Server, actcd, running, wait_for
+from tests.e2e.harness import USES_THREADS, Server, actcd, running, wait_for
 from tools.bench.load import fill_at_random
+
+NO_VIEWS = b"\nactcd_store_views %d.0\n" % USES_THREADS
+"""With threads, the published view is pinned."""
 
 pytestmark = pytest.mark.e2e
 
@@ -59,10 +62,10 @@ def test_a_large_deletion_reaches_watchers_and_survives_a_kill(tmp_path):
             for responses in watchers:
                 assert next_events(responses) == expected
                 assert [key for _, key, _, _ in next_events(responses)] == [b"k/later"]
-            wait_for(lambda: b"\nactcd_store_views 0.0\n" in metrics(server), 10.0, "no view is open")
+            wait_for(lambda: NO_VIEWS in metrics(server), 10.0, "no view is open")
         server.kill()
         server.start()
         with connect(server.endpoint) as client, grpc.insecure_channel(server.endpoint, options) as channel:
             assert client.kv.Range(rpc_pb2.RangeRequest(**RANGE), timeout=TIMEOUT_S).count == 1
             assert next_events(watch(channel, start_revision=deleted.header.revision)) == expected
-            wait_for(lambda: b"\nactcd_store_views 0.0\n" in metrics(server), 10.0, "no view is open")
+            wait_for(lambda: NO_VIEWS in metrics(server), 10.0, "no view is open")

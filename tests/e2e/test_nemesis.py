@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.harness import actcd
+from tests.e2e.harness import actcd, on_threads
 from tests.nemesis.run import run
 
 pytestmark = pytest.mark.e2e
@@ -20,8 +20,8 @@ SECONDS = 20.0
 def test_guarantees_hold_under_faults(tmp_path: Path) -> None:
     """Under faults, responses are linearizable, no acknowledged write is lost, and watches are complete.
 
-    All members are equal after the faults have ended.
+    All members are equal after the faults have ended. One of them has a thread for each actor.
     """
-    verdict = run(tmp_path, programs=[actcd()] * 3, seed=1, seconds=SECONDS, say=print)
+    verdict = run(tmp_path, programs=[actcd(), on_threads(), actcd()], seed=1, seconds=SECONDS, say=print)
     assert verdict.answered > 100, "a run without traffic shows nothing"
     assert verdict.revision > 30, "a run without writes shows nothing"

@@ -10,7 +10,7 @@ import pytest
 
 from actcd.proto import rpc_pb2
 from tests.e2e.client import connect
-from tests.e2e.harness import Server, actcd, real_etcd, running
+from tests.e2e.harness import USES_THREADS, Server, actcd, real_etcd, running
 
 pytestmark = pytest.mark.e2e
 
@@ -131,7 +131,9 @@ def test_profiles_are_served_if_enabled(tmp_path_factory: pytest.TempPathFactory
     with running(Server(actcd(), tmp_path_factory.mktemp("profiles"), {"enable-pprof": True})) as server:
         assert b"profile" in ask(server, "GET", "/debug/pprof/").body
         assert b"thread MainThread" in ask(server, "GET", "/debug/pprof/goroutine").body
-        assert b"Core;" in ask(server, "GET", "/debug/pprof/profile?seconds=1").body
+        assert (b"ServeActor" if USES_THREADS else b"Core;") in ask(
+            server, "GET", "/debug/pprof/profile?seconds=1"
+        ).body
         assert b"PYTHONTRACEMALLOC" in ask(server, "GET", "/debug/pprof/heap").body
         assert b"actcd" in ask(server, "GET", "/debug/pprof/cmdline").body
         assert ask(server, "GET", "/debug/pprof/nothing").status == 404

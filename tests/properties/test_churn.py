@@ -11,7 +11,7 @@ from actcd.core.mvcc.index.churn import CHANGES_PER_SPAN, Churn
 def test_spans_contain_each_change_once_and_counts_are_close(seed):
     """A change that was undone twice would be back."""
     random, main, changes = Random(seed), 1000, []
-    churn, forgotten = Churn(main), main
+    churn, forgotten, copies = Churn(main), main, []
     for _ in range(300):
         main += random.choice((1, 1, 1, 30, 100))
         for _ in range(random.choice((0, 1, 1, 50))):
@@ -28,3 +28,6 @@ def test_spans_contain_each_change_once_and_counts_are_close(seed):
         assert churn.count_after(after) >= min(count, 1)
         if after >= forgotten:
             assert count <= churn.count_after(after) <= count + CHANGES_PER_SPAN + 50
+        copies.append((churn.copy(), after, churn.count_after(after), churn.spans(after, main + 1000)))
+    for copied, after, count, spans in copies:  # as pinned views have them
+        assert (copied.count_after(after), copied.spans(after, main + 1000)) == (count, spans)

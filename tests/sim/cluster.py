@@ -27,7 +27,7 @@ from tests.sim.model import Model
 from tests.sim.mutants import NONE, PLANTS
 from tests.sim.network import Network
 from tests.sim.schedule import Schedule, Trace
-from tests.sim.settings import LIVENESS_S, SAFETY_S, Settings, from_seed
+from tests.sim.settings import LIVENESS_S, SAFETY_S, Settings, dispatcher, from_seed
 from tests.sim.users import Users
 from tests.sim.watchers import Watcher
 
@@ -185,7 +185,7 @@ class Cluster:
         if behind:
             return f"{behind} lack events"
         reading = {member.name: member.backend.open_snapshots.count for member in self.members}
-        if max(reading.values()):
+        if max(reading.values()) > (dispatcher() == "threads"):  # there, the published view is pinned
             return f"no client is active, but views of the store are open: {reading}"
         busy = [member.name for member in self.members if member.checks_snapshots]
         if busy:

@@ -240,7 +240,7 @@ class SimDispatcher:
     def start(self, actor: NodeActor[Any]) -> None:
         """Run the actor's setup."""
         with self:
-            actor._actor_loop_setup()
+            base.set_up(actor)
 
     def call(self, callback: Callable[[], object]) -> None:
         """Call *callback* on this thread."""
@@ -394,7 +394,7 @@ class SimTicker:
         self._host = host
         self._rate = rate
         self._period_s = period_s
-        self._listeners: list[tuple[Address[Tick], list[bool]]] = []
+        self._listeners: list[tuple[Address[Tick], list[None]]] = []
 
     def start(self) -> None:
         """Start to tick."""
@@ -412,6 +412,6 @@ class SimTicker:
         now_s = self._host.clock.monotonic_s()
         for listener, untaken in self._listeners:
             if not untaken:
-                untaken.append(True)
-                listener.tell(Tick(now_s, untaken.clear))
+                untaken.append(None)
+                listener.tell(Tick(now_s, SimpleNamespace(tell=untaken.remove)))
         self._host.schedule.after(self._period_s / self._rate, self._tick)

@@ -16,7 +16,7 @@ import structlog
 
 from actcd.actors.messages.serve import StartServing
 from actcd.actors.raft.actor import RaftActor
-from actcd.config.schema import Auth, Clustering, Config, Features, MemberSettings, Security
+from actcd.config.schema import ActcdOptions, Auth, Clustering, Config, Features, MemberSettings, Security
 from actcd.config.urls import InitialMember, parse_urls
 from actcd.core.membership.member import Member as StoredMember
 from actcd.daemon.bootstrap.datadir import Content, DataDirectory
@@ -33,6 +33,7 @@ from tests.sim.crash import CrashCountdown, SimulatedCrash
 from tests.sim.disk import SimBackgroundSync
 from tests.sim.host import SimClock, SimHost, SimTicker
 from tests.sim.network import SimPeers
+from tests.sim.settings import dispatcher
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -145,6 +146,7 @@ class SimMember:
     def _configure(self, members: Iterable[int]) -> Config:
         settings = self._cluster.settings
         return Config(
+            own=ActcdOptions(dispatcher=dispatcher()),
             member=MemberSettings(
                 name=self.name,
                 data_dir=str(self._directory.path),

@@ -6,6 +6,7 @@ rarely.
 
 from __future__ import annotations
 
+import os
 from dataclasses import dataclass
 from random import Random
 
@@ -152,3 +153,8 @@ def from_seed(seed: int) -> Settings:
         rows_per_step=Random(f"steps {seed}").choice((0, 1, 1, 2, 3)),
         faults=tuple((kind, rate) for kind in chosen),
     )
+
+
+def dispatcher() -> str:
+    """Return the setting `dispatcher` of all members, which ACTCD_TEST_DISPATCHER selects."""
+    return os.environ.get("ACTCD_TEST_DISPATCHER") or "loop"

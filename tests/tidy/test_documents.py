@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from tests.tidy.test_advisories import NAMED, names_in
 from tests.tidy.test_layers import ROOT
 
 if TYPE_CHECKING:
@@ -31,3 +32,10 @@ def test_paths_and_links_exist(document: Path) -> None:
     ]
     missing += [link for link in LINK.findall(text) if not (document.parent / link).exists()]
     assert missing == []
+
+
+def test_each_use_of_a_librarys_internals_names_a_test_that_exists() -> None:
+    lines = (ROOT / "docs/internals/library-internals.md").read_text().splitlines()
+    named = [NAMED.findall(line) for line in lines if line.startswith("| ")][1:]
+    assert all(named)
+    assert [test for row in named for path, test in row if test not in names_in(path)] == []

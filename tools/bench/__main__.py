@@ -14,7 +14,7 @@ from pathlib import Path
 
 from actcd.daemon.process.compiled import ROOT, library_path
 from tests.e2e import releases
-from tests.e2e.harness import Program, Server, actcd, real_etcd, running
+from tests.e2e.harness import Program, Server, actcd, on_threads, real_etcd, running
 from tools.bench import (
     archive,
     floods,
@@ -39,13 +39,18 @@ def plain() -> Program:
     return Program("plain", ("env", "ACTCD_PURE=1", *actcd().command))
 
 
+def threads() -> Program:
+    """Return actcd with a thread for each actor."""
+    return on_threads()._replace(name="threads")
+
+
 def etcd() -> Program:
     """Return the newest etcd that `make reference` has built, else that of the development environment."""
     program = real_etcd() if releases.missing(releases.NEWEST) else releases.etcd()
     return Program("etcd", program.command)  # without the settings for tests
 
 
-PROGRAMS = {"actcd": actcd, "plain": plain, "etcd": etcd}
+PROGRAMS = {"actcd": actcd, "plain": plain, "threads": threads, "etcd": etcd}
 
 
 def measure_round(

@@ -24,7 +24,7 @@ repeatedly."""
 class KeyIndex:
     """The live keys up to *frontier*. The index is complete when *frontier* is None."""
 
-    __slots__ = ("_idle_count", "_keys", "_records", "churn", "frontier", "past_keys", "predecessors")
+    __slots__ = ("_idle_count", "_is_shared", "_keys", "_records", "churn", "frontier", "past_keys", "predecessors")
 
     def __init__(self, revision: int = 0) -> None:
         """*revision* is that of the store at the start."""
@@ -33,6 +33,8 @@ class KeyIndex:
         self.past_keys = PastKeys()
         self.predecessors = Predecessors()
         self._records: dict[bytes, bytes] = {}
+        self._is_shared = False
+        """Whether copies use the same records, which is right only until a key changes."""
         self._idle_count = 0
         """Number of calls of age() since the records were used."""
         self.frontier: bytes | None = b""
@@ -51,8 +53,17 @@ class KeyIndex:
         """Drop the caches of earlier reads, unless they are still used. Call it about once a second."""
         self.past_keys.age()
         self._idle_count += 1
-        if self._idle_count == IDLE_AGES_MAX:
-            self._records = {}
+        if self._idle_count % IDLE_AGES_MAX == 0:
+            self._records, self._is_shared = {}, False
+
+    def copy(self) -> KeyIndex:
+        """Return a copy for reading, on any thread. It takes microseconds, because it shares what does not change."""
+        copied = KeyIndex()
+        if self.frontier is None:
+            copied._keys, copied.frontier = self._keys.copy(), None
+        copied.churn, copied.predecessors = self.churn.copy(), self.predecessors.copy()
+        copied.past_keys, copied._records, self._is_shared = self.past_keys, self._records, True
+        return copied
 
     def extend(self, keys: Sequence[bytes], *, last: bool) -> None:
         """Add the next live keys in ascending order from the frontier. *last*: there are no more."""
@@ -73,7 +84,9 @@ class KeyIndex:
 
     def changed(self, key: bytes) -> None:
         """Record that a live key has a new record."""
-        if self._records:
+        if self._is_shared:
+            self._records, self._is_shared = {}, False
+        elif self._records:
             self._records.pop(key, None)
 
     def deleted(self, key: bytes) -> None:

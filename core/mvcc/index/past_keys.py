@@ -40,7 +40,10 @@ class _Kept:
 
 
 class PastKeys:
-    """The recently used results of keys_at(). Belongs to the store's thread."""
+    """The recently used results of keys_at(). They never change, so all views of a store share them, on any threads.
+
+    The list is replaced, never changed. An addition may be lost in a race, and is then computed again.
+    """
 
     def __init__(self) -> None:
         self._kept: list[_Kept] = []
@@ -50,8 +53,7 @@ class PastKeys:
         for kept in self._kept:
             if kept.revision == revision and kept.key <= key and (kept.stop is None or (stop and stop <= kept.stop)):
                 kept.idle_count = 0
-                self._kept.remove(kept)
-                self._kept.append(kept)
+                self._kept = [*[other for other in self._kept if other is not kept], kept]
                 return kept.keys
         return None
 

@@ -2,7 +2,8 @@
 
 A write knows the replaced version anyway, whereas finding it in the history takes five times as long as reading or
 removing it. Watchers' previous values and compaction search only for changes that are missing here: those from before
-the start, and the oldest beyond the limit. Belongs to the store's thread.
+the start, and the oldest beyond the limit. Belongs to the store's thread. The arrays are only appended to or replaced,
+so copies share them.
 """
 
 from __future__ import annotations
@@ -53,6 +54,11 @@ class Predecessors:
         """Drop the changes up to the revision *main*."""
         self._drop(bisect_left(self._changes, main + 1 << _SUB_BITS))
 
+    def copy(self) -> Predecessors:
+        """Return a copy in which any thread may find the changes up to now."""
+        copied = Predecessors()
+        copied._changes, copied._replaced = self._changes, self._replaced
+        return copied
+
     def _drop(self, count: int) -> None:
-        del self._changes[:count]
-        del self._replaced[:count]
+        self._changes, self._replaced = self._changes[count:], self._replaced[count:]

@@ -156,11 +156,12 @@ class SortedKeys:
         return bisect_right(self._starts, key) - 1
 
     def _keys_of(self, block: Block) -> list[bytes]:
-        if block not in self._unpacked:
+        keys = self._unpacked.get(block)  # copies share the cache, and another thread may clear it
+        if keys is None:
             if len(self._unpacked) >= UNPACKED_MAX:
                 self._unpacked.clear()
-            self._unpacked[block] = unpack(block)
-        return self._unpacked[block]
+            keys = self._unpacked[block] = unpack(block)
+        return keys
 
     def _replace(self, number: int, block_lists: list[BlockList]) -> None:
         """Replace a block list by any number of others."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import socket
 import threading
+import time
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -73,7 +74,7 @@ def stop(*refs: pykka.ActorRef[Any]) -> None:
 def test_no_message_of_any_thread_is_lost(placement: str, dispatcher: LoopDispatcher, crashes: Crashes) -> None:
     """Several threads race with the loop for the mailbox. The messages of each thread keep their order."""
     journal: list[tuple[int, int]] = []
-    ref = Counter.start(dispatcher if placement == "loop" else ThreadDispatcher(crashes), journal)
+    ref = Counter.start(dispatcher if placement == "loop" else ThreadDispatcher(crashes, time.monotonic), journal)
 
     def send(sender: int) -> None:
         for number in range(MESSAGES):
@@ -278,9 +279,9 @@ def test_a_message_to_an_inline_ref_is_handled_before_tell_returns(dispatcher: L
 
 def test_an_actor_with_another_thread_has_no_inline_ref(dispatcher: LoopDispatcher, crashes: Crashes) -> None:
     """An actor with another thread cannot handle a message before tell() returns."""
-    ref = Counter.start(ThreadDispatcher(crashes), [])
+    ref = Counter.start(ThreadDispatcher(crashes, time.monotonic), [])
     assert dispatcher.inline_ref(ref) is None
-    assert ThreadDispatcher(crashes).inline_ref(ref) is None
+    assert ThreadDispatcher(crashes, time.monotonic).inline_ref(ref) is None
     stop(ref)
 
 

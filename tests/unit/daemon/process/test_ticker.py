@@ -47,7 +47,7 @@ class Ticks:
         """Acknowledge the next tick and return its time."""
         tick = self.queue.get(timeout=WAIT_S)
         assert tick.taken is not None
-        tick.taken()
+        tick.taken.tell(None)
         return tick.now_s
 
 

@@ -1,0 +1,59 @@
+"""Tests for the rows of docs/internals/library-internals.md that no test of a feature covers."""
+
+import asyncio
+import sys
+from contextlib import closing
+from threading import Event
+
+import pytest
+
+from actcd import AsyncClient
+from actcd.actors.runtime.loop_dispatcher import LoopDispatcher
+from actcd.storage import plyvel
+from actcd.storage.split_keys import delete_split_keys
+from actcd.wal.background_sync import _module
+
+
+def test_the_timers_of_a_loop_follow_its_replaced_clock():
+    now_s, fired = [0.0], Event()
+    with closing(LoopDispatcher(lambda *_: None, "Under test", lambda: now_s[0])) as dispatcher:
+
+        def skip_a_day():
+            dispatcher.loop.call_later(86_400, fired.set)
+            now_s[0] += 86_401
+
+        dispatcher.loop.call_soon_threadsafe(skip_a_day)
+        assert fired.wait(60)
+
+
+@pytest.mark.skipif(sys.version_info >= (3, 12), reason="inspect has a public marker")
+def test_methods_of_the_asynchronous_client_are_coroutine_functions():
+    assert asyncio.iscoroutinefunction(AsyncClient.put)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="other systems have neither backend")
+def test_the_extension_modules_of_caio_are_found():
+    """Otherwise members would use a thread for syncs, and the tests of the kernel's backends would be skipped."""
+    backend = _module("linux_aio")
+    assert callable(backend.Context)
+    assert callable(backend.Operation.fdsync)
+
+
+def test_the_first_key_of_a_table_is_read_from_leveldbs_debug_text(tmp_path):
+    key, deleted = b"k\x00\xff", []
+
+    class Spy:
+        def get_property(self, name):
+            return database.get_property(name)
+
+        def get(self, _key, **_):
+            return None
+
+        def delete(self, key):
+            deleted.append(key)
+
+    with closing(plyvel.DB(str(tmp_path), create_if_missing=True)) as database:
+        database.put(key, b"v")
+        database.compact_range(start=b"a", stop=b"z")
+        delete_split_keys(Spy())
+    assert key in deleted

@@ -1,0 +1,111 @@
+"""`dispatcher: threads`: what only threads can get wrong. The comparisons with etcd have a sample of this mode, too.
+
+`make test-threads` runs the other tests with processes, the simulation and the nemesis in this mode.
+"""
+
+import signal
+import sys
+import threading
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from actcd import Client, Node
+from actcd.client import Delete, Put
+from actcd.proto import rpc_pb2
+from actcd.testing import Node as NodeForTests
+from tests.e2e.client import CALL_TIMEOUT_S, connect
+from tests.e2e.harness import Server, on_threads, reserve_port, running
+
+pytestmark = pytest.mark.e2e
+
+THREADS = {"dispatcher": "threads"}
+KEYS_COUNT = 40
+ROUNDS = 40
+
+
+@pytest.fixture
+def frequent_switches():
+    interval_s = sys.getswitchinterval()
+    sys.setswitchinterval(0.00002)
+    yield
+    sys.setswitchinterval(interval_s)
+
+
+def test_each_actor_of_an_embedded_member_has_a_thread_that_ends_with_it():
+    before = set(threading.enumerate())
+    with Node(settings=THREADS) as node:
+        started = set(threading.enumerate()) - before
+        with Client(node.endpoint) as client:
+            client.put("k", "v")
+    names = Counter(thread.name.partition("-")[0] for thread in started)
+    actors = ("Raft", "Wal", "Apply", "Watch", "Lease", "Membership", "PeerTransport", "Serve", "Metrics")
+    assert [names[f"{actor}Actor"] for actor in actors] == [1] * len(actors)
+    assert "Core" not in names
+    for thread in started:
+        thread.join(60)
+        assert not thread.is_alive(), thread.name
+
+
+@pytest.mark.usefixtures("frequent_switches")
+def test_no_read_shows_half_a_transaction():
+    written = threading.Event()
+
+    def write(client):
+        try:
+            for _ in range(ROUNDS):
+                client.txn(then=[Put(f"k/{number}", "v") for number in range(KEYS_COUNT)])
+                client.txn(then=[Delete(prefix="k/")])
+        finally:
+            written.set()
+        return set()
+
+    def read(client):
+        counts = set()
+        while not written.is_set():
+            counts.add(client.count(prefix="k/"))
+            counts.add(len(list(client.range(prefix="k/", local=True, keys_only=True))))
+            counts.add(len(list(client.range(prefix="k/", local=True))))
+        return counts
+
+    def run(work):
+        with Client(node.endpoint) as client:
+            return work(client)
+
+    with Node(settings=THREADS) as node, ThreadPoolExecutor(3) as pool:
+        assert set().union(*pool.map(run, (write, read, read))) <= {0, KEYS_COUNT}
+
+
+def test_a_client_reads_its_writes_on_another_listener_and_after_a_kill_and_a_stop(tmp_path):
+    server, second = Server(on_threads(), tmp_path), reserve_port()
+    other = f"127.0.0.1:{second.getsockname()[1]}"
+    server.settings = {"listen-client-urls": f"http://{server.endpoint},http://{other}"}
+    with second, running(server):
+        with Client(server.endpoint) as writer, Client(other) as reader:
+            for number in range(ROUNDS):
+                writer.put("k", str(number))
+                assert reader.get("k", local=True).value == b"%d" % number
+        server.kill()
+        server.start()
+        with Client(server.endpoint) as client:
+            assert client.get("k").value == b"%d" % (ROUNDS - 1)
+        assert server.stop() == -signal.SIGTERM
+
+
+def test_a_defragmentation_frees_the_space_although_listeners_keep_pinned_views(make_server):
+    server = make_server(on_threads())
+    with Client(server.endpoint) as client:
+        for number in range(6):
+            client.put(f"k/{number}", bytes(500_000))
+        client.delete(prefix="k/")
+        client.put("last", "v")
+        client.compact(client.get("last").mod_revision, physical=True)
+    with connect(server.endpoint) as stubs:
+        stubs.maintenance.Defragment(rpc_pb2.DefragmentRequest(), timeout=CALL_TIMEOUT_S)
+        assert stubs.maintenance.Status(rpc_pb2.StatusRequest(), timeout=CALL_TIMEOUT_S).dbSize < 500_000
+
+
+def test_a_node_for_tests_refuses_threads_because_its_faults_need_one_loop():
+    with pytest.raises(ValueError, match="dispatcher"):
+        NodeForTests(settings=THREADS)
