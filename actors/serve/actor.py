@@ -176,7 +176,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         )
         self._proposals = ProposalQueue(refs.raft, me, self._leadership, self.reads.times, self._slow, self.call_later)
         self.admission = Admission(self, self._now_s, logger)
-        prefix_limits = PrefixLimits(self.admission.events)
+        prefix_limits = PrefixLimits(self.admission)
         self.writes = ServerWrites(
             refs.raft,
             me,

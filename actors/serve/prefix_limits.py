@@ -7,7 +7,8 @@ is reserved until UsageActor has counted it, so that concurrent writes at this l
 from __future__ import annotations
 
 from collections import deque
-from typing import TYPE_CHECKING
+from functools import partial
+from typing import TYPE_CHECKING, Final
 
 from actcd.core.apply.auth import check_txn
 from actcd.core.auth.permissions import WRITE
@@ -26,15 +27,21 @@ if TYPE_CHECKING:
     from actcd.core.mvcc.view import View
     from actcd.core.usage.limits import Limit
     from actcd.net.rpc import Call
-    from actcd.services.interceptors.limit_events import LimitEvents
+    from actcd.services.interceptors.admission import Admission
+
+
+PROMPT_REFUSALS_PER_TICK: Final = 20
+REFUSAL_DELAY_S: Final = 0.1
+"""Further refusals wait this long, because a client that tries again at once would otherwise occupy the listener."""
 
 
 class PrefixLimits:
     """Belongs to the listener's thread."""
 
-    def __init__(self, events: LimitEvents) -> None:
+    def __init__(self, admission: Admission) -> None:
         self.is_active = False
-        self._events = events
+        self._admission = admission
+        self._refused_count = 0
         self._quotas = Quotas()
         self._used: dict[bytes, Space] = {}
         self._reserved: dict[bytes, Space] = {}
@@ -47,9 +54,13 @@ class PrefixLimits:
 
     def set_used(self, used: Sequence[tuple[bytes, Space]]) -> None:
         self._used.update(used)
-        self.release()
+        self._release()
 
-    def release(self) -> None:
+    def tick(self) -> None:
+        self._refused_count = 0
+        self._release()
+
+    def _release(self) -> None:
         """Release the space of the writes that have ended."""
         while self._reservations and self._reservations[0][0].done:
             for prefix, space in self._reservations.popleft()[1].items():
@@ -67,15 +78,23 @@ class PrefixLimits:
             taken = self._used[prefix].plus(self._reserved.get(prefix, NO_SPACE))
             for limit in self._quotas.by_prefix[prefix]:
                 if exceeds(limit, taken, space):
-                    self._events.note(limit, REFUSED, call, identity.user)
+                    self._admission.events.note(limit, REFUSED, call, identity.user)
                     if not limit.report_only:
-                        refuse(call, NoSpace())
+                        self._refuse(call, len(body))
                         return False
         if growth:
             self._reservations.append((call, growth))
             for prefix, space in growth.items():
                 self._reserved[prefix] = self._reserved.get(prefix, NO_SPACE).plus(space)
         return True
+
+    def _refuse(self, call: Call, size_bytes: int) -> None:
+        self._refused_count += 1
+        fail = partial(refuse, call, NoSpace())
+        if self._refused_count <= PROMPT_REFUSALS_PER_TICK or not self._admission.delay(
+            REFUSAL_DELAY_S, size_bytes, fail
+        ):
+            fail()
 
     def _growth(self, tag: bytes, body: bytes, view: View, rules: AuthRules, identity: AuthInfo) -> dict[bytes, Space]:
         """Return what a request adds, by prefix. Raises an EtcdError if the user lacks a permission."""

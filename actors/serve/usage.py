@@ -66,7 +66,7 @@ class ListenerUsage:
                 self._usage.tell(LoadReport(message.round, admission.meter.take(), watchers, admission.events.take()))
 
     def tick(self, now_s: float) -> None:
-        self._prefixes.release()
+        self._prefixes.tick()
         self._admission.tick(now_s)
         if not self._admission.is_measuring:
             self._watches.sent_bytes = None

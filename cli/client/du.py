@@ -12,6 +12,7 @@ from actcd.cli.client.du_sources import Counted, count_running, count_stopped
 from actcd.cli.client.errors import EXIT_INTERRUPTED, CommandError
 from actcd.cli.client.options import GLOBAL, HEX, WRITE_OUT, client_of
 from actcd.cli.client.usage_output import bar, json_wanted, put_text
+from actcd.cli.signals import interruptible
 from actcd.cli.tools.commands import BadArguments, Command, Word, number_option, text_option
 from actcd.cli.tools.output import Progress, human_size
 from actcd.core.printable import printable_key, shortened
@@ -46,7 +47,7 @@ def _du(given: Given) -> None:
         separator=os.fsencode(given[_SEPARATOR]),
     )
     try:
-        with Progress() as progress:
+        with interruptible(), Progress() as progress:
             if given[_FROM]:
                 counted = count_stopped(Path(given[_FROM]).expanduser(), request, progress)
             else:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import json
 import os
 import select
@@ -22,6 +23,7 @@ from actcd.cli.client.endpoints import WHOLE_CLUSTER, each_endpoint
 from actcd.cli.client.errors import CommandError
 from actcd.cli.client.options import GLOBAL, WRITE_OUT
 from actcd.cli.client.usage_output import json_wanted, put_text
+from actcd.cli.signals import interruptible
 from actcd.cli.tools.commands import BadArguments, Command, choice_option, duration_option, number_option
 from actcd.core.printable import printable
 from actcd.core.usage.load import DURATION_S_MAX, DURATION_S_MIN, ROWS_MAX
@@ -114,7 +116,8 @@ def _show_live(
 ) -> None:
     """Draw the screen after each measurement and each key, until q."""
     put_text("\n" * (shutil.get_terminal_size().lines - 1), end="")  # the earlier output stays in the scrollback
-    with _single_keys() as keyboard:
+    gc.enable()  # commands start without it, but this one may run for days
+    with interruptible(), _single_keys() as keyboard:
         while True:
             _draw(results, order, rows_max)
             key = ""

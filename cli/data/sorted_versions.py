@@ -8,15 +8,12 @@ from __future__ import annotations
 
 import marshal
 import os
-from heapq import merge
-from itertools import chain
-from operator import itemgetter
 from tempfile import TemporaryFile
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.record import key_of
 from actcd.core.mvcc.record_parts import is_tombstone
-from actcd.core.steps import next_rows
+from actcd.core.usage.disk_usage import KEY_OF, merged
 from actcd.storage.bbolt.export import KEY_BUCKET
 from actcd.storage.bbolt.load import NotAStore
 from actcd.storage.bbolt.reader import BoltFile
@@ -32,23 +29,24 @@ if TYPE_CHECKING:
 RUN_BYTES_MAX = 32 << 20
 _VERSION_BYTES: Final = 150
 """Memory of a version without its key."""
+_ELEMENT_BYTES: Final = 33
+"""Size of a record in the file without its KeyValue."""
 _PIECES_PER_RUN: Final = 256
-_KEY: Final = itemgetter(0)
 
 
 def sorted_versions(path: Path, prefix: bytes, progress: Callable[[str, int, int], None]) -> Iterator[list[Version]]:
     """Yield the versions below *prefix* in the bbolt file at *path*. Raises BoltError or OSError."""
     with TemporaryFile() as spill:
-        runs: list[Iterator[Version]] = []
+        runs: list[Iterator[list[Version]]] = []
         total = 0
         for run in _runs(path, prefix, progress):
-            run.sort(key=_KEY)  # stable, like the merge, so the versions of a key stay in order
-            runs.append(chain.from_iterable(_read(spill, _write(spill, run))))
+            run.sort(key=KEY_OF)  # stable, like the merge, so the versions of a key stay in order
+            runs.append(_read(spill, _write(spill, run)))
             total += len(run)
             run.clear()
         spill.flush()
-        merged, count = merge(*runs, key=_KEY), 0
-        while versions := next_rows(merged):
+        count = 0
+        for versions in merged(runs):
             count += len(versions)
             progress("versions", count, total)
             yield versions
@@ -61,17 +59,21 @@ def _runs(path: Path, prefix: bytes, progress: Callable[[str, int, int], None]) 
         if KEY_BUCKET not in file.buckets:
             raise NotAStore(f"{path} is a bbolt file, but no store of etcd")
         run: list[Version] = []
-        run_bytes = read_bytes = 0
-        for number, (revision, kv, at) in enumerate(file.located_items(KEY_BUCKET)):
+        run_bytes = read_bytes = shown_bytes = 0
+        for revision, kv, at in file.located_items(KEY_BUCKET):
+            size_bytes = len(kv)
             try:
-                key = key_of(kv)
+                key = (
+                    kv[2 : 2 + kv[1]] if size_bytes and kv[1] < 0x80 else key_of(kv)
+                )  # the call takes a fifth of the time
             except IndexError:
                 raise NotAStore(f"{path} contains an invalid record at offset {at}") from None
-            read_bytes += len(revision) + len(kv)
-            if not number % 256:
+            read_bytes += size_bytes + _ELEMENT_BYTES
+            if read_bytes >= shown_bytes:
+                shown_bytes = read_bytes + (1 << 20)
                 progress("bytes", read_bytes, file.size_bytes)
-            if key.startswith(prefix):
-                run.append((key, -len(kv) if is_tombstone(revision) else len(kv)))
+            if not prefix or key.startswith(prefix):
+                run.append((key, -size_bytes if is_tombstone(revision) else size_bytes))
                 run_bytes += len(key) + _VERSION_BYTES
                 if run_bytes >= RUN_BYTES_MAX:
                     yield run

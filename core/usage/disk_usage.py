@@ -6,8 +6,13 @@ size of a version is that of its encoded KeyValue. Independent of the source of 
 
 from __future__ import annotations
 
+from bisect import bisect_left, bisect_right
 from heapq import heappush, heappushpop
-from typing import Final, NamedTuple
+from operator import itemgetter
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
 
 Version = tuple[bytes, int]
 """A key, and the size of one of its versions: negative for a tombstone, 0 for a version that does not count."""
@@ -17,6 +22,7 @@ NAME_BYTES_MAX: Final = 1024
 LARGEST_MAX: Final = 1000
 """Maximum number of prefixes, and of keys, in a result."""
 SEPARATOR: Final = b"/"
+KEY_OF: Final = itemgetter(0)
 
 
 class Usage(NamedTuple):
@@ -50,6 +56,27 @@ def next_level(key: bytes, prefix_size: int, separator: bytes = SEPARATOR) -> in
     """Return the size of the next longer prefix of *key*, or 0. No level is empty, so ``/a/`` is a first one."""
     at = key.find(separator, prefix_size + 1, NAME_BYTES_MAX)
     return 0 if at < 0 else at + len(separator)
+
+
+def merged(sources: list[Iterator[list[Version]]]) -> Iterator[list[Version]]:
+    """Merge sorted *sources* of lists that are not empty. Of equal keys, those of earlier sources come first.
+
+    It sorts a list at a time, which is several times as fast as a heap.
+    """
+    heads = [next(source, []) for source in sources]
+    while any(heads):
+        last_key, ending = min([(head[-1][0], number) for number, head in enumerate(heads) if head])
+        versions: list[Version] = []
+        for number, head in enumerate(heads):
+            cut = (
+                bisect_right(head, last_key, key=KEY_OF)
+                if number <= ending
+                else bisect_left(head, last_key, key=KEY_OF)
+            )
+            versions += head[:cut]
+            heads[number] = head[cut:] or next(sources[number], [])
+        versions.sort(key=KEY_OF)
+        yield versions
 
 
 class _Sum:

@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-from heapq import merge
-from itertools import chain
-from operator import itemgetter
 from typing import TYPE_CHECKING
 
 from actcd.core.mvcc.key_encoding import (
@@ -20,6 +17,7 @@ from actcd.core.mvcc.key_encoding import (
 )
 from actcd.core.mvcc.record import POINTER_TAG, encode_key_only, revision_of_row
 from actcd.core.steps import next_rows
+from actcd.core.usage.disk_usage import merged
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -29,13 +27,9 @@ if TYPE_CHECKING:
 
 
 def stored_versions(view: View, prefix: bytes) -> Iterator[list[Version]]:
-    """Yield the versions below *prefix* in a pinned *view*, as many at a time as one step takes."""
+    """Return the versions below *prefix* in a pinned *view*, as many at a time as one step takes."""
     key, range_end = prefix_range(prefix)
-    replaced, live = _replaced(view, key, range_end), _live(view, key, range_end)
-    # The merge is stable, so the live version of a key is its last.
-    versions = merge(chain.from_iterable(replaced), chain.from_iterable(live), key=itemgetter(0))
-    while some := next_rows(versions):
-        yield some
+    return merged([_replaced(view, key, range_end), _live(view, key, range_end)])
 
 
 def _live(view: View, key: bytes, range_end: bytes) -> Iterator[list[Version]]:

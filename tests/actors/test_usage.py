@@ -8,7 +8,7 @@ from actcd.actors.messages.apply import IgnoreChanges, ObserveChanges
 from actcd.actors.messages.common import ConfigUpdate, Reply
 from actcd.actors.messages.usage import LoadReport, MeasureLoad, ObserveLimits, SpaceUpdate, TakeLoad
 from actcd.actors.messages.watch import Restored, RevisionsApplied
-from actcd.actors.serve.prefix_limits import PrefixLimits
+from actcd.actors.serve.prefix_limits import PROMPT_REFUSALS_PER_TICK, PrefixLimits
 from actcd.actors.usage.actor import UsageActor
 from actcd.config.schema import ActcdOptions, Config
 from actcd.core import steps
@@ -20,9 +20,10 @@ from actcd.core.usage.quotas import Space
 from actcd.core.wire import tags
 from actcd.proto import rpc_pb2 as pb
 from actcd.proto.usage_pb2 import TopResponse
-from actcd.services.interceptors.limit_events import LimitEvents
+from actcd.services.interceptors.admission import Admission
 from tests.actors.dispatcher import TestDispatcher
 from tests.entries import Log, make_applier
+from tests.fake_node import FakeNode
 from tests.fakes import FakeCall, Told
 from tests.usage_model import counted, random_key, random_txn
 
@@ -117,7 +118,8 @@ class Listener:
     def __init__(self, limit, used):
         self.dispatcher, self.applier = TestDispatcher(), make_applier()
         self.applier.apply([Log().put(b"/a/old", bytes(10))], 1)
-        self.limits = PrefixLimits(LimitEvents(lambda: 0.0, self.dispatcher.logger))
+        self.node = FakeNode()
+        self.limits = PrefixLimits(Admission(self.node, lambda: 0.0, self.dispatcher.logger))
         self.limits.set_limits([limit])
         self.limits.set_used([(limit.subject, used)])
 
@@ -141,7 +143,7 @@ def test_writes_in_flight_reserve_their_space_until_they_end():
     assert not listener.admits(put(b"/a/4"), second)
     assert second.status.message == "etcdserver: mvcc: database space exceeded"
     first.leave()
-    listener.limits.release()
+    listener.limits.tick()
     nested = pb.RequestOp(request_txn=pb.TxnRequest(failure=branch(b"/a/1", b"/a/2")))
     assert not listener.admits(pb.TxnRequest(success=[nested, *branch(b"/a/3")]))
     assert listener.admits(put(b"/a/4"))
@@ -151,6 +153,16 @@ def test_a_full_prefix_accepts_writes_that_add_nothing():
     listener = Listener(Limit("prefix", b"/a/", None, 100), Space(1, 500))
     requests = put(b"/a/old", 10), put(b"/a/old", 3), put(b"/a", 99), put(b"/a/old", 11), put(b"/a/new")
     assert [listener.admits(request) for request in requests] == [True, True, True, False, False]
+
+
+def test_a_flood_of_refused_writes_is_slowed():
+    listener = Listener(Limit("prefix", b"/a/", 1, None), Space(1, 0))
+    calls = [FakeCall() for _ in range(PROMPT_REFUSALS_PER_TICK + 1)]
+    assert not any(listener.admits(put(b"/a/new"), call) for call in calls)
+    assert [call.done for call in calls[-2:]] == [True, False]
+    ((_, end_delay),) = listener.node.deadlines
+    end_delay()
+    assert calls[-1].status == calls[0].status
 
 
 def test_a_limit_that_only_reports_refuses_nothing():
