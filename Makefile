@@ -12,7 +12,7 @@ COMPILE_BEHIND = $(BIN)/python -m tools.compiled background
 # Earlier versions put compiled modules next to their sources, where Python prefers them even if they are outdated.
 REMOVE_OLD = find $(addprefix actcd/,actors/ core/ net/ services/ storage/ wal/) -name '*.so' -delete
 
-.PHONY: run cluster pure compiled test test-busy test-archive test-client test-console test-extended test-programs test-pythons test-threads test-torchrun check lint types fast proto lock reference interop examples bench profile fuzz fuzz-decoders fuzz-wire sim nemesis clean
+.PHONY: run cluster pure compiled test test-busy test-archive test-client test-console test-extended test-programs test-pythons test-threads test-torchrun check lint types fast proto lock reference interop examples bench profile fuzz fuzz-decoders fuzz-wire sim sim-seats nemesis clean
 
 # ACTCD_PURE skips compiling during the installation; "make run" and "make test" compile later (tools/compiled.py).
 $(VENV)/run.stamp: pyproject.toml constraints.txt
@@ -206,6 +206,10 @@ SEEDS ?= 200
 FROM ?= 1
 sim: $(VENV)/dev.stamp
 	$(BIN)/python -m tests.sim $(if $(SEED),--seed $(SEED) --trace,--seeds $(SEEDS) --from $(FROM))
+
+# Simulates clusters that follow the list "members", with lost, damaged and old disks: make sim-seats FROM=100 SEEDS=50.
+sim-seats: $(VENV)/dev.stamp
+	$(BIN)/python -m tests.sim.seats $(if $(SEED),$(SEED),$(FROM) $$(($(FROM) + $(SEEDS) - 1)))
 
 # Runs clusters of processes under kills (also during the installation of snapshots), pauses, partitions and delays, and
 # with full disks if it may mount a tmpfs: make nemesis MINUTES=30, make nemesis SEED=7,

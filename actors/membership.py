@@ -25,6 +25,7 @@ from actcd.core.errors import (
     BadLeaderTransferee,
     EtcdError,
     LearnerNotReady,
+    MemberNotListed,
     NotLeader,
     RequestTimeout,
     TimeoutLeaderTransfer,
@@ -36,7 +37,7 @@ from actcd.core.membership.strict_reconfig import HEALTHY_AFTER_S, check_strict_
 from actcd.core.membership.version import Version
 from actcd.core.membership.version_monitor import decide_cluster_version, parse_version_response
 from actcd.core.metrics import Sample
-from actcd.core.raft.messages import ConfChange
+from actcd.core.raft.messages import ConfChange, ConfChangeType
 from actcd.core.types import MemberId, Term
 from actcd.core.version import MIN_CLUSTER_VERSION, release_of
 from actcd.override import override
@@ -65,6 +66,8 @@ VERSIONS_CHECK_S = 5.0
 """Interval in which the leader requests the members' versions (etcd's interval)."""
 
 ASK_TIMEOUT_S = 5.0
+
+ADDITIONS = frozenset({ConfChangeType.ADD_NODE, ConfChangeType.ADD_LEARNER_NODE})
 
 ACCELERATION_PEERS_MIN = 2
 ACCELERATION_S_MAX = 5.0
@@ -108,6 +111,7 @@ class MembershipActor(NodeActor[MembershipMessage]):
         local: MemberId,
         server_version: str,
         strict: bool,
+        follows_list: bool = False,
         request_ids: RequestIds,
         timeout_s: float,
         ticks_ahead: int,
@@ -128,6 +132,7 @@ class MembershipActor(NodeActor[MembershipMessage]):
         self._server_version = Version.parse(server_version)
         self._release = release_of(server_version)
         self._strict = strict
+        self._follows_list = follows_list
         self._ids = request_ids
         self._timeout_s = timeout_s
         self._ticks_ahead = ticks_ahead
@@ -163,6 +168,8 @@ class MembershipActor(NodeActor[MembershipMessage]):
     @override
     def handle(self, message: MembershipMessage) -> None:
         match message:
+            case ChangeMembers() if self._follows_list and message.change.type in ADDITIONS and not message.is_listed:
+                message.reply_to.tell(Reply(message.token, MemberNotListed()))
             case ChangeMembers():
                 self._change(message)
             case PromoteMember():

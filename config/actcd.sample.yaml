@@ -303,3 +303,15 @@
 # Limits, as a list of {prefix, keys, bytes}, {user, requests-per-second, bytes-per-second}, or the same with address
 # instead of user; each may have report-only. A running member follows changes.
 #limits: []
+
+# A cluster that runs itself
+
+# Name and peer URL of each member, as name=URL. With this list, the cluster founds itself, follows changes of the
+# list, and replaces members that have lost their data. A member's name is its host name unless it is set.
+#members: []
+# Shortest list of members by which a member is removed.
+#members-min: 3
+# When the listed members found a new cluster. With never, a loss of all disks does not end in an empty store.
+#found-cluster: when-all-empty
+# Whether a listed member moves damaged data aside, and gets the data of the others; at most once a day.
+#rebuild-damaged: true

@@ -7,6 +7,7 @@ validation.py.  Files and network are accessed only through SystemInfo.
 
 from __future__ import annotations
 
+import socket
 from enum import Enum
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -25,6 +26,7 @@ from actcd.config.schema import (
     SECTION_TYPES,
     Config,
 )
+from actcd.config.seats import EXCLUDED, seated
 from actcd.config.urls import InitialMember, Url, parse_url
 from actcd.config.validation import validate, warnings
 
@@ -49,6 +51,8 @@ class SystemInfo(NamedTuple):
     """Reads a text file; raises OSError or UnicodeDecodeError."""
     default_host: Callable[[], str | None]
     """Returns the address at which other machines can probably reach this one, or None."""
+    host_name: Callable[[], str] = socket.gethostname
+    """Returns the name by which a member finds its entry in `members`."""
 
 
 class Loaded(NamedTuple):
@@ -83,6 +87,9 @@ def load(flags: FlagValues, environ: Mapping[str, str], machine: SystemInfo) -> 
     """Return the configuration; raise ConfigError with the faults of all sources."""
     path = file_path(flags, environ)
     if path:
+        # The members share one file, so several on one machine need their names from elsewhere.
+        if name := flags.by_name.get("name") or environ.get(variable_of("name")):
+            machine = machine._replace(host_name=lambda: name)
         loaded = _file_loaded(path, machine, flags.faults)
         text = "only the configuration file is used; flags and environment variables are ignored"
         return loaded._replace(notes=(ConfigWarning("info", text, {"path": path}), *loaded.notes))
@@ -142,8 +149,14 @@ def _finish(
         all_faults.extend(_value_faults(setting, each, value))
         if setting.note is not None and (value != setting.default or (setting.deprecated and not in_file)):
             all_notes.append(ConfigWarning("warning", setting.note, {"key": each.key}))
+    if values.get("members"):
+        excluded = [given[name].key for name in EXCLUDED if values.get(name)]
+        all_faults += [Fault(key, None, f"members replaces {key}: remove one of the two") for key in excluded]
+        values = seated(values, machine.host_name())
     config = _derive(_build(values), machine, all_notes)
     explicit = [name for name, each in given.items() if each.origin is not SettingSource.FILE]
+    if config.seats.members:
+        explicit.append("advertise-client-urls")  # it follows from the seat
     all_faults.extend(validate(config, explicit, unreadable))
     if all_faults:
         raise ConfigError(tuple(all_faults))

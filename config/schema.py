@@ -24,6 +24,7 @@ from actcd.config.value_types import (
     LOG_LEVEL,
     OPTIONAL_URLS,
     PROXY,
+    SEATS,
     SIGNED,
     SWITCH,
     TEXT,
@@ -39,6 +40,7 @@ if TYPE_CHECKING:
 
     from actcd.config.extensions import ExtensionEntry
     from actcd.config.feature_gates import GateSwitch
+    from actcd.core.seats.listed import Seat
     from actcd.core.usage.limits import Limit
 
 DEFAULT_NAME = "default"
@@ -887,6 +889,36 @@ class ActcdOptions(NamedTuple):
     )
 
 
+class SeatSettings(NamedTuple):
+    """A cluster that runs itself."""
+
+    members: tuple[Seat, ...] = setting(
+        "members",
+        SEATS,
+        (),
+        "Name and peer URL of each member, as name=URL. With this list, the cluster founds itself, follows changes of"
+        " the list, and replaces members that have lost their data. A member's name is its host name unless it is set.",
+        reloads=True,
+    )
+    members_min: int = setting(
+        "members-min", UNSIGNED, 3, "Shortest list of members by which a member is removed.", reloads=True
+    )
+    found_cluster: str = setting(
+        "found-cluster",
+        choice("when-all-empty", "never"),
+        "when-all-empty",
+        "When the listed members found a new cluster. With never, a loss of all disks does not end in an empty store.",
+        reloads=True,
+    )
+    rebuild_damaged: bool = setting(
+        "rebuild-damaged",
+        SWITCH,
+        True,
+        "Whether a listed member moves damaged data aside, and gets the data of the others; at most once a day.",
+        reloads=True,
+    )
+
+
 class Config(NamedTuple):
     """All settings of one member, as an immutable value.  A reload makes a new one."""
 
@@ -900,6 +932,7 @@ class Config(NamedTuple):
     features: Features = Features()
     unsafe: Unsafe = Unsafe()
     own: ActcdOptions = ActcdOptions()
+    seats: SeatSettings = SeatSettings()
 
 
 SECTION_TYPES: dict[str, Any] = {name: type(default) for name, default in Config._field_defaults.items()}

@@ -15,11 +15,13 @@ from actcd.config.errors import BadValue
 from actcd.config.extensions import ExtensionEntry, read_extensions, write_extensions
 from actcd.config.feature_gates import GateSwitch, format_gates, parse_gates
 from actcd.config.limits import read_limits, write_limits
+from actcd.config.seats import read_seats
 from actcd.config.urls import InitialMember, Url, parse_initial_cluster, parse_urls
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from actcd.core.seats.listed import Seat
     from actcd.core.usage.limits import Limit
 
 T = TypeVar("T")
@@ -207,6 +209,13 @@ INITIAL_CLUSTER: ValueType[tuple[InitialMember, ...]] = ValueType(
     _join_members,
     _join_members,
     is_text_in_etcd=True,
+)
+SEATS: ValueType[tuple[Seat, ...]] = ValueType(
+    "name=URL pairs",
+    read_seats,
+    read_seats,
+    lambda seats: ",".join(map(str, seats)),
+    lambda seats: [str(seat) for seat in seats],
 )
 ALLOWED: ValueType[tuple[str, ...]] = ValueType(
     "list",

@@ -132,6 +132,10 @@ class LearnerNotReady(EtcdError):
     text = "etcdserver: can only promote a learner member which is in sync with leader"
 
 
+class MemberNotListed(EtcdError):
+    text = "actcd: this cluster follows the list of members in its configuration file; add the member there"
+
+
 class TooManyLearners(EtcdError):
     text = "etcdserver: too many learner members in cluster"
 

@@ -72,9 +72,11 @@ if TYPE_CHECKING:
     from actcd.daemon.process.actor_system import ActorSystem, ThreadActorSystem
     from actcd.daemon.reload import ConfigFile
     from actcd.daemon.tls.load import MemberTls
+    from actcd.daemon.wiring.environment import SeatEnv
     from actcd.daemon.wiring.extension_loader import Extension
     from actcd.daemon.wiring.member import MemberActors
     from actcd.services.interceptors.tracing import StartSpan
+    from actcd.wal.codec import Metadata
 
 DRAIN_TIMEOUT_S = 5.0
 """Time for calls in flight to end after the request to stop."""
@@ -127,6 +129,7 @@ class RunningMember:
         ticker: Ticker,
         node: MemberActors,
         resources: ExitStack,
+        metadata: Metadata,
     ) -> None:
         """*resources* releases the resources of the actors: listeners, store, data directory."""
         self._config = config
@@ -136,6 +139,8 @@ class RunningMember:
         """The ticker of its actors."""
         self._node = node
         self._resources = resources
+        self.member_id = MemberId(metadata.node_id)
+        self.cluster_id = metadata.cluster_id
 
     def open(self, given_up: Callable[[], bool]) -> bool:
         """Serve peers immediately, and clients once this member is published.
@@ -146,6 +151,13 @@ class RunningMember:
         self._node.peers.tell(StartServing())
         for peer_url in config.member.listen_peer_urls:
             logger.info("serving peer traffic", address=str(peer_url))
+        waiting = []
+        for client, (_, serves) in zip(self._node.clients, client_places(config), strict=True):
+            # A seat that waits for a majority is alive, and its metrics say what it waits for.
+            if serves is ListenerRole.METRICS and config.seats.members:
+                client.tell(StartServing())
+            else:
+                waiting.append(client)
         for awaited in (self._node.published, self._node.may_serve):
             while not given_up() and not self._host.retired:
                 self._host.exit_if_crashed()
@@ -156,7 +168,7 @@ class RunningMember:
                 break
             else:
                 return False
-        for client in self._node.clients:
+        for client in waiting:
             client.tell(StartServing())
         if self._node.extensions is not None:
             from actcd.actors.messages.extension import StartExtensions  # only needed with extensions
@@ -226,6 +238,7 @@ def launch(
     injector: FaultInjector | None = None,
     extensions: Sequence[Extension] | None = None,
     config_file: ConfigFile | None = None,
+    seat: SeatEnv | None = None,
 ) -> RunningMember:
     """Start a member's actors on *host*.  Raises one of REFUSALS, after releasing all resources.
 
@@ -258,7 +271,7 @@ def launch(
         durable = not config.unsafe.unsafe_no_fsync
         directory = take(config.member.data_dir, config.member.wal_dir, logger, durable=durable)
         resources.callback(directory.close)
-        is_new = not exists(directory.wal, PosixFileSystem())
+        is_new = not config.seats.members and not exists(directory.wal, PosixFileSystem())
         if is_new:
             config = discover_by_srv(config, logger, names.resolve)
             faults = validate_bootstrap(config, names.resolve)
@@ -281,7 +294,10 @@ def launch(
                 consult_extensions(config, directory, extensions, given_up, logger)
         files = PosixFileSystem() if durable else UnsyncedFileSystem()
         open_store = partial(open_leveldb, durable=durable, on_trial=True)
-        env = BootstrapEnv(files, open_store, Random(), found=found, fetch_cluster=fetch, resolve=names.resolve)
+        begin = None if seat is None else seat.begin
+        env = BootstrapEnv(
+            files, open_store, Random(), found=found, fetch_cluster=fetch, resolve=names.resolve, begin=begin
+        )
         booted = bootstrap_storage(config, directory, env if injector is None else injector.bootstrap_env(env), logger)
         resources.callback(booted.applier.close)
         log_bootstrap_result(booted, logger)
@@ -298,6 +314,7 @@ def launch(
             host.report,
             trace=trace,
             config_file=config_file,
+            seat=seat,
         )
         try:
             node = assemble(config, booted, outside, extensions)
@@ -306,7 +323,7 @@ def launch(
             host.abandon()  # stop the actors that run already
             raise
         ticker.start()
-        return RunningMember(config, logger, host, ticker, node, resources.pop_all())
+        return RunningMember(config, logger, host, ticker, node, resources.pop_all(), booted.metadata)
 
 
 @contextmanager

@@ -35,6 +35,7 @@ CODES: dict[type[e.EtcdError], Code] = {
     e.MemberNotFound: Code.NOT_FOUND,
     e.MemberNotLearner: Code.FAILED_PRECONDITION,
     e.LearnerNotReady: Code.FAILED_PRECONDITION,
+    e.MemberNotListed: Code.FAILED_PRECONDITION,
     e.TooManyLearners: Code.FAILED_PRECONDITION,
     e.ClusterIdMismatch: Code.FAILED_PRECONDITION,
     e.UnknownMethod: Code.UNKNOWN,

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.files.datasync import full_sync
 from actcd.storage.leveldb_files import BATCH_HEADER, LiveFiles, live_files, logs_in, sound_records
-from actcd.storage.schema import StorageError
+from actcd.storage.schema import DamagedStore, StorageError
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -113,7 +113,7 @@ def _table_fault(directory: Path, files: LiveFiles) -> StorageError | None:
 
 
 def _damaged(path: Path, fault: str) -> StorageError:
-    return StorageError(
+    return DamagedStore(
         f"the store in {path.parent} is damaged: {path.name} {fault}. Put the file back, remove this member from the "
         "cluster and add it again, or restore a snapshot"
     )

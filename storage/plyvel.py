@@ -5,8 +5,8 @@ with another name.
 """
 
 try:
-    from plyvel import DB, Error, IOError  # noqa: A004 - its name for LevelDB's input and output errors
+    from plyvel import DB, CorruptionError, Error, IOError  # noqa: A004 - its name for LevelDB's input and output errors
 except ModuleNotFoundError:
-    from plyvel_next import DB, Error, IOError  # noqa: A004
+    from plyvel_next import DB, CorruptionError, Error, IOError  # noqa: A004
 
-__all__ = ["DB", "Error", "IOError"]
+__all__ = ["DB", "CorruptionError", "Error", "IOError"]

@@ -22,6 +22,10 @@ class StorageError(Exception):
     """The store on disk cannot be used. The text tells the operator why, and what to do."""
 
 
+class DamagedStore(StorageError):
+    """Its files do not contain what was written."""
+
+
 def check_layout(backend: Backend, name: str) -> None:
     """Write the current layout version to an empty *backend*. Raise StorageError if a store has an unknown one.
 
@@ -34,7 +38,7 @@ def check_layout(backend: Backend, name: str) -> None:
         backend.write([(_VERSION_KEY, b"%d" % LAYOUT_VERSION)], sync=True)
         return
     if not version.isdigit():
-        raise StorageError(f"{name} is damaged: its layout version reads {version!r}; restore it from a snapshot")
+        raise DamagedStore(f"{name} is damaged: its layout version reads {version!r}; restore it from a snapshot")
     if int(version) > LAYOUT_VERSION:
         raise StorageError(
             f"{name} has layout {int(version)}, which was written by a newer actcd; this one supports layouts up to "

@@ -57,6 +57,8 @@ class CheckSchedule(NamedTuple):
     """Interval of the periodic check; 0 disables it."""
     compaction_s: float
     """Interval of the check after compactions; 0 disables it."""
+    by_majority: bool = False
+    """Whether the initial check stops this member only if a majority has another hash, because it is then rebuilt."""
 
     @property
     def own_s(self) -> float:
@@ -99,7 +101,9 @@ class CorruptionActor(NodeActor[CorruptionMessage]):
         self._replies = replies = PendingReplies(self.actor_ref, apply)
         self._hashes = hashes = MemberHashes(local, replies, peers, dispatcher.scheduler, self.actor_ref)
         self._findings = findings = Findings(replies, raft, self.actor_ref, clock, logger)
-        self._initial = InitialCheck(local, first_timeout_s, may_serve, replies, hashes, findings, clock, logger)
+        self._initial = InitialCheck(
+            local, first_timeout_s, may_serve, replies, hashes, findings, clock, logger, by_majority=checks.by_majority
+        )
         own_first_s = clock.monotonic_s() + (0.0 if checks.initial else checks.own_s)
         self._own = OwnStoreCheck(
             local,

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.actors.corruption.hashes import HASH_TIMEOUT_S
 from actcd.actors.messages.state_questions import CurrentRevision
-from actcd.core.alarms.corruption import compare
+from actcd.core.alarms.corruption import WHOLE_CLUSTER, compaction_verdict, compare
 from actcd.core.membership.lost_data import RECOVERING
 
 if TYPE_CHECKING:
@@ -50,7 +50,11 @@ class InitialCheck:
         findings: Findings,
         clock: Clock,
         logger: structlog.stdlib.BoundLogger,
+        *,
+        by_majority: bool,
     ) -> None:
+        """With *by_majority*, only those who differ from a majority are corrupt. Clients wait for that verdict."""
+        self._by_majority = by_majority
         self._local = local
         self._first_timeout_s = first_timeout_s
         self._may_serve = may_serve
@@ -109,6 +113,8 @@ class InitialCheck:
         self._under_way = False
         found = compare(own, answers)
         self._findings.report(INITIAL, own, found)
+        if found.alarms and self._by_majority and not self._is_outvoted(own, answers):
+            return
         if found.alarms and not self._may_serve.done():
             self._left.clear()
             reasons = "; ".join(f"{member:x}: {reason}" for member, reason in found.alarms)
@@ -129,6 +135,22 @@ class InitialCheck:
         self._let_serve()
         if self._left:
             self._retry_later()
+
+    def _is_outvoted(self, own: HashKv, answers: dict[MemberId, Answer]) -> bool:
+        """Return whether a majority agrees on another hash. Otherwise blame the others, or ask all of them again."""
+        others = set(self._hashes.others())
+        blamed = [member for member, _ in compaction_verdict(self._local, own, answers).alarms]
+        if not others <= answers.keys() or WHOLE_CLUSTER in blamed:
+            self._own, self._left = None, others
+            self._retry_later()
+            return False
+        if self._local in blamed:
+            return True
+        for member in blamed:
+            self._findings.raise_alarm(member)
+        self._left.clear()
+        self._let_serve()
+        return False
 
     def _retry_later(self) -> None:
         self._next_s = self._clock.monotonic_s() + self._retry_s

@@ -23,6 +23,8 @@ class ChangeMembers(NamedTuple):
     token: int
     change: ConfChange
     reply_to: Address[Reply]
+    is_listed: bool = False
+    """Whether it adds a seat of the list `members`. With that list, no other member can be added."""
 
 
 class PromoteMember(NamedTuple):

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply, Tick
 from actcd.actors.messages.metrics import Collect
+from actcd.actors.messages.seat import AskSeat, FollowSeats
 from actcd.actors.messages.serve import Drain, KeepAliveResults, ReadIndexResult, StartServing
 
 if TYPE_CHECKING:
@@ -76,6 +77,8 @@ PeerTransportMessage = (
     | StepAck
     | ObserveActivity
     | PeerRequest
+    | AskSeat
+    | FollowSeats
     | MembershipUpdate
     | Reply
     | ReadIndexResult

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from actcd.core.seats.report import LogPosition
+
 if TYPE_CHECKING:
     from actcd.core.raft.node import RaftNode
     from actcd.core.types import Index, MemberId
@@ -33,6 +35,11 @@ class RaftStatus(NamedTuple):
                 for member, progress in node.progress.items()
             },
         }
+
+
+class CurrentPosition(NamedTuple):
+    def answer(self, node: RaftNode) -> LogPosition:
+        return LogPosition(node.term, node.leader_id, node.log.last_term, node.log.last, node.commit, node.applied)
 
 
 class IsLearnerReady(NamedTuple):

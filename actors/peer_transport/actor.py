@@ -28,6 +28,7 @@ from actcd.actors.messages.peer_transport import (
     StepAck,
 )
 from actcd.actors.messages.raft import SetTransport, Step, Unreachable
+from actcd.actors.messages.seat import AskSeat, Describe, FollowSeats
 from actcd.actors.messages.serve import Drain, KeepAliveResults, ReadIndexResult, StartServing
 from actcd.actors.messages.state_questions import CurrentCluster, HashSource, LeaseKeys
 from actcd.actors.peer_transport.incoming_snapshots import IncomingSnapshots, Receiving
@@ -38,11 +39,14 @@ from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
 from actcd.actors.runtime.scheduler import READING, UPKEEP
 from actcd.actors.runtime.tasks import Tasks
+from actcd.actors.seat.wire import ask_seat, serve_report
 from actcd.core.errors import EtcdError, NotLeader
 from actcd.core.membership.force_new_cluster import is_removal_credible
 from actcd.core.metrics import SYNC_BOUNDS_S, TRANSFER_BOUNDS_S, Histogram, Sample, exponential
 from actcd.core.mvcc.upkeep.hashing import hash_at_zero, hash_kv_steps
 from actcd.core.raft.messages import MessageType
+from actcd.core.seats.report import REPORT_PATH
+from actcd.core.seats.survey import dialled
 from actcd.core.snapshot_metrics import SnapshotMetrics
 from actcd.net.rafthttp.client import PeerUnreachable
 from actcd.net.rafthttp.transport import RaftTransport, TransportEnv, TransportHandler
@@ -65,6 +69,7 @@ if TYPE_CHECKING:
     from actcd.core.mvcc.upkeep.hashing import HashKv
     from actcd.core.mvcc.view import View
     from actcd.core.raft.messages import Message
+    from actcd.core.seats.listed import Seat
     from actcd.core.steps import Steps
     from actcd.core.types import LeaseId, MemberId
     from actcd.files.filesystem import FileSystem
@@ -100,6 +105,7 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
         *,
         identity: Identity,
         known: Mapping[MemberId, Sequence[str]],
+        listed: Sequence[Seat] = (),
         make_client: Callable[[], PeerClient],
         make_engine: MakePeerEngine,
         apply: Address[ApplyMessage],
@@ -114,7 +120,7 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
         removed: Callable[[], None],
         logger: structlog.stdlib.BoundLogger,
     ) -> None:
-        """*known* are members that the store may not contain yet.
+        """*known* are members that the store may not contain yet. A member that is *listed* is dialled at that address.
 
         *removed* is called if enough peers report that this one was removed.
 
@@ -123,6 +129,8 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
         super().__init__(dispatcher)
         self._identity = identity
         self._known = dict(known)
+        self._listed = listed
+        self._reporter: Address[Describe] | None = None
         self._make_client = make_client
         self._make_engine = make_engine
         self._apply = apply
@@ -185,6 +193,11 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
                     self._set_paused(paused=False)
             case PeerRequest():
                 self._tasks.run(self._ask(message))
+            case AskSeat():
+                self._tasks.run(self._ask_seat(message))
+            case FollowSeats():
+                self._listed, self._reporter = message
+                self._follow(self._cluster)
             case MembershipUpdate():
                 self._follow(message)
             case ObserveActivity():
@@ -387,7 +400,7 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
 
     def _follow(self, cluster: MembershipUpdate) -> None:
         self._cluster = cluster
-        members = {member.id: member.peer_urls for member in cluster.members}
+        members = {member.id: dialled(member, self._listed) for member in cluster.members}
         if self._identity.member_id in members:
             # The store now contains this member, so it is more up to date than the list from the start.
             self._known = {}
@@ -424,8 +437,15 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
                 answer = PeerResponse(got.status, got.body, got.headers.get("x-etcd-cluster-id", ""))
         asked.reply_to.tell(Reply(asked.token, answer))
 
+    async def _ask_seat(self, asked: AskSeat) -> None:
+        asked.reply_to.tell(Reply(asked.token, await ask_seat(self._links.client, asked.url)))
+
     def _handle_http(self, request: HttpRequest, responder: HttpResponder) -> None:
-        if not self._links.handle(request, responder):
+        if request.path == REPORT_PATH and (reporter := self._reporter) is not None:
+            serve_report(
+                request, responder, lambda then: reporter.tell(Describe(self._replies.expect(then), self.actor_ref))
+            )
+        elif not self._links.handle(request, responder):
             self._pages.handle(request, responder)
 
     async def _drain(self, message: Drain) -> None:

@@ -20,8 +20,12 @@ class DataLost(Exception):
     """Running on could lose acknowledged writes. The text is for the operator."""
 
 
+class OwnDataLost(DataLost):
+    """It is this member that has lost data."""
+
+
 def emptied(local: MemberId, peer: MemberId) -> DataLost:
-    return DataLost(
+    return OwnDataLost(
         f"member {local:x} has already been bootstrapped, but its data is not here: member {peer:x} knows it from an "
         f"earlier start, and its log has only the founding entries. {_replacing(local)}. If the whole cluster is being "
         "restored from a snapshot, stop all members with the earlier data instead, and start this one again"
@@ -29,7 +33,7 @@ def emptied(local: MemberId, peer: MemberId) -> DataLost:
 
 
 def founded_again(local: MemberId, leader: MemberId) -> DataLost:
-    return DataLost(
+    return OwnDataLost(
         f"member {local:x} has already been bootstrapped, but its data is not here: it is the only voter of its "
         f"cluster, but member {leader:x}, which it has never added, leads a cluster with the same id. It was emptied "
         "or restored after that cluster had grown, and writes that it has accepted since are only here. "
@@ -38,7 +42,7 @@ def founded_again(local: MemberId, leader: MemberId) -> DataLost:
 
 
 def rolled_back(local: MemberId, commit: int, last: int) -> DataLost:
-    return DataLost(
+    return OwnDataLost(
         f"member {local:x} has lost entries that it had acknowledged: the leader has committed them up to {commit}, "
         f"but its log ends at {last}. Its data directory was put back to an earlier state, or its disk has lost synced "
         f"writes. {_replacing(local)}"

@@ -25,6 +25,9 @@ from actcd.wal.log import VOLUME_NAMES
 DIRECTORY_MODE = 0o700
 FILE_MODE = 0o600
 
+ASIDE, RECOVERING, RECOVERED = "aside", "recovering", "recovered"
+"""Folders of a seat (daemon/seats/folder.py)."""
+
 
 class Log(Protocol):
     """The methods of a logger that are used here."""
@@ -107,7 +110,8 @@ def identify(path: str | Path, wal_dir: str | Path = "") -> Identified:
     except UnicodeEncodeError as error:
         text = f"the locale has no name for the data directory {root}: set LC_ALL=C.UTF-8"
         raise DataDirectoryError(text) from error
-    unknown = tuple(name for name in names if name not in {"member", "proxy", "fixtures", *VOLUME_NAMES})
+    known = {"member", "proxy", "fixtures", ASIDE, RECOVERING, RECOVERED, *VOLUME_NAMES}
+    unknown = tuple(name for name in names if name not in known)
     if "member" in names and "proxy" in names:
         raise DataDirectoryError(f"invalid datadir; both member and proxy directories exist: {root}")
     if "member" in names:

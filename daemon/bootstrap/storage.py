@@ -56,6 +56,7 @@ if TYPE_CHECKING:
     from actcd.config.schema import Config
     from actcd.core.mvcc.backend import Backend
     from actcd.core.raft.messages import Entry
+    from actcd.core.seats.own_step import Begin
     from actcd.daemon.bootstrap.datadir import DataDirectory
     from actcd.daemon.bootstrap.existing_cluster import RemoteCluster
     from actcd.files.filesystem import FileSystem
@@ -74,6 +75,10 @@ class BootstrapError(Exception):
     """The data is unusable.  The text is for the operator."""
 
 
+class InconsistentData(BootstrapError):
+    """Parts of the data are missing, or do not match."""
+
+
 class BootstrapEnv(NamedTuple):
     """The resources of the start: those of the machine, or simulated ones."""
 
@@ -88,6 +93,8 @@ class BootstrapEnv(NamedTuple):
     """Asks the member at these peer URLs for its cluster."""
     resolve: Callable[[str], str] = resolve
     """Returns the address of a host, or raises OSError."""
+    begin: Begin | None = None
+    """With the list `members`: how a member without data begins."""
 
 
 class BootstrappedServer(NamedTuple):
@@ -139,7 +146,7 @@ def bootstrap_storage(
     snapshots = Snapshotter(directory.snap, env.fs, config.member.max_snapshots)
     restarted = exists(directory.wal, env.fs)
     if not restarted and env.fs.exists(directory.db):
-        raise BootstrapError(
+        raise InconsistentData(
             f"{directory.db} contains a store, but {directory.wal} contains no write-ahead log: it was lost or "
             "moved, or a restore was interrupted. Put the log back, or start with an empty data directory"
         )
@@ -161,7 +168,7 @@ def bootstrap_storage(
                 config, directory, env, logger, recovered, backend, snapshots, reserve, restarted=restarted
             )
         except (DecodeError, MalformedMember, ValueError) as error:
-            raise BootstrapError(
+            raise InconsistentData(
                 f"the data in {directory.member} is inconsistent: {error}. Restore it from a backup, or remove this "
                 "member from the cluster and add it again"
             ) from error
@@ -206,6 +213,8 @@ def _stand_up(
     # a store that has reached its quota remains full after a restart
     applier.allocated_bytes = store.backend.size_bytes()
     _check_cluster(applier.cluster, RELEASES[config.own.emulated_version])
+    if config.seats.members:
+        _check_name(applier.cluster, metadata.node_id, config.member.name, directory)
     if restarted and config.unsafe.force_new_cluster:
         own = Member(metadata.node_id, tuple(str(url) for url in config.clustering.initial_advertise_peer_urls))
         expect_no_majority(metadata.cluster_id, own, applier.cluster.voters, env.fetch_cluster)
@@ -250,15 +259,29 @@ def defragment(backend: Backend, threshold_megabytes: int, logger: structlog.std
 
 
 def _begin(config: Config, folder: Path, env: BootstrapEnv) -> _Recovered:
+    if config.seats.members:
+        if env.begin is None:
+            raise BootstrapError(f"{folder} contains no log, and with the list members only the daemon creates one")
+        metadata, listed = Metadata(env.begin.id, env.begin.cluster_id), env.begin.members
+        return (_found if env.begin.is_founder else _join)(config, folder, env, metadata, listed)
     if config.clustering.initial_cluster_state == "existing":
-        return _join(config, folder, env)
+        found, version = env.found, RELEASES[config.own.emulated_version]
+        local_id = match_member_id(config.clustering.initial_cluster, config.member.name, found, env.resolve, version)
+        assert found is not None, "refused otherwise"
+        return _join(config, folder, env, Metadata(local_id, found.id), found.members)
     token = config.clustering.initial_cluster_token
     members = [
         Member.new(each.name, [str(url) for url in each.peer_urls], token) for each in config.clustering.initial_cluster
     ]
     local = next(member for member in members if member.name == config.member.name)
     expect_new(local, env.found)
-    metadata = Metadata(local.id, cluster_id_of([member.id for member in members]))
+    return _found(config, folder, env, Metadata(local.id, cluster_id_of([member.id for member in members])), members)
+
+
+def _found(
+    config: Config, folder: Path, env: BootstrapEnv, metadata: Metadata, members: Sequence[Member]
+) -> _Recovered:
+    """Create a log that adds the *members*."""
     start = bootstrap(
         {
             member.id: encode_conf_change(ConfChange(ConfChangeType.ADD_NODE, member.id, context=member.to_json()))
@@ -271,19 +294,14 @@ def _begin(config: Config, folder: Path, env: BootstrapEnv) -> _Recovered:
     return _Recovered(metadata, wal, start.hard_state, start.entries, (Index(0), Term(0)), known)
 
 
-def _join(config: Config, folder: Path, env: BootstrapEnv) -> _Recovered:
+def _join(config: Config, folder: Path, env: BootstrapEnv, metadata: Metadata, members: Sequence[Member]) -> _Recovered:
     """Create a log that contains only the ids.  The leader sends everything else."""
-    found = env.found
-    local = match_member_id(
-        config.clustering.initial_cluster, config.member.name, found, env.resolve, RELEASES[config.own.emulated_version]
-    )
-    assert found is not None, "refused otherwise"
-    if Cluster(found.members, learners_max=config.features.max_learners).has_too_many_learners:
+    if Cluster(members, learners_max=config.features.max_learners).has_too_many_learners:
         raise BootstrapError(TOO_MANY_LEARNERS)
     nothing = HardState(Term(0), NO_NODE, Index(0))
-    wal = _new_log(config, folder, env, Metadata(local, found.id), (), nothing)
-    known = {member.id: member.peer_urls for member in found.members}
-    return _Recovered(Metadata(local, found.id), wal, nothing, (), (Index(0), Term(0)), known)
+    wal = _new_log(config, folder, env, metadata, (), nothing)
+    known = {member.id: member.peer_urls for member in members}
+    return _Recovered(metadata, wal, nothing, (), (Index(0), Term(0)), known)
 
 
 def _new_log(
@@ -379,7 +397,7 @@ def _taken_over(
         members = v2store.members_in(recovered.v2_tree)
         replace_store(received, store.backend, encode_conf_state(recovered.conf_state), members, fs)
     except (BoltError, MalformedMember, OSError) as error:
-        raise BootstrapError(
+        raise (BootstrapError if isinstance(error, OSError) else InconsistentData)(
             f"the snapshot {received}, which this member needs, cannot be read: {error}. Restore the data directory, "
             "or remove the member from the cluster and add it again"
         ) from error
@@ -401,19 +419,29 @@ def _check_cluster(cluster: Cluster, server_version: str) -> None:
         )
 
 
+def _check_name(cluster: Cluster, local: int, name: str, directory: DataDirectory) -> None:
+    """Check that the data is that of this seat.  The others find a member by its name."""
+    for member in cluster.members:
+        if member.id == local and member.name not in {"", name}:
+            raise BootstrapError(
+                f"{directory.path} has the data of {member.name}, but this member is {name}: give it its own volume, "
+                f"or call it {member.name} in members"
+            )
+
+
 def _check_continuity(backend: Backend, directory: DataDirectory, fs: FileSystem, first: Index, last: Index) -> None:
     """Check that the log, with a snapshot at *first* and entries up to *last*, continues the store."""
     applied = int.from_bytes(backend.get(APPLIED_INDEX) or b"")
     if applied < first and fs.exists(snapshot_path(directory.snap, first)):
         return  # that snapshot replaces the store
     if is_unfinished(backend):
-        raise BootstrapError(
+        raise InconsistentData(
             f"the store {directory.db} is incomplete: the process ended while it installed a snapshot, which is no "
             f"longer in {directory.snap}. Restore the data directory, or remove the member from the cluster and add "
             "it again"
         )
     if not first <= applied <= last:
-        raise BootstrapError(
+        raise InconsistentData(
             f"the store {directory.db} has applied entries up to {applied}, but the write-ahead log "
             f"{directory.wal} holds {first + 1} to {last}: they do not match, or part of one was lost. Restore both "
             "from the same backup"

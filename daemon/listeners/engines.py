@@ -260,7 +260,7 @@ def grpcio_address(url: Url) -> str:
 
 def make_peer_engine(
     http: HttpHandler,
-    take_over: TakeOver,
+    take_over: TakeOver | None,
     listeners: Sequence[PeerListener],
     fatal: FatalHook,
     logger: structlog.stdlib.BoundLogger,

@@ -13,6 +13,7 @@ import signal
 import sys
 import traceback
 from contextlib import suppress
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -34,6 +35,7 @@ if TYPE_CHECKING:
 
     from actcd.config.config_warnings import ConfigWarning
     from actcd.config.schema import Config
+    from actcd.daemon.seats.process import SeatProcess
     from actcd.daemon.server import FaultInjector, RunningMember
 
 EXIT_REFUSED = 1
@@ -61,8 +63,9 @@ def run(config: Config, notes: Sequence[ConfigWarning], path: str = "") -> int:
     sys.setswitchinterval(SWITCH_INTERVAL_S)
     with suppress(RuntimeError, ValueError):  # standard error may be closed
         faulthandler.enable()  # a crash in compiled code would otherwise leave no trace
+    machine = THIS_MACHINE._replace(host_name=lambda: config.member.name)
     # A pipe can be read only once.
-    file = ConfigFile(path, Loaded(config, tuple(notes)), THIS_MACHINE) if Path(path).is_file() else None
+    file = ConfigFile(path, Loaded(config, tuple(notes)), machine) if Path(path).is_file() else None
     try:
         serve(config, logger, stop, file)
     except REFUSALS as refused:
@@ -130,6 +133,15 @@ def serve(
                 f"memory-mlock: cannot lock memory: {error.strerror}. Allow it (CAP_IPC_LOCK, or LimitMEMLOCK=infinity "
                 "in the unit file), or leave the setting off"
             ) from error
+    if config.seats.members:
+        from actcd.daemon.seats.process import SeatProcess  # only needed with the list
+
+        seat = SeatProcess(config, logger, stop, file, load_failpoints(logger), cache(tune_gc))
+        if file is not None:
+            reload_on_hangup(seat)
+        with suppress(Cancelled):
+            seat.run()
+        return
     host = ThreadActorSystem(logger)
     try:
         member = launch(config, logger, host, stop.came, load_failpoints(logger), config_file=file)
@@ -149,7 +161,7 @@ def serve(
         member.stop(signal=stop.name)
 
 
-def reload_on_hangup(member: RunningMember | None) -> None:
+def reload_on_hangup(member: RunningMember | SeatProcess | None) -> None:
     """Let SIGHUP reload the file of *member*, which is None while it starts.  A closed terminal still ends it."""
     had_terminal = os.isatty(2)
 

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import os
 import socket
+from contextlib import suppress
 from typing import TYPE_CHECKING
+
+from actcd.core.printable import printable
 
 if TYPE_CHECKING:
     import structlog
@@ -27,6 +30,12 @@ def notify_stopping(logger: structlog.stdlib.BoundLogger) -> None:
         _notify(b"STOPPING=1")
     except OSError as error:
         logger.warning("failed to notify systemd of the stop", error=str(error))
+
+
+def notify_status(text: str) -> None:
+    """Send the line that `systemctl status` shows.  The log has the same text, so a failure does not matter."""
+    with suppress(OSError):
+        _notify(f"STATUS={printable(text)}".encode())
 
 
 def _notify(state: bytes) -> bool:

@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from actcd.core.mvcc.upkeep.auto_compaction import Schedule
     from actcd.daemon.bootstrap.storage import BootstrappedServer
     from actcd.daemon.process.actor_system import ActorSystem
-    from actcd.daemon.wiring.environment import Wiring
+    from actcd.daemon.wiring.environment import SeatEnv, Wiring
     from actcd.daemon.wiring.storage import StorageActors
 
 FIRST_READ_BITS = 60
@@ -90,6 +90,7 @@ def make_checks(config: Config, booted: BootstrappedServer) -> CheckSchedule:
         initial=booted.restarted and is_on(gates, "InitialCorruptCheck"),
         periodic_s=features.corrupt_check_time_s,
         compaction_s=features.compact_hash_check_time_s if is_on(gates, "CompactHashCheck") else 0.0,
+        by_majority=bool(config.seats.members),
     )
 
 
@@ -145,6 +146,7 @@ def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
             MIN_CLUSTER_VERSION,
         ),
         known=booted.known,
+        listed=config.seats.members,
         make_client=lambda: peer_client(config, env.listeners.peer_tls, env.log_of("peer")),
         make_engine=lambda http, take_over: make_peer_engine(
             http, take_over, env.listeners.peers, env.host.crashed, env.log_of("peer")
@@ -166,6 +168,7 @@ def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
         local=wiring.member_id,
         server_version=RELEASES[config.own.emulated_version],
         strict=config.clustering.strict_reconfig_check,
+        follows_list=bool(config.seats.members),
         request_ids=wiring.request_ids(),
         timeout_s=wiring.request_timeout_s,
         # Two ticks remain, so that an existing leader has time to contact this member.
@@ -178,6 +181,27 @@ def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
         logger=env.log_of("membership"),
     )
     return ClusterActors(raft, watch, lease, peers, membership)
+
+
+def spawn_seat(wiring: Wiring, storage: StorageActors, cluster: ClusterActors, seat: SeatEnv) -> None:
+    """Spawn the actor that follows the list `members`."""
+    from actcd.actors.seat.actor import SeatActor  # only needed with the list
+    from actcd.actors.seat.member import MemberRefs  # only needed with the list
+
+    booted = wiring.booted
+    wiring.spawn(
+        SeatActor,
+        # A restored member has only the founding entries, too, but also a snapshot.
+        own=seat.own._replace(
+            id=wiring.member_id, cluster_id=booted.metadata.cluster_id, is_blank=not booted.snapshot_index
+        ),
+        policy=seat.policy,
+        member=MemberRefs(storage.apply, cluster.raft, cluster.peers, cluster.membership),
+        peers=cluster.peers,
+        process=seat.process,
+        clock=wiring.env.clock,
+        logger=wiring.env.log_of("seat"),
+    )
 
 
 def spawn_maintenance(

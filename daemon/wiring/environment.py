@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 
     import structlog
 
+    from actcd.actors.messages.seat import Decided, Waiting
     from actcd.actors.messages.worker import Work
     from actcd.actors.runtime.actor import Dispatcher, NodeActor
     from actcd.actors.runtime.actor_report import ActorReport
@@ -31,6 +32,9 @@ if TYPE_CHECKING:
     from actcd.core.clock import Clock
     from actcd.core.metrics import Sample
     from actcd.core.mvcc.view import View
+    from actcd.core.seats.listed import Policy
+    from actcd.core.seats.own_step import Begin
+    from actcd.core.seats.report import Report
     from actcd.daemon.bootstrap.storage import BootstrappedServer
     from actcd.daemon.listeners.engines import ClientListener, PeerListener
     from actcd.daemon.process.actor_system import ActorSystem
@@ -68,6 +72,16 @@ class DiskEnv(NamedTuple):
     """Syncs the log in the kernel, if that is supported."""
 
 
+class SeatEnv(NamedTuple):
+    """What the process gives the actors of a seat of the list `members`."""
+
+    own: Report
+    policy: Policy
+    process: Address[Decided | Waiting | ConfigUpdate]
+    begin: Begin | None = None
+    """How it becomes a member, if it has no data."""
+
+
 class Environment(NamedTuple):
     """The resources of a node's actors: those of the machine, or simulated ones."""
 
@@ -87,6 +101,7 @@ class Environment(NamedTuple):
     trace: StartSpan | None = None
     """Starts the spans of calls; None without tracing."""
     config_file: ConfigFile | None = None
+    seat: SeatEnv | None = None
 
     def log_of(self, actor: str) -> structlog.stdlib.BoundLogger:
         """Return the logger of one actor."""
@@ -119,6 +134,21 @@ class Spawner:
         """Start a worker on its own thread."""
         return self._host.spawn(self._host.own_thread(), WorkerActor)
 
+    def follow(
+        self, file: ConfigFile | None, logger: structlog.stdlib.BoundLogger, others: Sequence[Address[ConfigUpdate]]
+    ) -> Address[ReloadNow] | None:
+        """Send changes of *file* to *others*, and to the actors spawned so far that handle ConfigUpdate."""
+        if file is None:
+            return None
+        return self._host.spawn(
+            self._host.own_thread(),
+            ReloadActor,
+            file=file,
+            observers=[*others, *(address for address, taken in self._spawned if ConfigUpdate in taken)],
+            later=self._ticker.after,
+            logger=logger,
+        )
+
     def connect(self, metrics: Address[RegisterCollector]) -> None:
         """Connect the actors spawned so far to ticks and requests for metrics, if they handle such messages."""
         for address, taken in self._spawned:
@@ -141,20 +171,6 @@ class Wiring(Spawner):
         self.request_timeout_s = 5.0 + 2.0 * self.election_timeout_s
         """Time limit of the server for its own requests, as in etcd."""
         self._owners = count()
-
-    def follow_file(self) -> Address[ReloadNow] | None:
-        """Send changes of the configuration file to the actors spawned so far, if they handle ConfigUpdate."""
-        env = self.env
-        if env.config_file is None:
-            return None
-        return env.host.spawn(
-            env.host.own_thread(),
-            ReloadActor,
-            file=env.config_file,
-            observers=[address for address, taken in self._spawned if ConfigUpdate in taken],
-            later=env.ticker.after,
-            logger=env.log_of("reload"),
-        )
 
     def headers(self) -> ResponseHeaders:
         """Return an encoder of response headers for one actor."""

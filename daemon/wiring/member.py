@@ -9,7 +9,7 @@ from actcd.actors.metrics import MetricsActor
 from actcd.actors.serve.options import ActorRefs
 from actcd.actors.usage.actor import UsageActor
 from actcd.daemon.wiring.clients import spawn_listeners
-from actcd.daemon.wiring.cluster import spawn_cluster, spawn_maintenance
+from actcd.daemon.wiring.cluster import spawn_cluster, spawn_maintenance, spawn_seat
 from actcd.daemon.wiring.environment import Environment, Wiring
 from actcd.daemon.wiring.storage import spawn_storage
 from actcd.services.extension_routes import NO_ADDITIONS
@@ -59,6 +59,8 @@ def assemble(
     for outcome in (published, may_serve):
         outcome.set_running_or_notify_cancel()
     space = spawn_maintenance(wiring, storage, cluster, published, may_serve)
+    if env.seat is not None:
+        spawn_seat(wiring, storage, cluster, env.seat)
     metrics = wiring.spawn(MetricsActor, own=env.samples, clock=env.clock)
     supervisor: Address[SupervisorMessage] | None = None
     additions = NO_ADDITIONS
@@ -88,7 +90,7 @@ def assemble(
     )
     clients, inside = spawn_listeners(wiring, storage, refs, supervisor, additions)
     wiring.connect(metrics)
-    reloader = wiring.follow_file()
+    reloader = wiring.follow(env.config_file, env.log_of("reload"), [env.seat.process] if env.seat else [])
     return MemberActors(
         clients, inside, cluster.peers, cluster.membership, published, may_serve, supervisor, cluster.watch, reloader
     )

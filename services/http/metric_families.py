@@ -39,6 +39,15 @@ FAMILIES: dict[str, Family] = {
     "actcd_archive_writer": Family(
         "gauge", "Whether this process writes the archive; another one may do so.", ("archive",)
     ),
+    "actcd_cluster_failure_tolerance": Family(
+        "gauge", "With the list members: how many more voters may fail; -1 without a healthy majority."
+    ),
+    "actcd_cluster_seat_healthy": Family(
+        "gauge", "With the list members: whether a seat is a member that keeps up with the leader.", ("seat", "role")
+    ),
+    "actcd_cluster_waiting": Family(
+        "gauge", "With the list members: whether this seat or its cluster waits, and for what.", ("reason",)
+    ),
     "actcd_corruption_checks_total": Family(
         "counter",
         "Comparisons of the members' data by kind and outcome; incomplete: a member could not be compared.",

@@ -1,0 +1,23 @@
+"""What the configuration says: the seats of the list, and what may happen by itself."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+
+class Seat(NamedTuple):
+    name: str
+    url: str
+
+    def __str__(self) -> str:
+        return f"{self.name}={self.url}"
+
+
+class Policy(NamedTuple):
+    """The settings that limit what happens by itself."""
+
+    founds: bool = True
+    voters_min: int = 3
+    rebuilds: bool = True
+    was_rebuilt: bool = False
+    """Whether this seat has moved damaged data aside within the last day."""

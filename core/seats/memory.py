@@ -1,0 +1,91 @@
+"""What a seat remembers of earlier rounds. Forgetting any of it only delays the next step."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING, Final
+
+from actcd.core.membership.strict_reconfig import quorum
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from actcd.core.membership.member import Member
+    from actcd.core.seats.report import Report
+    from actcd.core.seats.survey import Survey
+    from actcd.core.types import MemberId
+
+AGREED_S: Final = 10.0
+"""Time for which the members must have had the same list before one is removed by it. A file may be half written."""
+
+STEADY_S: Final = 5.0
+"""Time for which a learner must have been healthy before its promotion."""
+
+SILENT_S: Final = 60.0
+"""Time after which a silent learner makes way for another seat."""
+
+HASHES_S: Final = 60.0
+"""Time for which a complete comparison of hashes counts."""
+
+
+class Memory:
+    def __init__(self) -> None:
+        self.earlier: Survey | None = None
+        """The round before the latest."""
+        self.hashes: Mapping[MemberId, int] | None = None
+        """Hashes of the members at one revision, if they were compared recently, and the members are the same."""
+        self.members: tuple[Member, ...] = ()
+        """The members according to others. Through them, a seat that is no member finds a leader that is not listed."""
+        self._latest: Survey | None = None
+        self._now_s = self._agreed_since_s = self._hashes_until_s = 0.0
+        self._leadership: object = None
+        self._healthy_since: dict[MemberId, tuple[float, int]] = {}
+        """For each healthy learner, the time since which it is, and the leader's commit index then."""
+        self._steady: set[MemberId] = set()
+        self._heard_s: dict[MemberId, float] = {}
+
+    def see(self, own: Report, survey: Survey, now_s: float) -> None:
+        """Take note of a round that has ended at *now_s*."""
+        self.earlier, self._latest, self._now_s = self._latest, survey, now_s
+        self.members = survey.members
+        running = {each.id: report for each in own.members if (report := survey.running(each, own.cluster_id))}
+        is_agreed = all(report.listed == survey.listed for report in running.values())
+        if self.earlier is None or self.earlier.listed != survey.listed or not is_agreed:
+            self._agreed_since_s = now_s
+        leadership = (own.log.term, [(member.id, member.is_learner) for member in own.members])
+        if leadership != self._leadership or now_s >= self._hashes_until_s:
+            self._leadership, self.hashes = leadership, None
+        learners = [member.id for member in own.members if member.is_learner]
+        self._heard_s = {it: now_s if it in running else self._heard_s.get(it, now_s) for it in learners}
+        healthy = [member.id for member in survey.healthy(own, self.earlier) if member.is_learner]
+        self._healthy_since = {it: self._healthy_since.get(it, (now_s, own.log.commit)) for it in healthy}
+        self._steady = {
+            learner
+            for learner, (since_s, commit) in self._healthy_since.items()
+            if now_s - since_s >= STEADY_S and running[learner].log.applied >= commit
+        }
+
+    def keep_hashes(self, hashes: Mapping[MemberId, int], now_s: float, *, is_complete: bool) -> None:
+        """Take note of a comparison. An incomplete one is repeated after as long as it has taken, and a second."""
+        self.hashes = hashes
+        self._hashes_until_s = now_s + (HASHES_S if is_complete else now_s - self._now_s + 1.0)
+
+    @property
+    def agreed_s(self) -> float:
+        """For how long all running members have had this seat's list."""
+        return self._now_s - self._agreed_since_s
+
+    def is_steady(self, learner: MemberId) -> bool:
+        """Return whether *learner* has been healthy for STEADY_S, and has applied what was committed before."""
+        return learner in self._steady
+
+    def silent_s(self, learner: MemberId) -> float:
+        return self._now_s - self._heard_s[learner]
+
+    def diverged(self, own: Report) -> tuple[MemberId, ...]:
+        """Return the members whose hash differs from that of a majority of the voters."""
+        hashes = self.hashes or {}
+        for shared, count in Counter(hashes[it.id] for it in own.voters if it.id in hashes).most_common(1):
+            if count >= quorum(len(own.voters)):
+                return tuple(sorted(member for member, made in hashes.items() if made != shared))
+        return ()

@@ -1,0 +1,210 @@
+"""What a seat does with itself: found a cluster, join one, stop being a member, or move its data aside.
+
+Silence proves nothing, so every step needs an answer, and none follows from a timeout.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from actcd.core.membership.cluster import cluster_id_of
+from actcd.core.membership.force_new_cluster import is_removal_credible
+from actcd.core.membership.member import Member
+from actcd.core.membership.strict_reconfig import quorum
+from actcd.core.seats.report import Report, State
+from actcd.core.seats.survey import names, place_of, seat_of
+
+if TYPE_CHECKING:
+    from actcd.core.seats.listed import Policy, Seat
+    from actcd.core.seats.survey import Survey
+    from actcd.core.types import MemberId
+
+
+class Wait(NamedTuple):
+    reason: str
+    """Completes "waits for"."""
+
+
+class Begin(NamedTuple):
+    """Create a log, and become a member."""
+
+    id: MemberId
+    cluster_id: int
+    members: tuple[Member, ...]
+    is_founder: bool
+    """Whether the log begins with the entries that add the *members*. Otherwise the leader sends all entries."""
+
+
+class Become(NamedTuple):
+    """Change the state, and keep the data."""
+
+    state: State
+    note: str = ""
+
+
+class MoveAside(NamedTuple):
+    """Move the data aside, and become empty."""
+
+    reason: str
+
+
+OwnStep = Wait | Begin | Become | MoveAside
+
+
+def own_step(own: Report, survey: Survey, earlier: Survey | None, policy: Policy) -> OwnStep | None:
+    """Return the next step of the seat that reports *own*; None for a member that has a leader.
+
+    The round *earlier* had ended when *survey* began.
+    """
+    match own.state:
+        case State.EMPTY:
+            return _join(own, survey) or _found(own, survey, earlier, policy)
+        case State.MEMBER:
+            return _leave(own, survey, earlier) or (None if own.log.leader else Wait(missing_majority(own, survey)))
+        case State.SUPERSEDED:
+            return Wait(f"a person: {own.note}. `actcd cluster rejoin` on {own.name} lets it join that one")
+        case State.HELD:
+            return Wait("the end of a command that works on its data")
+        case _:
+            return _start_anew(own, survey, policy)
+
+
+def missing_majority(member: Report, survey: Survey) -> str:
+    """Return what the cluster of *member*, which has no leader, waits for."""
+    voters = member.voters
+    absent = [place_of(each, survey.listed) for each in voters if survey.running(each, member.cluster_id) is None]
+    if not voters or len(voters) - len(absent) >= quorum(len(voters)):
+        return "an election"
+    return (
+        f"a majority, {quorum(len(voters))} of {names(place_of(each, survey.listed) for each in voters)}: "
+        f"{'; '.join(_absence(seat, survey) for seat in sorted(absent))}. If their data is lost for good, run "
+        "`actcd cluster recover`"
+    )
+
+
+def _absence(seat: Seat, survey: Survey) -> str:
+    report = survey.report(seat)
+    if report is not None and report.state is State.MEMBER:
+        return f"{report.name} has the data of another member"
+    return survey.describe(seat)
+
+
+def _join(own: Report, survey: Survey) -> Begin | None:
+    for report in survey.reports:
+        is_complete = _has_founding_log(report) or not report.is_blank
+        if report.state is State.MEMBER and report.member(own.id) is not None and is_complete:
+            return Begin(own.id, report.cluster_id, report.members, is_founder=report.is_blank)
+    return None
+
+
+def _has_founding_log(report: Report) -> bool:
+    return report.is_blank and report.cluster_id == cluster_id_of(member.id for member in report.members)
+
+
+def _found(own: Report, survey: Survey, earlier: Survey | None, policy: Policy) -> Begin | Wait:
+    leader = survey.leader()
+    if leader is not None:
+        return Wait(
+            f"admission by the leader {leader.name}" + (leader.waiting and f", which waits for {leader.waiting}")
+        )
+    with_data = [report for report in survey.reports if report.state is not State.EMPTY]
+    if with_data:
+        return Wait(f"a leader among the seats with data: {', '.join(sorted(each.name for each in with_data))}")
+    if own.name not in {seat.name for seat in survey.listed}:
+        return Wait("a list that contains it")
+    if obstacles := _obstacles(survey):
+        return Wait(f"all seats, to found the cluster: {'; '.join(obstacles)}")
+    if not policy.founds:
+        return Wait("a seat with data, because found-cluster is never. Restore one with `actcd snapshot restore`")
+    first = survey.listed[0]
+    if own.note or own.name != first.name:
+        return Wait(f"a person: {own.note}" if own.note else f"{first.name}, which founds the cluster")
+    # With one round, a seat could found beside a cluster that it had founded before it lost its disk.
+    if (
+        earlier is None
+        or earlier.listed != survey.listed
+        or _obstacles(earlier)
+        or _tickets(earlier) != _tickets(survey)
+    ):
+        return Wait("a second answer of all seats")
+    founders = _tickets(survey)
+    return Begin(own.id, cluster_id_of(member.id for member in founders), founders, is_founder=True)
+
+
+def _obstacles(survey: Survey) -> list[str]:
+    found = []
+    for seat in survey.listed:
+        report = survey.report(seat)
+        is_empty = report is not None and report.state is State.EMPTY
+        found.append(survey.other_list(report) if report is not None and is_empty else survey.describe(seat))
+    return [text for text in found if text]
+
+
+def _tickets(survey: Survey) -> tuple[Member, ...]:
+    reports = [(seat, survey.report(seat)) for seat in survey.listed]
+    return tuple(sorted(Member(each.id, (seat.url,), name=seat.name) for seat, each in reports if each is not None))
+
+
+def _leave(own: Report, survey: Survey, earlier: Survey | None) -> Become | MoveAside | None:
+    for report in survey.reports:
+        if report.former_cluster_id == own.cluster_id:
+            return Become(State.SUPERSEDED, f"its cluster was given up, and {report.name} has recovered a new one")
+    leader = survey.leader(own.cluster_id)
+    if leader is not None and own.id in leader.removed and _is_credible(own, leader, survey):
+        return Become(State.REMOVED)
+    if leader is not None and own.id in leader.diverged:
+        return Become(State.DAMAGED, "its hash differs from that of a majority")
+    # By answers that are older than *own*: it may have received data just before the others lost theirs.
+    if own.is_blank and earlier is not None and _is_stranded(own, earlier):
+        return MoveAside("its cluster had no data yet, and can never get a majority")
+    return None
+
+
+def _is_credible(own: Report, leader: Report, survey: Survey) -> bool:
+    """Return whether *leader* is that of the real cluster, and not a single member that was forced to be one."""
+    if sum(seat_of(member, own.listed) is not None for member in leader.voters) >= quorum(len(own.listed)):
+        return True
+    lost = [
+        member.id
+        for member in own.voters
+        if survey.report(place_of(member, own.listed)) is not None
+        and ((report := survey.running(member, own.cluster_id)) is None or own.id in report.removed)
+    ]
+    return is_removal_credible([member.id for member in own.voters], lost)
+
+
+def _is_stranded(own: Report, survey: Survey) -> bool:
+    """Return whether so many seats of *own*'s cluster have other occupants that it cannot elect a leader."""
+    if not own.log.last:
+        others = [survey.report(seat) for seat in survey.listed if seat.name != own.name]
+        return bool(others) and all(each is not None and each.state is State.EMPTY for each in others)
+    lost = [
+        member
+        for member in own.members
+        if (report := survey.report(place_of(member, own.listed))) is not None
+        and (report.id != member.id or report.cluster_id not in {0, own.cluster_id})
+    ]
+    return _has_founding_log(own) and len(own.members) - len(lost) < quorum(len(own.members))
+
+
+def _start_anew(own: Report, survey: Survey, policy: Policy) -> Become | MoveAside | Wait:
+    """Return the step of a damaged or removed seat. Its data stays until a leader shows that it is not needed."""
+    if own.state is State.DAMAGED and not policy.rebuilds:
+        return Wait(f"a person, because rebuild-damaged is off: {own.note}")
+    if own.state is State.DAMAGED and policy.was_rebuilt:
+        return Wait(
+            f"a person, because it was rebuilt less than a day ago: {own.note}. Check its disk, and run "
+            f"`actcd cluster rejoin` on {own.name}"
+        )
+    if own.name not in {seat.name for seat in own.listed}:
+        return Wait("a list that contains it again")
+    leader = survey.leader(own.cluster_id)
+    if leader is None:
+        return Wait("a leader of its cluster")
+    if own.state is State.REMOVED and leader.member(own.id) is not None:
+        return Become(State.MEMBER)  # a forced member had claimed the removal
+    if own.name not in {seat.name for seat in leader.listed}:
+        return Wait(f"a place in the list of the leader {leader.name}")
+    if own.id in leader.removed if own.id else all(member.name != own.name for member in leader.members):
+        return MoveAside(own.note or "it was removed from the cluster, but is listed")
+    return Wait(f"its removal by the leader {leader.name}" + (leader.waiting and f", which waits for {leader.waiting}"))

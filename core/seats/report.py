@@ -1,0 +1,157 @@
+"""What a seat says about itself, and its JSON. Unknown fields are ignored, so that releases can be mixed."""
+
+from __future__ import annotations
+
+import json
+from enum import Enum
+from typing import Any, Final, NamedTuple, TypeVar
+
+from actcd.core.membership.member import MalformedMember, Member, member_from_fields
+from actcd.core.membership.version import MalformedVersion, Version
+from actcd.core.seats.listed import Seat
+from actcd.core.types import MemberId
+
+T = TypeVar("T")
+
+REPORT_PATH: Final = "/actcd/seat"
+NOBODY: Final = MemberId(0)
+
+
+class State(Enum):
+    """Only in the state MEMBER does a seat run raft and serve clients."""
+
+    EMPTY = "empty"
+    MEMBER = "member"
+    DAMAGED = "damaged"
+    REMOVED = "removed"
+    SUPERSEDED = "superseded"
+    """Its cluster was given up by `actcd cluster recover` on another seat."""
+    HELD = "held"
+    """A command works on its data."""
+
+
+class LogPosition(NamedTuple):
+    """The state of a member's raft."""
+
+    term: int = 0
+    leader: MemberId = NOBODY
+    last_term: int = 0
+    last: int = 0
+    commit: int = 0
+    applied: int = 0
+
+    @property
+    def end(self) -> tuple[int, int]:
+        """Of two logs, that with the greater end wins an election."""
+        return self.last_term, self.last
+
+
+class Report(NamedTuple):
+    name: str
+    listed: tuple[Seat, ...]
+    """Its list, sorted by name."""
+    state: State
+    id: MemberId
+    """Of an empty seat, its ticket: the random id with which it will become a member. 0 if damage has destroyed it."""
+    release: str
+    cluster_id: int = 0
+    note: str = ""
+    """Why it is damaged, or why it must not found a cluster."""
+    waiting: str = ""
+    """What it waits for."""
+    members: tuple[Member, ...] = ()
+    removed: tuple[MemberId, ...] = ()
+    cluster_version: str = ""
+    log: LogPosition = LogPosition()
+    revision: int = 0
+    is_blank: bool = False
+    """Whether it is a member that has no data yet: at most the entries that found its cluster."""
+    alarmed: tuple[MemberId, ...] = ()
+    """Members with a CORRUPT alarm."""
+    diverged: tuple[MemberId, ...] = ()
+    """Of a leader: the members whose hash differs from that of a majority."""
+    former_cluster_id: int = 0
+    """The cluster from whose data its own was recovered."""
+
+    @property
+    def is_leader(self) -> bool:
+        return self.state is State.MEMBER and self.log.leader == self.id
+
+    @property
+    def voters(self) -> tuple[Member, ...]:
+        return tuple(member for member in self.members if not member.is_learner)
+
+    def member(self, member_id: MemberId) -> Member | None:
+        return next((member for member in self.members if member.id == member_id), None)
+
+
+class NoReport(NamedTuple):
+    reason: str
+    has_no_list: bool = False
+    """Whether a member answered that does not follow a list: an etcd, or an actcd without `members`."""
+
+
+def encode_report(report: Report) -> bytes:
+    fields = report._asdict() | {
+        "listed": dict(report.listed),
+        "state": report.state.value,
+        "members": [member.fields() for member in report.members],
+        "log": report.log._asdict(),
+    }
+    return json.dumps(fields).encode()
+
+
+def decode_answer(status: int, body: bytes) -> Report | NoReport:
+    """Return the report in an HTTP response."""
+    if status == 404:
+        return NoReport("it runs without the list", has_no_list=True)
+    try:
+        if status == 200:
+            return _decode(_of(dict, json.loads(body)))
+    except (ValueError, KeyError, RecursionError, MalformedMember, MalformedVersion):
+        pass
+    return NoReport(f"its response (HTTP {status}) is not that of a seat")
+
+
+def _decode(fields: dict[str, Any]) -> Report:
+    def ids(name: str) -> tuple[MemberId, ...]:
+        return tuple(MemberId(_number(each)) for each in _of(list, fields[name]))
+
+    def text(name: str) -> str:
+        return _of(str, fields[name])
+
+    log = _of(dict, fields["log"])
+    Version.parse(text("release"))
+    Version.parse(text("cluster_version") or text("release"))
+    return Report(
+        name=text("name"),
+        listed=tuple(sorted(Seat(name, _of(str, url)) for name, url in _of(dict, fields["listed"]).items())),
+        state=State(text("state")),
+        id=MemberId(_number(fields["id"])),
+        release=text("release"),
+        cluster_id=_number(fields["cluster_id"]),
+        note=text("note"),
+        waiting=text("waiting"),
+        members=tuple(member_from_fields(_of(dict, each)) for each in _of(list, fields["members"])),
+        removed=ids("removed"),
+        cluster_version=text("cluster_version"),
+        log=LogPosition._make(_number(log[name]) for name in LogPosition._fields),
+        revision=_number(fields["revision"]),
+        is_blank=_of(bool, fields["is_blank"]),
+        alarmed=ids("alarmed"),
+        diverged=ids("diverged"),
+        former_cluster_id=_number(fields["former_cluster_id"]),
+    )
+
+
+def _of(kind: type[T], value: object) -> T:
+    if type(value) is not kind:
+        raise ValueError(kind)
+    return value
+
+
+def _number(value: object) -> int:
+    number = _of(int, value)
+    if not 0 <= number < 1 << 64:
+        raise ValueError(number)
+    return number

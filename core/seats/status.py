@@ -1,0 +1,99 @@
+"""The state of a cluster for people: each seat, the failure tolerance, and what it waits for."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from actcd.core.membership.strict_reconfig import quorum
+from actcd.core.seats.own_step import missing_majority
+from actcd.core.seats.report import NoReport, State
+from actcd.core.seats.survey import place_of, places
+
+if TYPE_CHECKING:
+    from actcd.core.seats.listed import Seat
+    from actcd.core.seats.report import Report
+    from actcd.core.seats.survey import Survey
+
+ROLES: Final = (
+    "leader",
+    "voter",
+    "learner",
+    "member",
+    "empty",
+    "damaged",
+    "removed",
+    "superseded",
+    "held",
+    "silent",
+    "unmanaged",
+)
+"""A `member` has data, but no leader's cluster contains it. An `unmanaged` one is an etcd, or has no list."""
+
+
+class SeatStatus(NamedTuple):
+    seat: Seat
+    role: str
+    """One of ROLES."""
+    is_healthy: bool
+    is_listed: bool
+    answer: Report | NoReport
+
+
+class Status(NamedTuple):
+    seats: tuple[SeatStatus, ...]
+    leader: Report | None
+    tolerance: int
+    """How many more voters may fail; -1 without a healthy majority."""
+    waiting: str
+    """Empty if the members are as listed, and all are healthy."""
+
+
+def status(survey: Survey, earlier: Survey | None) -> Status:
+    leader = survey.leader()
+    healthy = [] if leader is None else survey.healthy(leader, earlier)
+    healthy_seats = {place_of(member, survey.listed) for member in healthy}
+    seats = tuple(
+        SeatStatus(
+            seat, _role(answer := survey.answer(seat), leader), seat in healthy_seats, seat in survey.listed, answer
+        )
+        for seat in places(survey.listed, survey.members)
+    )
+    if leader is None:
+        return Status(seats, None, -1, _without_leader(survey))
+    ailing = "; ".join(survey.describe(each.seat) for each in seats if not each.is_healthy)
+    waiting = leader.waiting or (ailing and f"healthy members: {ailing}")
+    if not waiting and any(each.role == "learner" or not each.is_listed for each in seats):
+        waiting = "the leader's next change of the members"
+    return Status(seats, leader, max(survey.tolerance(leader, earlier), -1), waiting)
+
+
+def why_not_stop(name: str, found: Status) -> str:
+    """Return why the cluster would lose its majority without the seat *name*; empty if it would not."""
+    if found.leader is None:
+        return f"the cluster has no leader, and waits for {found.waiting}"
+    others = [it for it in found.seats if it.is_healthy and it.role != "learner" and it.seat.name != name]
+    needed = quorum(len(found.leader.voters))
+    if len(others) >= needed:
+        return ""
+    cause = found.waiting and f"; the cluster waits for {found.waiting}"
+    return f"a majority is {needed} of {len(found.leader.voters)} voters, and {len(others)} others are healthy{cause}"
+
+
+def _role(answer: Report | NoReport, leader: Report | None) -> str:
+    if isinstance(answer, NoReport):
+        return "unmanaged" if answer.has_no_list else "silent"
+    member = leader.member(answer.id) if leader is not None and leader.cluster_id == answer.cluster_id else None
+    if answer.state is not State.MEMBER or member is None:
+        return answer.state.value
+    return "leader" if answer is leader else "learner" if member.is_learner else "voter"
+
+
+def _without_leader(survey: Survey) -> str:
+    for seat in survey.answers:
+        answer = survey.answer(seat)
+        if isinstance(answer, NoReport) and answer.has_no_list:
+            return f"the list on all members: {seat.name} is an etcd, or runs without it"
+    if (member := survey.most_advanced()) is not None:
+        return missing_majority(member, survey)
+    reports = sorted(survey.reports, key=lambda report: (report.state is State.EMPTY, report.name))
+    return reports[0].waiting or "the first answers of the seats" if reports else "a seat that reports"

@@ -1,0 +1,124 @@
+"""One round of answers from the seats, and the facts that follow from it."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from actcd.core.membership.strict_reconfig import quorum
+from actcd.core.seats.listed import Seat
+from actcd.core.seats.report import NoReport, Report, State
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping, Sequence
+
+    from actcd.core.membership.member import Member
+
+_NOT_ASKED: Final = NoReport("it was not asked")
+
+
+def seat_of(member: Member, listed: Sequence[Seat]) -> Seat | None:
+    """Return the seat that *member* holds. One that was added by hand has no name until it has started."""
+    for seat in listed:
+        if seat.name == member.name or (not member.name and seat.url in member.peer_urls):
+            return seat
+    return None
+
+
+def place_of(member: Member, listed: Sequence[Seat]) -> Seat:
+    """Return the seat of *member*, or its stored name and address if it is not listed."""
+    return seat_of(member, listed) or Seat(member.name or member.hex_id, next(iter(member.peer_urls), ""))
+
+
+def dialled(member: Member, listed: Sequence[Seat]) -> tuple[str, ...]:
+    """Return the URLs at which *member* is reached. The list wins, so a cluster survives a change of all addresses."""
+    seat = seat_of(member, listed)
+    return member.peer_urls if seat is None else (seat.url,)
+
+
+def places(listed: Sequence[Seat], members: Iterable[Member]) -> list[Seat]:
+    """Return whom a round asks: all seats, and the members that are not listed."""
+    return list(dict.fromkeys([*listed, *(place_of(member, listed) for member in members)]))
+
+
+def names(seats: Iterable[Seat]) -> str:
+    return ", ".join(sorted(seat.name for seat in seats))
+
+
+class Survey(NamedTuple):
+    listed: tuple[Seat, ...]
+    """The list of the one who has asked."""
+    answers: Mapping[Seat, Report | NoReport]
+
+    def answer(self, seat: Seat) -> Report | NoReport:
+        answer = self.answers.get(seat, _NOT_ASKED)
+        if isinstance(answer, Report) and answer.name != seat.name:
+            return NoReport(f"{answer.name} answers at its address {seat.url}")
+        return answer
+
+    def report(self, seat: Seat) -> Report | None:
+        answer = self.answer(seat)
+        return answer if isinstance(answer, Report) else None
+
+    @property
+    def reports(self) -> list[Report]:
+        return [report for seat in self.answers if (report := self.report(seat)) is not None]
+
+    def leader(self, cluster_id: int = 0) -> Report | None:
+        """Return the latest leader of this cluster, or of any for 0."""
+        leaders = [each for each in self.reports if each.is_leader and cluster_id in {0, each.cluster_id}]
+        return max(leaders, key=lambda each: each.log.term, default=None)
+
+    def most_advanced(self) -> Report | None:
+        """Return the running member with data whose log would win an election."""
+        members = [report for report in self.reports if report.state is State.MEMBER and not report.is_blank]
+        return max(members, key=lambda report: report.log.end, default=None)
+
+    @property
+    def members(self) -> tuple[Member, ...]:
+        """The members according to the seat that knows best."""
+        report = self.leader() or self.most_advanced()
+        return () if report is None else report.members
+
+    def running(self, member: Member, cluster_id: int) -> Report | None:
+        """Return the report of *member* if it runs."""
+        report = self.report(place_of(member, self.listed))
+        is_it = report is not None and (report.state, report.id, report.cluster_id) == (
+            State.MEMBER,
+            member.id,
+            cluster_id,
+        )
+        return report if is_it else None
+
+    def healthy(self, leader: Report, earlier: Survey | None) -> list[Member]:
+        """Return the members that follow *leader*, know its voters, and have its commit index of a round *earlier*."""
+        before = earlier and earlier.leader(leader.cluster_id)
+        commit = before.log.commit if before else leader.log.commit
+        voters = [member.id for member in leader.voters]
+        return [
+            member
+            for member in leader.members
+            if (report := self.running(member, leader.cluster_id)) is not None
+            and (report.log.leader, report.log.term) == (leader.id, leader.log.term)
+            and report.log.commit >= commit
+            and [each.id for each in report.voters] == voters
+            and member.id not in leader.diverged
+        ]
+
+    def tolerance(self, leader: Report, earlier: Survey | None) -> int:
+        """Return how many more voters may fail. It is negative if the healthy ones are no majority."""
+        return sum(not member.is_learner for member in self.healthy(leader, earlier)) - quorum(len(leader.voters))
+
+    def describe(self, seat: Seat) -> str:
+        """Return a clause on a seat that is not a healthy member."""
+        answer = self.answer(seat)
+        if isinstance(answer, NoReport):
+            return f"{seat.name} does not report ({answer.reason})"
+        if answer.state is not State.MEMBER:
+            return f"{seat.name} is {answer.state.value}"
+        return f"{seat.name} is " + ("behind" if answer.log.leader else "without a leader")
+
+    def other_list(self, report: Report) -> str:
+        """Return a clause on how the list of *report* differs; empty if it does not."""
+        more, less = set(report.listed) - set(self.listed), set(self.listed) - set(report.listed)
+        ways = [f"{how} {', '.join(map(str, sorted(it)))}" for how, it in (("has", more), ("lacks", less)) if it]
+        return f"the list of {report.name} {' and '.join(ways)}" if ways else ""

@@ -1,0 +1,293 @@
+"""The life of a seat: as a member, or in the lobby, again and again until the process is stopped.
+
+Each stay has its own actors. Between two stays nothing runs, and only then is data created or moved.
+"""
+
+from __future__ import annotations
+
+import threading
+from contextlib import closing, contextmanager, suppress
+from random import SystemRandom
+from typing import TYPE_CHECKING, Final, Protocol
+
+from actcd.actors.messages.common import ConfigUpdate
+from actcd.actors.messages.seat import Decided, Waiting
+from actcd.actors.seat.actor import policy_of
+from actcd.core.seats.own_step import Become, Begin, MoveAside
+from actcd.core.seats.report import NOBODY, Report, State
+from actcd.core.seats.survey import names
+from actcd.core.types import MemberId
+from actcd.core.version import RELEASES
+from actcd.daemon.bootstrap.datadir import take
+from actcd.daemon.bootstrap.founding import consult_extensions
+from actcd.daemon.bootstrap.storage import BootstrapError
+from actcd.daemon.process.actor_system import ThreadActorSystem
+from actcd.daemon.process.system import SYSTEM_CLOCK
+from actcd.daemon.process.systemd import notify_ready, notify_status, notify_stopping
+from actcd.daemon.reload import ReloadNow
+from actcd.daemon.seats.damage import damage_in
+from actcd.daemon.seats.folder import SeatFolder
+from actcd.daemon.seats.lobby import lobby
+from actcd.daemon.server import REFUSALS, StartError, launch, named_files
+from actcd.daemon.wiring.environment import SeatEnv
+from actcd.daemon.wiring.extension_loader import find_extensions
+from actcd.override import override
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    import structlog
+
+    from actcd.config.schema import Config
+    from actcd.daemon.bootstrap.datadir import DataDirectory
+    from actcd.daemon.reload import ConfigFile
+    from actcd.daemon.server import FaultInjector, RunningMember
+
+HOLD_POLL_S: Final = 0.25
+
+
+class Stop(Protocol):
+    """The request to end the process."""
+
+    @property
+    def name(self) -> str:
+        """Name of the signal."""
+
+    def came(self) -> bool:
+        """Return whether it was made."""
+
+    def wakes(self, host: ThreadActorSystem) -> None:
+        """Let it wake *host*."""
+
+
+class _Damaged(Exception):
+    """An actor has crashed because the data is damaged."""
+
+
+class _Stay(ThreadActorSystem):
+    """The actors of one stay, and the address for their messages to the process."""
+
+    def __init__(self, config: Config, logger: structlog.stdlib.BoundLogger) -> None:
+        super().__init__(logger)
+        self.config = config
+        self.decided: Decided | None = None
+        self.is_over = False
+
+    def tell(self, message: Decided | Waiting | ConfigUpdate) -> None:
+        match message:
+            case Decided():
+                self.decided = message
+                self.end()
+            case Waiting():
+                notify_status(f"waiting for {message.reason}" if message.reason else "")
+            case ConfigUpdate() if message.config.seats.members:
+                self.config = message.config
+
+    def end(self) -> None:
+        self.is_over = True
+        self.wake()
+
+    @override
+    def retire(self) -> None:
+        self.retired = True
+        self.end()
+
+    @override
+    def exit_if_crashed(self) -> None:
+        if self.crash is not None and (damage := damage_in(self.crash[1])):
+            raise _Damaged(damage)
+        super().exit_if_crashed()
+
+
+class SeatProcess:
+    def __init__(
+        self,
+        config: Config,
+        logger: structlog.stdlib.BoundLogger,
+        stop: Stop,
+        file: ConfigFile | None,
+        injector: FaultInjector | None,
+        launched: Callable[[], None],
+    ) -> None:
+        """Call *launched* after each start of the member's actors."""
+        self._config = config
+        self._logger = logger
+        self._stop = stop
+        self._file = file
+        self._injector = injector
+        self._launched = launched
+        self._folder = SeatFolder(config.member.data_dir, config.member.wal_dir)
+        self._extensions = find_extensions(config.own.extensions)
+        self._reload: Callable[[], None] = lambda: None
+
+    def reload(self) -> None:
+        """Read the configuration file again now. Can be called in signal handlers."""
+        self._reload()
+
+    def run(self) -> None:
+        """Return after the request to stop. Raises one of REFUSALS, or Cancelled."""
+        name, listed = self._config.member.name, self._config.seats.members
+        if name not in {seat.name for seat in listed}:
+            raise StartError(
+                f"this member's name, {name}, is not in members ({names(listed)}). The name is the host's, unless the "
+                "setting name, --name or ETCD_NAME gives another"
+            )
+        own: Report | None = None  # None: as the data directory says
+        while not self._stop.came():
+            with named_files():
+                own = self._next(own)
+
+    def _next(self, own: Report | None) -> Report | None:
+        if self._folder.is_held:
+            self._wait(self._report(State.HELD))
+            return None
+        member, durable = self._config.member, not self._config.unsafe.unsafe_no_fsync
+        begin: Begin | None = None
+        with closing(take(member.data_dir, member.wal_dir, self._logger, durable=durable)) as directory:
+            if self._folder.recovered.exists():
+                aside = self._folder.install_recovered(SYSTEM_CLOCK.wall_s())
+                self._logger.info("installed the recovered data", earlier_data=str(aside or ""))
+            own = own or self._look()
+            if own is not None:
+                match self._wait(own):
+                    case Begin() as step:
+                        if refusal := self._refusal_of_extensions(step, own, directory):
+                            return self._report(State.EMPTY, refusal)
+                        begin = step
+                    case MoveAside(reason):
+                        self._move_aside(own, reason)
+                        return None
+                    case _:
+                        return None
+        return self._serve(begin)
+
+    def _look(self) -> Report | None:
+        """Return the report of a seat whose data directory is known not to start."""
+        if damage := self._folder.damage:
+            return self._report(State.DAMAGED, damage)
+        return None if self._folder.has_data else self._report(State.EMPTY)
+
+    def _report(self, state: State, note: str = "") -> Report:
+        # A ticket is never stored, so no copy of a disk can start an id a second time.
+        ticket = MemberId(SystemRandom().randrange(1, 1 << 64)) if state is State.EMPTY else NOBODY
+        config = self._config
+        return Report(
+            config.member.name, config.seats.members, state, ticket, RELEASES[config.own.emulated_version], note=note
+        )
+
+    def _env(self, own: Report, stay: _Stay, begin: Begin | None = None) -> SeatEnv:
+        seats = self._config.seats
+        policy = policy_of(seats, was_rebuilt=self._folder.was_rebuilt(SYSTEM_CLOCK.wall_s()))
+        own = own._replace(listed=seats.members, waiting="", former_cluster_id=self._folder.former_cluster_id)
+        return SeatEnv(own, policy, stay, begin)
+
+    @contextmanager
+    def _stay(self, *, is_held: bool = False) -> Iterator[tuple[_Stay, ConfigFile | None]]:
+        """Provide the host of the next actors, which a signal wakes, and the beginning or the end of a hold."""
+        stay, left = _Stay(self._config, self._logger), threading.Event()
+
+        def watch_hold() -> None:
+            while not left.wait(HOLD_POLL_S):
+                if self._folder.is_held != is_held:
+                    stay.end()
+
+        file = self._file and self._file._replace(loaded=self._file.loaded._replace(config=self._config))
+        threading.Thread(target=watch_hold, name="Hold", daemon=True).start()
+        self._stop.wakes(stay)
+        try:
+            yield stay, file
+        finally:
+            left.set()
+            self._config, self._reload = stay.config, lambda: None
+
+    def _wait(self, own: Report) -> Begin | Become | MoveAside | None:
+        """Stay in the lobby until SeatActor has decided on a step, or something else ends the stay."""
+        if own.state in {State.EMPTY, State.HELD}:
+            self._logger.info("this seat is not a member", state=own.state.value)
+        else:
+            self._logger.warning(
+                "this member stops serving, and keeps its data", state=own.state.value, reason=own.note
+            )
+        with (
+            self._stay(is_held=own.state is State.HELD) as (stay, file),
+            lobby(self._config, self._env(own, stay), file, stay, self._logger) as reloader,
+        ):
+            if reloader is not None:
+                self._reload = lambda: reloader.tell(ReloadNow())
+            stay.wait()
+        return None if stay.decided is None or self._stop.came() else stay.decided.step
+
+    def _refusal_of_extensions(self, begin: Begin, own: Report, directory: DataDirectory) -> str:
+        """Return why the first seat must not found a cluster. It may get restored data instead, as a cluster of one."""
+        if not begin.is_founder or own.name != min(member.name for member in begin.members):
+            return ""
+        config = self._config._replace(clustering=self._config.clustering._replace(initial_cluster_token=f"{own.id:x}"))
+        try:
+            consult_extensions(config, directory, self._extensions, self._stop.came, self._logger)
+        except BootstrapError as refused:
+            return str(refused)
+        return ""
+
+    def _move_aside(self, own: Report, reason: str) -> None:
+        if own.state is State.DAMAGED:
+            (self._folder.member / "reserve").unlink(missing_ok=True)
+            self._folder.mark_damaged(reason)
+        aside = self._folder.move_aside(SYSTEM_CLOCK.wall_s())
+        self._logger.warning(
+            "moved this member's data aside; delete it when it is no longer needed", path=str(aside), reason=reason
+        )
+
+    def _serve(self, begin: Begin | None) -> Report | None:
+        """Run the member. Return the report of this seat if it must not start again."""
+        with self._stay() as (stay, file):
+            seat = self._env(self._report(State.MEMBER), stay, begin)
+            try:
+                member = launch(
+                    self._config, self._logger, stay, self._stop.came, self._injector, self._extensions, file, seat
+                )
+            except (*REFUSALS, _Damaged) as error:
+                return self._damaged(error)
+            self._reload = member.reload
+            self._launched()
+            own = seat.own._replace(id=member.member_id, cluster_id=member.cluster_id)
+            try:
+                self._run_member(member, stay)
+            except (*REFUSALS, _Damaged) as error:
+                return self._damaged(error)._replace(id=own.id, cluster_id=own.cluster_id)
+        match stay.decided and stay.decided.step:
+            case Become(state, note):
+                if state is State.DAMAGED:
+                    self._remember_damage(note)
+                return own._replace(state=state, note=note)
+            case MoveAside(reason):
+                with closing(take(self._folder.path, self._folder.wal, self._logger)):
+                    self._move_aside(own, reason)
+                return None
+        return own._replace(state=State.REMOVED) if stay.retired else None
+
+    def _run_member(self, member: RunningMember, stay: _Stay) -> None:
+        try:
+            try:
+                if member.open(lambda: self._stop.came() or stay.is_over):
+                    notify_ready(self._logger)
+                stay.wait()
+            finally:
+                stay.exit_if_crashed()
+                if self._stop.came():
+                    notify_stopping(self._logger)
+                member.stop(signal=self._stop.name)
+        except _Damaged as damage:
+            self._remember_damage(str(damage))  # first, because the next start may not notice it
+            member.abandon()
+            raise
+
+    def _damaged(self, error: Exception) -> Report:
+        """Return the report of a damaged seat, or raise *error* if it shows no damage."""
+        damage = str(error) if isinstance(error, _Damaged) else damage_in(error)
+        if not damage:
+            raise error
+        return self._report(State.DAMAGED, damage)
+
+    def _remember_damage(self, reason: str) -> None:
+        with suppress(OSError):  # on such a disk, only this process can know it
+            self._folder.mark_damaged(reason)
