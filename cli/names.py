@@ -8,7 +8,9 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
 CHECK_CONFIG: Final = "check-config"
-TOOL_NAMES: Final = frozenset({"snapshot", "hashkv", "defrag", "dump-log", "dump-db", "migrate", "completion", "dev"})
+TOOL_NAMES: Final = frozenset(
+    {"snapshot", "hashkv", "defrag", "dump-log", "dump-db", "migrate", "completion", "dev", "cluster"}
+)
 """Commands of cli/tools."""
 
 MODULES: Final = {

@@ -205,7 +205,7 @@ def _convert_in_place(
     _remove(part)  # from an interrupted attempt
     try:
         converted = fill(part, read_log(wal_dir, data_dir / "member" / "snap"))
-        _give_to_owner(data_dir, part)
+        give_to_owner(data_dir, part)
         _sync_tree(part)
     except BaseException:
         _remove(part)
@@ -245,7 +245,7 @@ def _convert(data_dir: Path, wal_dir: Path, output: Path, fill: Callable[[Path, 
             for path in sorted((data_dir / "member" / "snap").glob(pattern)):
                 shutil.copy2(path, member / "snap" / path.name)
         converted = fill(member, read_log(member / "wal", member / "snap"))
-        _give_to_owner(data_dir, building)
+        give_to_owner(data_dir, building)
         _sync_tree(building)
         building.rename(output)
         sync_path(output.parent)
@@ -329,7 +329,7 @@ def _converted(store: Store, log: MemberLog) -> Converted:
     return Converted(log.metadata, store.revision, store.applied_index, last, version)
 
 
-def _give_to_owner(data_dir: Path, made: Path) -> None:
+def give_to_owner(data_dir: Path, made: Path) -> None:
     """If root runs the conversion, change the owner of *made* to that of the data directory."""
     if os.geteuid() == 0:
         owner = data_dir.stat()

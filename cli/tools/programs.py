@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from typing import TYPE_CHECKING
 
+from actcd.cli.cluster.commands import CLUSTER
 from actcd.cli.data.convert import NotConvertible
 from actcd.cli.data.restore import RestoreError
 from actcd.cli.tools.commands import BadArguments, HelpWanted, read
@@ -33,7 +34,7 @@ EXIT_FAILED = 1
 EXIT_BAD_ARGUMENTS = 128
 """Both are those of etcdctl."""
 
-_TOOLS = (SNAPSHOT, HASHKV, DEFRAG, DUMP_LOG, DUMP_DB, MIGRATE, DEV)
+_TOOLS = (SNAPSHOT, HASHKV, DEFRAG, DUMP_LOG, DUMP_DB, MIGRATE, CLUSTER, DEV)
 TOOLS: dict[str, Command] = {tool.name: tool for tool in (*_TOOLS, COMPLETION)}
 
 _REFUSALS = (

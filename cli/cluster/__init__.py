@@ -1,0 +1,1 @@
+"""`actcd cluster`: commands for a cluster that follows the list `members`."""

@@ -1,0 +1,79 @@
+"""The status of a cluster as a table and as JSON."""
+
+from __future__ import annotations
+
+import json
+from typing import TYPE_CHECKING
+
+from actcd.cli.tools.output import table
+from actcd.core.printable import printable
+from actcd.core.seats.report import Report, State
+
+if TYPE_CHECKING:
+    from actcd.core.seats.status import SeatStatus, Status
+
+_COLUMNS = ("SEAT", "PEER URL", "ROLE", "HEALTHY", "ID", "REVISION", "RELEASE")
+
+
+def status_text(found: Status) -> str:
+    rows = [[printable(cell) for cell in _row(each)] for each in found.seats]
+    tolerance = f"{found.tolerance} of {len(found.leader.voters)} voters may fail" if found.leader else ""
+    lines = [
+        f"Failure tolerance: {tolerance if found.tolerance >= 0 else 'none; there is no healthy majority'}.",
+        f"The cluster waits for {found.waiting}."
+        if found.waiting
+        else "The cluster is complete, and waits for nothing.",
+    ]
+    for each in found.seats:
+        report = each.answer
+        if isinstance(report, Report) and report.state is State.DAMAGED and report.note not in report.waiting:
+            lines.append(f"{report.name} is damaged: {report.note}.")
+        # An empty seat only repeats what the others wait for.
+        is_out = isinstance(report, Report) and report.state not in {State.MEMBER, State.EMPTY}
+        if isinstance(report, Report) and is_out and report.waiting not in {"", found.waiting}:
+            lines.append(f"{report.name} waits for {report.waiting}.")
+    return "\n".join([table(_COLUMNS, rows, left=(0, 1, 2, 3)), *map(printable, lines)])
+
+
+def _row(each: SeatStatus) -> list[str]:
+    role = each.role if each.is_listed else f"{each.role}, not listed"
+    known = [each.seat.name, each.seat.url, role, "yes" if each.is_healthy else "no"]
+    report = each.answer
+    if not isinstance(report, Report):
+        return [*known, "", "", ""]
+    is_member = report.state is State.MEMBER
+    shown_id = f"{report.id:x}" if report.cluster_id else ""
+    return [*known, shown_id, str(report.revision) if is_member else "", report.release]
+
+
+def status_json(found: Status) -> str:
+    return json.dumps(
+        {
+            "clusterID": found.leader and f"{found.leader.cluster_id:x}",
+            "leader": found.leader and found.leader.name,
+            "failureTolerance": found.tolerance,
+            "waitingFor": found.waiting,
+            "seats": [_fields(each) for each in found.seats],
+        }
+    )
+
+
+def _fields(each: SeatStatus) -> dict[str, object]:
+    report = each.answer
+    fields: dict[str, object] = {
+        "name": each.seat.name,
+        "peerURL": each.seat.url,
+        "role": each.role,
+        "healthy": each.is_healthy,
+        "listed": each.is_listed,
+    }
+    if not isinstance(report, Report):
+        return fields | {"note": report.reason}
+    return fields | {
+        "id": f"{report.id:x}",
+        "clusterID": f"{report.cluster_id:x}",
+        "revision": report.revision,
+        "release": report.release,
+        "note": report.note,
+        "waitingFor": report.waiting,
+    }
