@@ -209,12 +209,15 @@ class SimMember:
 
     def _start(self) -> bool:
         found = self._cluster.found_by(self) if self._joining is not None else None
+        seat = self._seat_env()
         members = range(1, self._cluster.settings.members + 1) if found is None else map(number_of, found.members)
         config = self._configure(members)
         if not self._cluster.settings.knows_date:
             self._clock.begin_anew()
         segment_size_bytes = self._cluster.settings.segment_size_bytes
-        env = BootstrapEnv(self.fs, self._open_store, self._random, segment_size_bytes, found)
+        env = BootstrapEnv(
+            self.fs, self._open_store, self._random, segment_size_bytes, found, begin=seat and seat.begin
+        )
         logger = quiet_logger()
         try:
             self.booted = bootstrap_storage(config, self._directory, env, logger)
@@ -244,11 +247,15 @@ class SimMember:
             logger,
             Random(f"start {self.name} {self.life} {self._cluster.seed}"),
             lease_checkpoint_s=self._cluster.settings.lease_checkpoint_s,
+            seat=seat,
         )
         self._node = assemble(config, self.booted, outside)
         ticker.start()
         self._schedule.after(TICK_S, self._open_when_published)
         return True
+
+    def _seat_env(self):
+        """Return what the process of a seat adds; see tests/sim/seats/."""
 
     def _open_store(self, _path: Path, make_room: Callable[[], None]) -> SimBackend:
         self.backend.make_room = make_room

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply
 from actcd.actors.messages.peer_transport import ObserveActivity, PeerRequest, Send, SetPromotionHandler
 from actcd.actors.messages.raft import SetTransport, Step, Unreachable
+from actcd.actors.messages.seat import AskSeat, FollowSeats
 from actcd.core.raft.messages import MessageType
 from tests.sim.describe import describe_raft
 from tests.sim.pages import SimPages
@@ -188,6 +189,8 @@ class SimPeers:
                         self._network.carry(self, each)
             case PeerRequest():
                 self._network.ask(self, message)
+            case AskSeat() | FollowSeats():
+                self._network.take(self.name, message)
             case ObserveActivity():
                 self._observers.append(message.observer)
                 message.observer.tell(PeerActivityUpdate(self._active_since_s))

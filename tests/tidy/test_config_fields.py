@@ -7,7 +7,7 @@ import re
 from actcd.config.schema import DECLARED
 from tests.tidy.test_layers import modules
 
-READERS = ("cli", "config", "daemon")
+READERS = ("actors/seat", "cli", "config", "daemon")
 """Layers that read settings. All others get values."""
 
 WITHOUT_A_READER = {

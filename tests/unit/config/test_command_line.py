@@ -78,6 +78,7 @@ def test_help_names_every_flag(arguments: list[str]) -> None:
         "Features",
         "Unsafe feature",
         "Beyond etcd",
+        "A cluster that runs itself",
         "Other",
     ]
 

@@ -1,0 +1,369 @@
+"""Clusters of processes that follow the list `members`. Numbers are the failures in docs/internals/seats.md."""
+
+import shutil
+import signal
+import ssl
+from contextlib import closing, suppress
+from http.client import HTTPConnection, HTTPException, HTTPSConnection
+
+import pytest
+
+from actcd.archive.catalog import Catalog
+from actcd.archive.objects import open_objects
+from tests.e2e.corrupt import change_one_byte
+from tests.e2e.forked import run_command
+from tests.e2e.harness import Server, actcd, real_etcd, reserve_port, wait_for
+from tests.e2e.seats import PATIENCE_S, Seats
+from tests.pki import Authority
+
+pytestmark = [pytest.mark.e2e, pytest.mark.long]
+
+
+@pytest.fixture
+def seats(tmp_path):
+    with closing(Seats(tmp_path)) as made:
+        yield made
+
+
+def fill(seats, count=20):
+    values = {f"k{number}": b"value %04d" % number for number in range(count)}
+    with seats.client() as client:
+        for key, value in values.items():
+            client.put(key, value)
+    return values
+
+
+def get(connection, path):
+    with closing(connection), suppress(OSError, HTTPException):
+        connection.request("GET", path)
+        response = connection.getresponse()
+        return response.status, response.read().decode()
+    return 0, ""
+
+
+def test_a_wiped_member_votes_again_under_writes(seats):
+    """5, 6 and 33: founding waits for all seats, alive. A wiped member returns with a new id."""
+    with reserve_port() as probes:
+        port = probes.getsockname()[1]
+        seats["a"].settings["listen-metrics-urls"] = f"http://127.0.0.1:{port}"
+        seats.write_list("abc")
+        seats.launch("ab")
+        wait_for(
+            lambda: "c does not report" in get(HTTPConnection("127.0.0.1", port), "/readyz")[1], PATIENCE_S, "it waits"
+        )
+        assert [get(HTTPConnection("127.0.0.1", port), path)[0] for path in ("/livez", "/readyz")] == [200, 503]
+        assert "actcd_cluster_failure_tolerance -1" in get(HTTPConnection("127.0.0.1", port), "/metrics")[1]
+        assert not list(seats["a"].data_dir.rglob("*.wal"))
+    seats.launch("c")
+    before = seats.complete()
+    wiped = seats.follower()
+    with seats.writing("abc".replace(wiped.name, "")) as (acknowledged, errors):
+        wiped.wipe()
+        wiped.launch()
+        after = seats.complete(without=[before[wiped.name]])
+    assert {name for name in before if before[name] != after[name]} == {wiped.name}
+    assert acknowledged
+    assert not errors or any(seat.logged("lost leader") for seat in seats.by_name.values()), "only a busy machine"
+    assert set(acknowledged) <= seats.values(wiped.name).keys()
+    assert "Failure tolerance: 1 of 3 voters may fail" in wiped.command("status").stdout
+    added = run_command(["member", "add", "d", "--peer-urls=http://127.0.0.1:1", f"--endpoints={wiped.endpoint}"], {})
+    assert "follows the list" in added.stderr
+    assert wiped.stop() == -signal.SIGTERM
+
+
+@pytest.mark.extended
+def test_grows_and_shrinks_and_grows_with_old_volumes(seats):
+    """10, 24 and 25. Bad lists change nothing."""
+    before = seats.found("abc")
+    with seats.writing("abc") as (acknowledged, _):
+        seats.write_list("abcde")
+        seats.launch("de")
+        grown = seats.complete()
+        for bad, cause in (("abcd", "needs an odd number"), ("aab", "names a twice")):
+            seats.write_list(bad, to="abcde")
+            seats["a"].wait_for_log(cause)
+        seats.write_list("abc", to="a")
+        seats.wait_until(lambda status: "the same list on all members" in status["waitingFor"], "it names the lists")
+        seats.write_list("abc")
+        assert seats.complete() == before
+        seats["d"].wait_for_log("seat-not-member")
+        assert seats["d"].process.poll() is None
+        assert not (seats["d"].data_dir / "aside").exists()
+        seats["e"].kill()
+        seats.write_list("abcde")
+        seats["e"].launch()
+        again = seats.complete(without=[grown["d"], grown["e"]])
+    assert before.items() <= again.items()
+    assert list((seats["e"].data_dir / "aside").glob("*/member/db/CURRENT"))
+    assert set(acknowledged) <= seats.values("e").keys()
+
+
+@pytest.mark.extended
+def test_shrinks_to_one_and_grows_again(seats):
+    seats.settings["members-min"] = 1
+    seats.found("a")
+    values = fill(seats)
+    seats.write_list("abc")
+    seats.launch("bc")
+    grown = seats.complete()
+    seats.write_list("c")  # the leader has to leave
+    assert seats.complete() == {"c": grown["c"]}
+    seats.write_list("abc")
+    seats.complete(without=[grown["a"], grown["b"]])
+    assert seats.values("a") == values
+
+
+@pytest.mark.extended
+def test_a_rolling_restart_keeps_the_ids(seats):
+    """11 and 36."""
+    before = seats.found("abc")
+    with seats.writing("abc") as (acknowledged, _):
+        for name, other in ("ab", "bc", "ca"):
+            assert seats[name].command("wait", "--safe-to-stop", name).returncode == 0
+            seats[name].stop()
+            second = seats[other].command("wait", "--safe-to-stop", other, "--timeout", "1s")
+            assert (second.returncode, "a majority is 2 of 3" in second.stderr or "no leader" in second.stderr) == (
+                1,
+                True,
+            )
+            seats[name].launch()
+        assert seats.complete() == before
+    assert set(acknowledged) <= seats.values("a").keys()
+
+
+def lose_log(data):
+    shutil.rmtree(data / "member" / "wal")
+
+
+def flip_log(data):
+    [path] = (data / "member" / "wal").glob("*.wal")
+    with path.open("r+b") as file:
+        file.seek(300)
+        file.write(b"\xff" * 16)
+
+
+def lose_current(data):
+    (data / "member" / "db" / "CURRENT").unlink()
+
+
+def flip_record(data):
+    for path in (data / "member" / "db" / "records").glob("*.records"):
+        path.write_bytes(path.read_bytes().replace(b"value 0003", b"VALUE 0003"))
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("damage", [lose_log, flip_log, lose_current, flip_record])
+def test_a_damaged_member_is_rebuilt_once_a_day(seats, damage):
+    """13, 31 and 32."""
+    before = seats.found("abc")
+    values = fill(seats)
+    seat = seats.follower()
+    seats.values(seat.name)
+    seat.stop()
+    damage(seat.data_dir)
+    seat.launch()
+    if damage is flip_record:  # it may be found only when it is read
+        wait_for(lambda: seat.is_ready() or seat.logged("seat-not-member"), PATIENCE_S, "it has started")
+        run_command(["get", "k3", f"--endpoints={seat.endpoint}"], {})
+    seats.complete(without=[before[seat.name]])
+    assert seats.values(seat.name) == values
+    assert list(seat.data_dir.glob("aside/*/member/db/records/*.records"))
+    if damage is lose_log:
+        seat.stop()
+        damage(seat.data_dir)
+        seat.launch()
+        seat.wait_for_log("rebuilt less than a day ago")
+        assert "--yes" in seat.command("rejoin").stderr
+        assert seat.command("rejoin", "--yes").returncode == 0
+        seats.complete()
+        assert len(list(seat.data_dir.glob("aside/*"))) == 2
+
+
+@pytest.mark.extended
+def test_a_member_that_was_put_back_is_rebuilt(seats, tmp_path):
+    """29, with the log on a path of its own."""
+    for name in "abc":
+        seats[name].settings["wal-dir"] = str(tmp_path / name / "wal")
+    before = seats.found("abc")
+    seat = seats.follower()
+    seat.stop()
+    for name in ("data", "wal"):
+        shutil.copytree(seat.directory / name, tmp_path / name)
+    seat.launch()
+    values = fill(seats)
+    seats.values(seat.name)
+    seat.kill()
+    for name in ("data", "wal"):
+        shutil.rmtree(seat.directory / name)
+        (tmp_path / name).rename(seat.directory / name)
+    seat.launch()
+    seats.complete(without=[before[seat.name]])
+    assert seats.values(seat.name) == values
+    assert "has lost entries" in next(seat.data_dir.glob("aside/*/member/damaged")).read_text()
+    assert list(seat.data_dir.glob("aside/*/member/wal/*.wal"))
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("leads", [False, True])
+def test_a_member_with_another_hash_is_rebuilt(seats, leads):
+    """30 and 31: the majority decides, also against the leader. The alarm ends."""
+    seats.settings["corrupt-check-time"] = "2s"
+    before = seats.found("abc")
+    values = fill(seats)
+    seat = seats.follower()
+    seats.values(seat.name)
+    seat.stop()
+    assert change_one_byte(seat.data_dir, b"value 0003", b"VALUE 0003")
+    for other in seats.by_name.values():
+        other.kill()
+        other.settings["election-timeout"] = 1000 if (other is seat) == leads else 5000
+    seats.launch("abc")
+    after = seats.complete(without=[before[seat.name]])
+    assert {name for name in before if before[name] != after[name]} == {seat.name}
+    assert seats.values(seat.name) == values
+    fill(seats)
+
+
+@pytest.mark.extended
+def test_two_wiped_members_wait_until_a_person_recovers_the_third(seats):
+    """1, 3, 12 and 28."""
+    seats.found("abc")
+    values, former = fill(seats), seats.status()["clusterID"]
+    assert "nothing to recover" in seats["c"].command("recover", "--yes").stderr
+    seats.values("c")
+    for name in "ab":
+        seats[name].wipe()
+    seats.launch("ab")
+    seats.wait_until(lambda status: "a is empty; b is empty" in status["waitingFor"], "it says what it waits for")
+    assert "c has the most advanced log" in seats["a"].command("recover", "--yes").stderr
+    asked = seats["c"].command("recover")
+    assert (asked.returncode, "Writes that only a, b had stored are lost" in asked.stdout) == (1, True)
+    assert not list(seats["a"].data_dir.rglob("*.wal"))
+    recovered = seats["c"].command("recover", "--yes")
+    assert recovered.returncode == 0, recovered.stderr
+    seats.complete()
+    assert seats.status()["clusterID"] != former
+    assert seats.status()["seats"][0]["revision"] > 10**9
+    assert seats.values("a") == values
+
+
+@pytest.mark.extended
+def test_members_of_a_cluster_that_was_given_up_wait_for_a_person(seats):
+    seats.found("abc")
+    for name in "bc":
+        seats[name].kill()
+    seats.wait_until(lambda status: status["leader"] is None, "there is no leader")
+    recovered = seats["a"].command("recover", "--yes")
+    assert "b, c did not answer" in recovered.stdout
+    seats.wait_until(lambda status: status["leader"] == "a", "a leads")
+    values = fill(seats)
+    seats.launch("bc")
+    seats.wait_until(lambda status: [it["role"] for it in status["seats"][1:]] == ["superseded"] * 2, "they stop")
+    for name in "bc":
+        assert seats[name].command("rejoin", "--yes").returncode == 0
+        seats.wait_until(lambda status, name=name: status["seats"]["abc".index(name)]["role"] == "voter", "it votes")
+    assert seats.values("c") == values
+
+
+@pytest.mark.extended
+def test_all_addresses_change_at_once_under_tls(seats, tmp_path):
+    """35. The reports need a peer's certificate. A volume of another seat is refused."""
+    authority = Authority(tmp_path)
+    issued = authority.issue("peer")
+    files = {"cert-file": issued.pem, "key-file": issued.key, "trusted-ca-file": authority.pem}
+    seats.settings["peer-transport-security"] = {"client-cert-auth": True} | {it: str(files[it]) for it in files}
+    seats.scheme = "https"
+    before = seats.found("abc")
+    values = fill(seats)
+    context = ssl.create_default_context(cafile=authority.pem)
+    port = seats["a"].peer_reservation.getsockname()[1]
+    assert get(HTTPSConnection("127.0.0.1", port, context=context), "/actcd/seat")[0] == 0
+    context.load_cert_chain(issued.pem, issued.key)
+    assert get(HTTPSConnection("127.0.0.1", port, context=context), "/actcd/seat")[0] == 200
+    for seat in seats.by_name.values():
+        seat.kill()
+        with seat.peer_reservation:
+            seat.peer_reservation = reserve_port()
+    seats.write_list("abc")
+    seats["a"].settings["data-dir"] = str(seats["b"].data_dir)
+    assert seats["a"].launch().wait(PATIENCE_S) == 1
+    assert seats["a"].logged("has the data of b, but this member is a")
+    del seats["a"].settings["data-dir"]
+    seats.launch("abc")
+    assert seats.complete() == before
+    assert seats.values("b") == values
+
+    def stored():
+        return run_command(["member", "list", f"--endpoints={seats['a'].endpoint}"], {}).stdout
+
+    wait_for(lambda: all(seats[name].peer_url in stored() for name in "abc"), PATIENCE_S, "the addresses are stored")
+
+
+@pytest.mark.extended
+def test_a_running_cluster_with_an_etcd_adopts_the_list(seats):
+    """Nothing changes until the etcd is replaced, for which its seat is emptied."""
+    initial = ",".join(f"{name}={seats[name].peer_url}" for name in "abc")
+    old = {
+        name: Server(
+            real_etcd() if name == "c" else actcd(),
+            seats[name].directory,
+            {"initial-cluster": initial},
+            name,
+            client_reservation=seats[name].client_reservation,
+            peer_reservation=seats[name].peer_reservation,
+        )
+        for name in "abc"
+    }
+    try:
+        for server in old.values():
+            server.launch()
+        seats.listed = "abc"
+        for server in old.values():
+            server.wait_until_ready(PATIENCE_S)
+        with seats.writing("abc") as (acknowledged, _):
+            for name in "ab":
+                old[name].stop()
+                seats.write_list("abc", to=name)
+                seats[name].start(PATIENCE_S)
+            seats.wait_until(lambda status: "c is an etcd" in status["waitingFor"], "it names the etcd")
+            old["c"].stop()
+            shutil.rmtree(old["c"].data_dir)
+            seats.write_list("abc")
+            seats.launch("c")
+            seats.complete()
+    finally:
+        for server in old.values():
+            server.kill()
+    assert set(acknowledged) <= seats.values("c").keys()
+
+
+@pytest.mark.extended
+def test_an_archive_prevents_an_empty_cluster_or_restores_it(seats, tmp_path):
+    """8 and 9."""
+    options = {"to": (tmp_path / "archive").as_uri(), "every-s": 0.1}
+    seats.settings["extensions"] = [{"actor": "actcd.extensions.archive:ArchiveActor", "options": options}]
+    seats.found("abc")
+    values = fill(seats)
+
+    def is_archived():
+        catalog = Catalog.of(open_objects(options["to"]).list())
+        return bool(catalog.timelines) and catalog.latest() == len(values) + 1
+
+    wait_for(is_archived, PATIENCE_S, "all is archived")
+    for seat in seats.by_name.values():
+        seat.stop()
+        seat.wipe()
+    seats.launch("abc")
+    seats.wait_until(lambda status: "but its archive" in status["waitingFor"], "it names the archive")
+    seats["a"].stop()
+    options["restore-on-start"] = True
+    seats.launch("a")
+    seats.complete()
+    assert seats.values("c") == values
+
+
+def test_a_name_that_is_not_listed_is_refused(seats):
+    seats["d"].settings["members"] = [f"a={seats['a'].peer_url}"]
+    assert seats["d"].launch().wait(PATIENCE_S) == 1
+    assert seats["d"].logged("name, d, is not in members (a)")
+    assert not seats["d"].data_dir.exists()

@@ -1,0 +1,248 @@
+"""Decisions in situations that the simulation reaches rarely. Numbers are the failures in docs/internals/seats.md."""
+
+import json
+
+import pytest
+
+from actcd.core.membership.cluster import cluster_id_of
+from actcd.core.membership.member import Member
+from actcd.core.seats.leader_step import Add, CompareHashes, Move, Promote, Remove, Transfer, leader_step
+from actcd.core.seats.listed import Policy, Seat
+from actcd.core.seats.memory import AGREED_S, STEADY_S, Memory
+from actcd.core.seats.own_step import Become, Begin, MoveAside, Wait, own_step
+from actcd.core.seats.recovery import Refused, check_rejoin, plan_recovery
+from actcd.core.seats.report import LogPosition, NoReport, Report, State, decode_answer, encode_report
+from actcd.core.seats.status import status, why_not_stop
+from actcd.core.seats.survey import Survey
+
+CLUSTER = 77
+SILENT = NoReport("connection refused")
+USUAL = Policy()
+
+
+def seat(name):
+    return Seat(name, f"http://{name}:2380")
+
+
+def member(name, **fields):
+    return Member(ord(name), (seat(name).url,), name=name)._replace(**fields)
+
+
+class Scene:
+    """The seats of *listed*. Those of *voters* are healthy members, led by the first one; the others are empty."""
+
+    def __init__(self, listed="abc", voters="abc", learners=""):
+        self.listed = tuple(map(seat, listed))
+        members = (*map(member, voters), *(member(name, is_learner=True) for name in learners))
+        log = LogPosition(2, ord(voters[0]), 2, 9, 9, 9) if voters else LogPosition()
+        self.answers = {name: Report(name, self.listed, State.EMPTY, 1000 + ord(name), "3.7.4") for name in listed}
+        for each in members:
+            self.answers[each.name] = Report(
+                each.name, self.listed, State.MEMBER, each.id, "3.7.4", CLUSTER, members=members, log=log
+            )
+        self.memory, self.now_s, self.connected = Memory(), 0.0, set()
+
+    def change(self, names, **fields):
+        for name in names:
+            self.answers[name] = self.answers[name]._replace(**fields)
+
+    @property
+    def survey(self):
+        return Survey(self.listed, {seat(name): answer for name, answer in self.answers.items()})
+
+    def lead(self, after_s=0.0, policy=USUAL):
+        self.now_s += after_s
+        self.memory.see(self.answers["a"], self.survey, self.now_s)
+        return leader_step(self.answers["a"], self.survey, self.memory, self.connected, policy)
+
+    def own(self, name, earlier=None, policy=USUAL):
+        return own_step(self.answers[name], self.survey, earlier, policy)
+
+    def hashes(self, **by_name):
+        self.memory.keep_hashes({ord(name): made for name, made in by_name.items()}, self.now_s, is_complete=True)
+
+
+def test_founding_needs_two_rounds_with_the_same_tickets():
+    scene = Scene(voters="")
+    earlier = scene.survey
+    assert isinstance(scene.own("a"), Wait)
+    assert isinstance(scene.own("b", earlier), Wait)
+    assert "never" in scene.own("a", earlier, Policy(founds=False)).reason
+    begin = scene.own("a", earlier)
+    assert (begin.is_founder, [each.id for each in begin.members]) == (True, [1097, 1098, 1099])
+    scene.change("b", id=5)
+    assert isinstance(scene.own("a", earlier), Wait)
+
+
+def test_a_founder_that_has_applied_only_some_founding_entries_is_not_followed():
+    scene = Scene(voters="")
+    founders = scene.own("a", scene.survey).members
+    cluster_id = cluster_id_of(each.id for each in founders)
+    scene.change(
+        "a", state=State.MEMBER, is_blank=True, cluster_id=cluster_id, members=founders[:2], log=LogPosition(last=3)
+    )
+    assert isinstance(scene.own("b"), Wait)
+    assert isinstance(scene.own("a", scene.survey), Wait)
+    scene.change("a", members=founders)
+    assert scene.own("b") == Begin(1098, cluster_id, founders, is_founder=True)
+
+
+def test_a_day_of_silence_changes_nothing():
+    """14 and 15."""
+    scene = Scene()
+    assert scene.lead() is None
+    scene.answers["c"] = SILENT
+    assert {scene.lead(3600.0) for _ in range(25)} == {Wait("healthy members: c does not report (connection refused)")}
+
+
+def test_a_learner_without_a_name_holds_the_seat_of_its_address():
+    """19."""
+    scene = Scene("abc", "ab")
+    scene.change("ab", members=(member("a"), member("b"), member("c", is_learner=True)._replace(name="")))
+    scene.answers["c"] = SILENT
+    scene.lead()
+    assert isinstance(scene.lead(2 * AGREED_S), Wait)
+
+
+def test_a_member_that_is_connected_is_not_replaced_by_an_empty_process_at_its_address():
+    scene = Scene()
+    scene.change("c", state=State.EMPTY, id=5, cluster_id=0)
+    scene.connected = {ord("c")}
+    assert "one process as c" in scene.lead().reason
+    scene.connected = set()
+    assert scene.lead() == Remove(member("c"), "its seat is empty")
+
+
+def test_a_damaged_member_is_removed_only_if_the_others_agree():
+    scene = Scene()
+    scene.change("c", state=State.DAMAGED, id=0, cluster_id=0)
+    assert "rebuild-damaged is off" in scene.lead(policy=Policy(rebuilds=False)).reason
+    assert scene.lead() == CompareHashes((97, 98))
+    scene.hashes(a=1, b=2)
+    assert "the hashes of a, b differ" in scene.lead().reason
+    assert "its removal" in scene.own("c").reason
+    scene.hashes(a=1, b=1)
+    assert scene.lead() == Remove(member("c"), "it is damaged")
+    scene.change("ab", members=(member("a"), member("b")))
+    assert isinstance(scene.own("c"), MoveAside)
+    assert "less than a day ago" in scene.own("c", policy=Policy(was_rebuilt=True)).reason
+
+
+def test_a_majority_of_hashes_decides_who_is_corrupt():
+    """31: the alarm names b, but the leader differs."""
+    scene = Scene()
+    scene.change("a", alarmed=(ord("b"),))
+    assert isinstance(scene.lead(), CompareHashes)
+    scene.hashes(a=1, b=1, c=1)
+    assert "no member differs" in scene.lead().reason
+    scene.hashes(a=1, b=2, c=3)
+    assert scene.memory.diverged(scene.answers["a"]) == ()
+    scene.hashes(a=1, b=2, c=2)
+    scene.change("a", diverged=scene.memory.diverged(scene.answers["a"]))
+    assert (scene.own("a").state, scene.own("b")) == (State.DAMAGED, None)
+
+
+def test_a_learner_votes_after_it_has_kept_up_without_a_gap_and_has_the_same_hash():
+    scene = Scene("abc", "ab", "c")
+    scene.lead()
+    learner, scene.answers["c"] = scene.answers["c"], SILENT
+    scene.lead(1.0)
+    scene.answers["c"] = learner
+    assert isinstance(scene.lead(STEADY_S), Wait)
+    assert isinstance(scene.lead(STEADY_S), CompareHashes)
+    scene.hashes(a=1, b=1, c=2)
+    assert isinstance(scene.lead(), Wait)
+    scene.hashes(a=1, b=1, c=1)
+    assert scene.lead() == Promote(member("c", is_learner=True))
+
+
+@pytest.mark.parametrize(
+    ("fields", "reason"),
+    [
+        ({"listed": (seat("a"), seat("c"), seat("d"))}, "the list of c has d=http://d:2380 and lacks b=http://b:2380"),
+        ({"release": "3.5.21"}, "an upgrade of c"),
+        ({"name": "x"}, "x answers at its address"),
+        ({"state": State.MEMBER, "cluster_id": 5}, "the data of another cluster"),
+    ],
+)
+def test_an_unfit_seat_is_not_added(fields, reason):
+    scene = Scene("abc", "ab")
+    scene.change("a", cluster_version="3.7.0")
+    assert isinstance(scene.lead(), Add)
+    scene.change("c", **fields)
+    assert reason in scene.lead().reason
+
+
+def test_nothing_changes_beside_an_etcd_or_another_list():
+    scene = Scene("abcde")
+    scene.change("b", listed=scene.listed[:3])
+    assert "the same list on all members" in scene.lead().reason
+    scene.answers["b"] = decode_answer(404, b"")
+    assert "b is an etcd" in scene.lead().reason
+    assert "at least one of its members" in Scene("def").lead().reason
+
+
+def test_unlisted_members_leave_after_a_while_and_the_leader_last():
+    scene = Scene("cde", "abcde")
+    assert "stay the same" in scene.lead().reason
+    assert scene.lead(AGREED_S) == Remove(member("b"), "it is not listed")
+    scene = Scene("cde", "acde")
+    scene.lead()
+    assert scene.lead(AGREED_S) == Transfer(member("c"))
+    scene.answers["e"] = SILENT
+    assert isinstance(scene.lead(), Wait)
+    scene = Scene("a", "abc")
+    scene.lead()
+    assert "members-min" in scene.lead(AGREED_S).reason
+
+
+def test_a_changed_address_is_stored():
+    scene = Scene()
+    scene.change("abc", members=(member("a"), member("b"), member("c", peer_urls=("http://old:1",))))
+    assert scene.lead() == Move(member("c"))
+
+
+def test_a_forced_member_convinces_nobody():
+    """27."""
+    scene = Scene()
+    scene.change("a", members=(member("a"),), removed=(98, 99))
+    assert scene.own("b") is None
+    scene.change("c", state=State.REMOVED)
+    assert scene.own("b") == Become(State.REMOVED)
+
+
+def test_a_promotion_counts_for_the_tolerance_only_where_it_is_known():
+    """22."""
+    scene = Scene()
+    assert (status(scene.survey, None).tolerance, why_not_stop("a", status(scene.survey, None))) == (1, "")
+    scene.change("b", members=(member("a"), member("b"), member("c", is_learner=True)))
+    found = status(scene.survey, None)
+    assert (found.tolerance, found.waiting, why_not_stop("b", found)) == (0, "healthy members: b is behind", "")
+    with pytest.raises(Refused, match="a majority is 2 of 3"):
+        check_rejoin("c", found)
+
+
+def test_recovery_takes_the_most_advanced_log_of_a_minority():
+    scene = Scene("abcde", "abcde")
+    with pytest.raises(Refused, match="a leads"):
+        plan_recovery("b", scene.survey)
+    scene.change("abcde", log=LogPosition(3, 0, 2, 12, 9, 9))
+    with pytest.raises(Refused, match="a majority of the voters runs"):
+        plan_recovery("b", scene.survey)
+    scene.answers |= dict.fromkeys("cde", SILENT)
+    scene.change("a", log=LogPosition(3, 0, 3, 11, 9, 9))
+    with pytest.raises(Refused, match="a has the most advanced log"):
+        plan_recovery("b", scene.survey)
+    told = " ".join(plan_recovery("a", scene.survey).warnings)
+    assert all(text in told for text in ("2 further entries", "c, d, e did not answer", "b will stop serving"))
+
+
+def test_a_report_with_any_wrong_field_is_no_report():
+    report = Scene().answers["a"]._replace(removed=(1,), note="ä\n", cluster_version="3.7.0")
+    fields = json.loads(encode_report(report))
+    assert decode_answer(200, json.dumps(fields | {"newer": 1}).encode()) == report
+    for name in fields:
+        for wrong in (None, -1, 1.5, [None], {"x": []}):
+            assert isinstance(decode_answer(200, json.dumps(fields | {name: wrong}).encode()), NoReport), (name, wrong)
+    for body in (b"", b"[]", b"\xff", b"[" * 100_000, b"<html>", b"9" * 10_000):
+        assert isinstance(decode_answer(200, body), NoReport)

@@ -1,0 +1,96 @@
+"""Moving a seat's data, also with a crash at each step, and what counts as damage."""
+
+import errno
+import itertools
+import shutil
+import time
+
+import pytest
+
+from actcd.core.membership.lost_data import outlived, rolled_back
+from actcd.daemon.bootstrap.datadir import DataDirectoryError
+from actcd.daemon.bootstrap.storage import BootstrapError
+from actcd.daemon.seats.damage import damage_in
+from actcd.daemon.seats.folder import DAY_S, SeatFolder
+from actcd.storage.schema import StorageError
+from actcd.wal.errors import DiskFull, WalLocked
+
+FILES = ("wal/0.wal", "wal/1.wal", "snap/1.snap", "db/CURRENT")
+
+
+def filled(path, text, wal=None):
+    folder = SeatFolder(path, wal or path / "member" / "wal")
+    for name in FILES:
+        file = folder.wal / name[4:] if name.startswith("wal/") else folder.member / name
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(text)
+    return folder
+
+
+def contents(*folders):
+    return sorted(path.read_text() for folder in folders for path in folder.rglob("*") if path.is_file())
+
+
+def test_a_recovery_is_installed_after_a_crash_at_any_step(tmp_path, monkeypatch):
+    move = shutil.move
+    for step in itertools.count():
+        root, moves = tmp_path / str(step), itertools.count()
+        folder = filled(root / "data", "old", wal=root / "wal")
+        filled(folder.recovered, "new")
+
+        def crashing(*args, moves=moves, step=step, **kwargs):
+            if next(moves) == step:
+                raise KeyboardInterrupt
+            move(*args, **kwargs)
+
+        monkeypatch.setattr(shutil, "move", crashing)
+        try:
+            folder.install_recovered(0.0)
+        except KeyboardInterrupt:
+            folder.install_recovered(0.0)
+        else:
+            break
+        assert (contents(folder.member, folder.wal), contents(folder.path / "aside")) == (["new"] * 4, ["old"] * 4)
+        assert not folder.recovered.exists()
+    assert step == 2 * len(FILES)
+
+
+def test_only_damaged_data_counts_as_a_rebuild_and_only_for_a_day(tmp_path):
+    now_s = time.time()
+    filled(tmp_path, "removed").move_aside(now_s)
+    folder = filled(tmp_path, "damaged")
+    assert not folder.was_rebuilt(now_s)
+    folder.mark_damaged("a reason")
+    assert folder.damage == "a reason"
+    folder.move_aside(now_s)
+    assert (folder.has_data, folder.damage, len(list(tmp_path.glob("aside/*")))) == (False, "", 2)
+    assert [folder.was_rebuilt(now_s + days * DAY_S) for days in (-2, 0, 2)] == [False, True, False]
+
+
+def test_a_hold_ends_with_its_holder(tmp_path):
+    folder = filled(tmp_path, "")
+    with folder.hold():
+        assert folder.is_held
+    assert not folder.is_held
+
+
+@pytest.mark.parametrize(
+    "error",
+    [
+        WalLocked("file"),
+        DiskFull("file"),
+        DataDirectoryError("in use"),
+        StorageError("a newer layout"),
+        BootstrapError("invalid downgrade"),
+        OSError(errno.EACCES, "denied"),
+        AssertionError(),
+        outlived(1, 2),
+    ],
+)
+def test_errors_that_are_no_damage(error):
+    """Failure 32 of docs/internals/seats.md."""
+    assert not damage_in(error)
+
+
+def test_damage_is_named_without_the_advice_for_a_repair_by_hand():
+    assert damage_in(rolled_back(1, 9, 5)).endswith("its log ends at 5")
