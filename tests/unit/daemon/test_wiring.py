@@ -38,7 +38,9 @@ def test_a_restart_uses_other_request_ids_though_the_date_is_the_same() -> None:
     def started(random: Random) -> Wiring:
         env: Any = SimpleNamespace(host=None, ticker=None, clock=FakeClock(), random=random)
         booted: Any = SimpleNamespace(metadata=SimpleNamespace(node_id=5, cluster_id=6))
-        config: Any = SimpleNamespace(member=SimpleNamespace(election_timeout_ms=1000))
+        config: Any = SimpleNamespace(
+            member=SimpleNamespace(election_timeout_ms=1000), own=SimpleNamespace(dispatcher="loop")
+        )
         return Wiring(config, booted, env)
 
     random = Random(1)
