@@ -43,12 +43,19 @@ _ALARMS: Final = {
 }
 
 
+_REBUILT: Final = (
+    "The cluster rejects reads and writes. A member that differs from a majority is rebuilt, which ends its alarm. "
+    "Seats, below, shows what the cluster waits for."
+)
+
+
 def notices(
     alarms: Iterable[tuple[str, ...]],
     members: Sequence[Mapping[str, object]],
     *,
     disk_full: bool,
     archives: Iterable[ArchiveState] = (),
+    follows_list: bool = False,
 ) -> Iterator[Notice]:
     """Yield the current problems, the most severe first.
 
@@ -57,6 +64,7 @@ def notices(
     names = {each["id"]: each["name"] for each in members}
     for member, alarm in alarms:
         what, text = _ALARMS[alarm]
+        text = _REBUILT if follows_list and alarm == "CORRUPT" else text
         number = str(int(member, 16))
         yield Notice(f"{names.get(number, 'A member')} {what}", text, {"memberID": number, "alarm": alarm})
     if not any(each["role"] == "leader" for each in members):

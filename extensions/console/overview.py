@@ -90,11 +90,13 @@ class Overview:
             members,
             disk_full=self._metrics.total("actcd_disk_refuses_growth") > 0,
             archives=archives,
+            follows_list=bool(self._metrics.of("actcd_cluster_waiting")),
         )
         return {
             "member": self._node.member_name,
             "revision": str(status.header.revision),
             "members": members,
+            "list": self._list(),
             "notices": [each._asdict() for each in found],
             "archives": [each._asdict() for each in archives],
             "points": self._history.since(since),
@@ -103,6 +105,16 @@ class Overview:
                 for each in reversed(self._slow)
             ],
         }
+
+    def _list(self) -> dict[str, object] | None:
+        """Return the state of the seats, if the cluster follows the list `members`."""
+        for waiting in self._metrics.of("actcd_cluster_waiting"):
+            return {
+                "tolerance": self._metrics.total("actcd_cluster_failure_tolerance"),
+                "waiting": waiting.labels[0],
+                "seats": [[*each.labels, bool(each.value)] for each in self._metrics.of("actcd_cluster_seat_healthy")],
+            }
+        return None
 
     def _member(self, member: pb.Member, own: pb.StatusResponse) -> dict[str, object]:
         """Return the state of *member*.  *own* is the status of this member."""

@@ -1,5 +1,6 @@
 """Clusters of processes that follow the list `members`. Numbers are the failures in docs/internals/seats.md."""
 
+import json
 import shutil
 import signal
 import ssl
@@ -41,8 +42,20 @@ def get(connection, path):
     return 0, ""
 
 
+def overview(seat):
+    with closing(HTTPConnection(seat.endpoint, timeout=PATIENCE_S)) as connection:
+        connection.request("POST", "/console/api/overview", "{}", {"content-type": "application/json"})
+        return json.loads(connection.getresponse().read())
+
+
+def complete(seats):
+    rows = [[seat["name"], seat["role"], True] for seat in seats.status()["seats"]]
+    return {"tolerance": 1, "waiting": "", "seats": rows}
+
+
 def test_a_wiped_member_votes_again_under_writes(seats):
     """5, 6 and 33: founding waits for all seats, alive. A wiped member returns with a new id."""
+    seats.settings["extensions"] = [{"actor": "actcd.extensions.console.actor:ConsoleActor"}]
     with reserve_port() as probes:
         port = probes.getsockname()[1]
         seats["a"].settings["listen-metrics-urls"] = f"http://127.0.0.1:{port}"
@@ -66,6 +79,7 @@ def test_a_wiped_member_votes_again_under_writes(seats):
     assert not errors or any(seat.logged("lost leader") for seat in seats.by_name.values()), "only a busy machine"
     assert set(acknowledged) <= seats.values(wiped.name).keys()
     assert "Failure tolerance: 1 of 3 voters may fail" in wiped.command("status").stdout
+    wait_for(lambda: overview(wiped).get("list") == complete(seats), PATIENCE_S, "the console shows the seats")
     added = run_command(["member", "add", "d", "--peer-urls=http://127.0.0.1:1", f"--endpoints={wiped.endpoint}"], {})
     assert "follows the list" in added.stderr
     assert wiped.stop() == -signal.SIGTERM

@@ -31,6 +31,16 @@ function archiveRow({ url, lag_s, lag_revisions, is_writer }) {
   return [url, lag_s ? `${seconds(lag_s)} behind` : "up to date", lag_revisions ? `${whole(lag_revisions)} revisions` : ""];
 }
 
+function seatsOf({ tolerance, waiting, seats }) {
+  const mayFail = tolerance < 0 ? "There is no healthy majority."
+    : `${tolerance || "No"} ${tolerance > 1 ? "voters" : "voter"} may fail.`;
+  return [
+    h("h2", {}, "Seats"),
+    h("p", {}, `${mayFail} The cluster ${waiting ? `waits for ${waiting}` : "is complete"}.`),
+    table(["Seat", "Role", "Healthy"], seats.map(([name, role, healthy]) => [name, role, healthy ? "yes" : "no"])),
+  ];
+}
+
 export default {
   title: "Overview",
 
@@ -45,11 +55,12 @@ export default {
     const title = h("h1", {}, "…");
     const notices = h("div", { class: "notices" });
     const members = h("div");
+    const seats = h("section");
     const archives = h("section");
     const slow = h("section");
     const tools = h("p", { class: "tools" });
     main.append(title, notices, h("section", { class: "charts", "aria-label": "The last ten minutes of this member" },
-      charts.map(({ element }) => element)), h("section", {}, h("h2", {}, "Members"), members, tools), archives, slow);
+      charts.map(({ element }) => element)), h("section", {}, h("h2", {}, "Members"), members, tools), seats, archives, slow);
 
     let points = [];
     let revision = "";
@@ -72,6 +83,7 @@ export default {
         ...row(member),
         ...(offers ? [member.role === "follower" ? h("button", { onclick: () => changing.lead(page, member) }, "Make leader") : ""] : []),
       ])));
+      fill(seats, answer.list && seatsOf(answer.list));
       fill(archives, ...(answer.archives.length ? [h("h2", {}, "Archive"), table(["Place", "State", "Missing"], answer.archives.map(archiveRow))] : []));
       fill(slow, h("h2", {}, "Slow requests"), answer.slow.length
         ? table(["Ended", "Request", "Took", "Waited for", "Client"], answer.slow.slice(0, 20).map((each) => [

@@ -58,7 +58,8 @@ class Disk(SimMember):
         self.machine.fall(power=self._dies_with_power)
 
     def retired(self):
-        self.machine.soon(lambda: self.machine.wait(State.REMOVED, "", self.id, self.cluster_id))
+        if self.running:  # the delayed message may be that of an earlier process
+            self.machine.soon(lambda: self.machine.wait(State.REMOVED, "", self.id, self.cluster_id))
 
     def lose_log(self):
         for name in self.fs.list(self._directory.wal):
