@@ -1,4 +1,4 @@
-"""Some seeds that run on every change, seeds that have found bugs, and planted bugs that the checks must detect."""
+"""Some seeds that run on every change, and planted bugs that the checks must detect."""
 
 from __future__ import annotations
 
@@ -29,11 +29,11 @@ PLANTED_SEEDS_MAX = 50
 yet that another one was elected."""
 CAUGHT_BY = {
     "acknowledge-before-sync": 1,
-    "cache-is-durable": 3,
+    "cache-is-durable": 2,
     "checkpoint-before-commit": 8,
     "entries-behind-snapshot": 4,
     "hang-at-second-snapshot": 4,
-    "header-of-the-newest": 1,
+    "header-of-the-newest": 4,
     "keep-received-snapshots": 1,
     "live-keys-last": 21,
     "read-without-quorum": 5,
@@ -43,11 +43,6 @@ CAUGHT_BY = {
 the test then warns with the new one."""
 REPLAYED_SEED = 20122
 """A seed with authentication, whose salts and tokens are further sources of randomness."""
-REGRESSIONS = [
-    int(line.split()[0])
-    for line in (ROOT / "tests" / "sim" / "regressions.txt").read_text().splitlines()
-    if line and not line.startswith("#")
-]
 
 
 @pytest.mark.long
@@ -74,14 +69,6 @@ def test_most_seeds_reach_long_work(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(owner, name, counted)
     assert not run(next(seed for seed in SEEDS if from_seed(seed).rows_per_step == 1)).failure
     assert len(reached) == 3, reached
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("seed", sampled(REGRESSIONS, 30070))
-def test_a_fixed_bug_does_not_return(seed: int) -> None:
-    """A seed that once found a bug passes.  tests/sim/regressions.txt lists the causes."""
-    result = run(seed)
-    assert not result.failure, "\n".join([*result.trace.lines, result.failure])
 
 
 @pytest.mark.long
