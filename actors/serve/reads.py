@@ -40,6 +40,23 @@ JOBS_WAITING_MAX: Final = 1000
 """Maximum number of jobs that wait for the scheduler, and of this listener's that wait for another thread."""
 
 
+class _LongRead:
+    """A read that may outlast its first slice. It then needs a pinned view, and a place in the scheduler's queue."""
+
+    def __init__(self, call: LongCall, view: View, scheduler: Scheduler) -> None:
+        self._call = call
+        self._view = view
+        self._scheduler = scheduler
+        self._is_queued = False
+
+    def pause(self) -> None:
+        if not self._is_queued:
+            self._is_queued = True
+            self._view.hold()
+            if self._scheduler.counts[READING] >= JOBS_WAITING_MAX:
+                self._call.fail(status_of(TooManyRequests()))
+
+
 class ServerReads:
     """Implements services.server.Reads. Belongs to the listener's thread. All times are monotonic seconds."""
 
@@ -78,15 +95,10 @@ class ServerReads:
 
     def run(self, call: LongCall, read: Callable[[View], Steps[bytes]], *, at_once: bool = True) -> None:
         view = self.view.copy()
-        paused = partial(self._pause, call, view)
+        paused = _LongRead(call, view, self._scheduler).pause
         if not at_once:
             paused()
         self._scheduler.run(read(view), partial(_answer, call), READING, call, paused, at_once=at_once)
-
-    def _pause(self, call: LongCall, view: View) -> None:
-        if not view.reader.is_pinned and self._scheduler.counts[READING] >= JOBS_WAITING_MAX:
-            call.fail(status_of(TooManyRequests()))
-        view.hold()
 
     def run_in_worker(self, call: ReplyTarget, job: Callable[[], bytes]) -> None:
         if self.jobs_waiting >= JOBS_WAITING_MAX:

@@ -666,10 +666,13 @@ def test_renewals_of_one_turn_share_a_message(listener: Listener) -> None:
     assert received == [10, 10]
 
 
-def test_a_read_that_pauses_keeps_its_view_and_too_many_are_refused(listener: Listener, monkeypatch) -> None:
+@pytest.mark.parametrize("is_pinned", [False, True])
+def test_a_read_that_pauses_keeps_its_view_and_too_many_are_refused(listener: Listener, monkeypatch, is_pinned) -> None:
     """A read that ends in its first step is never refused, and pins nothing."""
     monkeypatch.setattr("actcd.actors.serve.reads.JOBS_WAITING_MAX", 1)
     listener.dispatcher.pause_after_each_step()
+    if is_pinned:
+        listener.actor.reads.view.hold()
 
     def read(steps_count, view):
         yield from [None] * steps_count
@@ -679,7 +682,7 @@ def test_a_read_that_pauses_keeps_its_view_and_too_many_are_refused(listener: Li
     for call, steps_count in zip(calls, (3, 3, 0), strict=True):
         listener.actor.reads.run(call, partial(read, steps_count))
     listener.dispatcher.run()
-    assert [call.answer for call in calls] == [b"1", None, b"0"]
+    assert [call.answer for call in calls] == [b"1", None, b"%d" % is_pinned]
     assert failure(calls[1]) == (Code.UNKNOWN, "etcdserver: too many requests")
 
 
