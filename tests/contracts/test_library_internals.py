@@ -1,14 +1,16 @@
 """Tests for the rows of docs/internals/library-internals.md that no test of a feature covers."""
 
 import asyncio
+import inspect
 import sys
 from contextlib import closing
 from threading import Event
 
 import pytest
+from google.protobuf.internal import builder
 
-from actcd import AsyncClient
 from actcd.actors.runtime.loop_dispatcher import LoopDispatcher
+from actcd.client.aio.election import AsyncElection
 from actcd.storage import plyvel
 from actcd.storage.split_keys import delete_split_keys
 from actcd.wal.background_sync import _module
@@ -28,7 +30,7 @@ def test_the_timers_of_a_loop_follow_its_replaced_clock():
 
 @pytest.mark.skipif(sys.version_info >= (3, 12), reason="inspect has a public marker")
 def test_methods_of_the_asynchronous_client_are_coroutine_functions():
-    assert asyncio.iscoroutinefunction(AsyncClient.put)
+    assert asyncio.iscoroutinefunction(AsyncElection.campaign)
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="other systems have neither backend")
@@ -57,3 +59,7 @@ def test_the_first_key_of_a_table_is_read_from_leveldbs_debug_text(tmp_path):
         database.compact_range(start=b"a", stop=b"z")
         delete_split_keys(Spy())
     assert key in deleted
+
+
+def test_protobufs_builder_registers_classes_in_the_database_that_actcd_replaces():
+    assert "_sym_db.RegisterMessage(" in inspect.getsource(builder)

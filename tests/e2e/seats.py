@@ -36,7 +36,7 @@ class Seat(Server):
 
     def config(self):
         own = {"name": self.name, "data-dir": str(self.data_dir), "listen-client-urls": f"http://{self.endpoint}"}
-        return {**own, "log-level": "info", **self.settings}
+        return {**own, "log-level": "info", **dict(self.program.settings), **self.settings}
 
     def wipe(self):
         self.kill()
