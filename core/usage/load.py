@@ -19,7 +19,8 @@ ROWS_MAX: Final = 100
 """Rows of a table in a report. While it counts, a table has up to four times as many."""
 PREFIX_DEPTH: Final = 2
 """The levels of ``/registry/pods/`` and ``/tenants/one/``."""
-SAMPLES_PER_TICK: Final = 25
+SAMPLES_PER_TICK: Final = 10
+"""For each kind of request. A sample costs about as much as a get."""
 DURATION_S_MIN: Final = 0.1
 DURATION_S_MAX: Final = 60.0
 """Bounds of one measurement."""
@@ -128,6 +129,7 @@ def host_of(peer: str) -> str:
 
 
 def prefix_of(key: bytes) -> bytes:
+    """Return the first PREFIX_DEPTH levels of *key*, or as many as it has."""
     size = 0
     for _ in range(PREFIX_DEPTH):
         size = next_level(key, size) or size
@@ -153,10 +155,13 @@ class Sampler:
             return 0
         weight, self._skipped = self._skipped, 0
         self._seen += weight
+        self._distance = max(self._distance, self._seen // SAMPLES_PER_TICK)  # within a tick, a burst may begin
         self._left = 1 + int(self._random.random() * (2 * self._distance - 1))
         return weight
 
     def tick(self) -> None:
         """Adapt the distance to the number of requests since the last tick."""
+        if not self._seen:
+            self._skipped = 0  # the end of a burst must not count for a later client
         self._distance, self._seen = self._seen // SAMPLES_PER_TICK or 1, 0
         self._left = min(self._left, 2 * self._distance - 1)

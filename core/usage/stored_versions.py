@@ -10,6 +10,7 @@ from actcd.core.mvcc.key_encoding import (
     TOMBSTONE,
     bounds,
     history_bounds,
+    history_revision,
     prefix_range,
     record_key_of_history,
     revision_suffix,
@@ -44,7 +45,7 @@ def _live(view: View, key: bytes, range_end: bytes) -> Iterator[list[Version]]:
 
 
 def _replaced(view: View, key: bytes, range_end: bytes) -> Iterator[list[Version]]:
-    newer = revision_suffix(view.revision + 1)
+    newer, logged = revision_suffix(view.revision + 1), revision_suffix(view.reader.log_start)
     scan = view.reader.scan(*history_bounds(key, range_end))
     while rows := next_rows(scan):
         puts = [POINTER_TAG + record_key_of_history(at) for at, mark in rows if mark != TOMBSTONE]
@@ -53,5 +54,14 @@ def _replaced(view: View, key: bytes, range_end: bytes) -> Iterator[list[Version
         for at, mark in rows:
             name = unescape(at[1:-REVISION_SIZE_BYTES])
             size_bytes = -len(encode_key_only(name)) if mark == TOMBSTONE else next(sizes)
-            versions.append((name, size_bytes if at[-REVISION_SIZE_BYTES:] < newer else 0))
+            revision = at[-REVISION_SIZE_BYTES:]
+            is_left_out = revision >= newer or (revision < logged and _is_live(view, name, at))
+            versions.append((name, 0 if is_left_out else size_bytes))
         yield versions
+
+
+def _is_live(view: View, key: bytes, at: bytes) -> bool:
+    """Whether the history row *at* is that of the live version. The store's first layout has such rows."""
+    row = view.reader.get(CURRENT + key)
+    main, sub = history_revision(at)
+    return row is not None and revision_of_row(row) in {(main, sub), (main, -1)}

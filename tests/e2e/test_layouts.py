@@ -6,14 +6,19 @@ from pathlib import Path
 import google_crc32c
 import pytest
 
+from actcd.cli.client.connection import CommandClient, Settings
+from actcd.cli.client.du_sources import count_running
+from actcd.cli.tools.output import Progress
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.hashing import hash_kv
 from actcd.proto.rpc_pb2 import CompactionRequest, HashKVRequest, PutRequest, SnapshotRequest
+from actcd.proto.usage_pb2 import DiskUsageRequest
 from actcd.storage.bbolt.load import import_into
 from tests.e2e import layouts
 from tests.e2e.client import connect
 from tests.e2e.harness import Server, actcd, running
+from tests.usage_model import counted
 
 pytestmark = pytest.mark.e2e
 
@@ -42,9 +47,12 @@ def test_a_snapshot_has_the_old_and_the_new_records(tmp_path: Path, kept: Path, 
     layouts.unpack(json.loads(kept.read_text())["files"], server.data_dir)
     with running(server), connect(server.endpoint) as client:
         revision = client.kv.Put(PutRequest(key=b"key2", value=b"now")).header.revision
-        client.kv.Compact(CompactionRequest(revision=revision - back))
+        client.kv.Compact(CompactionRequest(revision=revision - back, physical=True))
         client.kv.Put(PutRequest(key=b"key3", value=b"now"))
         (tmp_path / "db").write_bytes(b"".join(each.blob for each in client.maintenance.Snapshot(SnapshotRequest())))
         expected = client.maintenance.HashKV(HashKVRequest()).hash
+        with CommandClient(Settings((server.endpoint,), command_timeout_s=60)) as asking:
+            usage = count_running(asking, DiskUsageRequest(), Progress()).usage
     import_into(tmp_path / "db", copy := MemoryBackend())
+    assert usage.total == counted(Store.open(copy).view().revisions())[b""]
     assert hash_kv(Store.open(copy).view(), 0, google_crc32c.extend).hash == expected

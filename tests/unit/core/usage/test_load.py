@@ -26,10 +26,10 @@ def test_many_requests_are_sampled_and_few_are_all_measured():
     for _ in range(20):
         weights.append([weight for _ in range(5000) if (weight := sampler.weight())])
         sampler.tick()
-    assert sum(map(sum, weights)) == pytest.approx(100_000, abs=500)
-    assert max(map(len, weights[1:])) < 2 * SAMPLES_PER_TICK
+    assert sum(map(sum, weights)) == pytest.approx(100_000, abs=1500)
+    assert max(map(len, weights)) < 10 * SAMPLES_PER_TICK
+    assert sum(map(len, weights)) < 20 * 2 * SAMPLES_PER_TICK
     sampler.tick()
-    sampler.weight()
     assert [sampler.weight() for _ in range(5)] == [1] * 5
 
 
