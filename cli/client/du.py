@@ -8,9 +8,10 @@ from base64 import b64encode
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from actcd.cli.client.du_sources import Counted, count_running, count_stopped
-from actcd.cli.client.errors import EXIT_INTERRUPTED, CommandError
-from actcd.cli.client.options import GLOBAL, HEX, WRITE_OUT, client_of
+from actcd.cli.client.connection import CommandClient
+from actcd.cli.client.du_sources import DENIED, Counted, count_running, count_stopped
+from actcd.cli.client.errors import EXIT_INTERRUPTED, CallError, CommandError
+from actcd.cli.client.options import GLOBAL, HEX, WRITE_OUT, settings_of
 from actcd.cli.client.usage_output import bar, json_wanted, put_text
 from actcd.cli.signals import interruptible
 from actcd.cli.tools.commands import BadArguments, Command, Word, number_option, text_option
@@ -29,6 +30,8 @@ _PREFIXES = number_option("prefixes", f"Number of the largest prefixes to show, 
 _KEYS = number_option("keys", f"Number of the largest keys to show, at most {LARGEST_MAX}", 5)
 _SEPARATOR = text_option("separator", "The text with which a prefix ends", "/")
 _FROM = text_option("from", "Count a snapshot, or the data directory of a stopped actcd or etcd", "", "FILE")
+_PAGE_TIMEOUT_S: Final = 60.0
+"""A busy etcd can take seconds for one page of a large range."""
 _BAR_WIDTH: Final = 12
 _NAME_LENGTH_MAX: Final = 200
 
@@ -46,13 +49,18 @@ def _du(given: Given) -> None:
         keys_max=given[_KEYS],
         separator=os.fsencode(given[_SEPARATOR]),
     )
+    settings = settings_of(given)
+    timeout_s = max(settings.command_timeout_s, _PAGE_TIMEOUT_S)
     try:
         with interruptible(), Progress() as progress:
             if given[_FROM]:
                 counted = count_stopped(Path(given[_FROM]).expanduser(), request, progress)
             else:
-                with client_of(given) as client:
+                with CommandClient(settings._replace(command_timeout_s=timeout_s)) as client:
                     counted = count_running(client, request, progress)
+    except CallError as error:
+        advice = " (users other than root need a PREFIX that they may read)" if DENIED in str(error) else ""
+        raise CommandError(f"{error}{advice}", error.exit_code) from error
     except OSError as error:
         raise CommandError(f"{error.filename or 'the temporary folder'}: {error.strerror}") from error
     except KeyboardInterrupt:
@@ -101,7 +109,7 @@ def lines(counted: Counted, *, as_hex: bool = False) -> Iterator[str]:
 
 
 def _with_rests(parent: Usage, below: list[Usage]) -> Iterator[tuple[Usage, bool]]:
-    """Yield *parent* and the tree *below* it. After the prefixes of each, yield what they leave of it."""
+    """Yield *parent* and the tree *below* it. A prefix's remaining keys follow its children, marked True."""
     yield parent, False
     children = [each for each in below if each.depth == parent.depth + 1]
     for child in children:

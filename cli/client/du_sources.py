@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.cli.client.connection import RANGE, SNAPSHOT, CommandClient, Method
 from actcd.cli.client.errors import CallError, CommandError
+from actcd.cli.tools.output import Progress
 from actcd.core.mvcc.key_encoding import prefix_range
 from actcd.core.usage.disk_usage import DiskUsage, Usage, UsageCounter
 from actcd.proto.rpc_pb2 import RangeRequest, SnapshotRequest
@@ -16,7 +17,6 @@ from actcd.proto.usage_pb2 import DiskUsageRequest, DiskUsageResponse
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from actcd.cli.tools.output import Progress
     from actcd.core.usage.disk_usage import Version
 
 DISK_USAGE: Final = Method("/actcdpb.Usage/DiskUsage", DiskUsageResponse, reads=True)
@@ -42,7 +42,7 @@ def count_running(client: CommandClient, request: DiskUsageRequest, progress: Pr
         if not str(error).startswith(UNIMPLEMENTED):
             raise
     try:
-        return Counted(_count_download(client, request, progress))
+        return Counted(_count_download(client, request))
     except CallError as error:
         if DENIED not in str(error):
             raise
@@ -84,13 +84,15 @@ def _usage(entry: DiskUsageResponse.Entry) -> Usage:
     return Usage(entry.name, entry.depth, entry.keys, entry.live_bytes, entry.history_bytes)
 
 
-def _count_download(client: CommandClient, request: DiskUsageRequest, progress: Progress) -> DiskUsage:
+def _count_download(client: CommandClient, request: DiskUsageRequest) -> DiskUsage:
     with TemporaryFile() as file:  # without a name, so that not even a kill leaves a copy of the store
-        for response in client.stream(SNAPSHOT, SnapshotRequest(), last=True):
-            file.write(response.blob)
-            progress("bytes", file.tell(), file.tell() + response.remaining_bytes)
+        with Progress() as download:
+            for response in client.stream(SNAPSHOT, SnapshotRequest(), last=True):
+                file.write(response.blob)
+                download("bytes", file.tell(), file.tell() + response.remaining_bytes)
         file.flush()
-        return count_stopped(Path(f"/dev/fd/{file.fileno()}"), request, progress).usage
+        with Progress() as progress:
+            return count_stopped(Path(f"/dev/fd/{file.fileno()}"), request, progress).usage
 
 
 def _live_versions(client: CommandClient, prefix: bytes, progress: Progress) -> Iterator[list[Version]]:

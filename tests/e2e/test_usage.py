@@ -180,7 +180,7 @@ def test_limits_follow_the_file_and_hold_after_a_kill(make_server):
         client.compact(client.call("DeleteRange", pb.DeleteRangeRequest(key=b"/a/4")).header.revision)
 
 
-@pytest.mark.parametrize("filled_by", ["history", "live data"])
+@pytest.mark.parametrize("filled_by", ["history", pytest.param("live data", marks=pytest.mark.extended)])
 def test_the_alarm_names_the_largest_prefixes(filled_by, make_server):
     server = make_server(settings={**FAST, "quota-backend-bytes": 2 << 20})
     kinds = (("leases", 1), ("pods", 20_000), ("secrets", 5000), ("events", 100_000))
