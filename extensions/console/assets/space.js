@@ -43,7 +43,7 @@ function draw(parent, left, top, width, height) {
     const title = `${each.key === null ? label(each, parent) : name(each.key)}\n${whole(each.keys)} keys, ${bytes(each.live)} live, ${bytes(each.history)} of history`;
     const hasText = place.width > 2 * HEAD_PX && place.height > HEAD_PX;
     const tile = h(each.key === null ? "div" : "a", { class: isOpen ? "tile open" : "tile", href: each.key !== null && link(each.key), title },
-      hasText && [h("b", {}, label(each, parent)), " ", h("span", {}, bytes(each.size))]);
+      hasText && [h("b", {}, label(each, parent)), " ", place.height > 1.6 * HEAD_PX && h("span", {}, bytes(each.size))]);
     const [x, y] = [left + place.x, top + place.y];
     Object.assign(tile.style, { left: `${x}px`, top: `${y}px`, width: `${place.width}px`, height: `${place.height}px` });
     tile.style.setProperty("--history", `${100 * each.history / each.size}%`);
