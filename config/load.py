@@ -53,6 +53,8 @@ class SystemInfo(NamedTuple):
     """Returns the address at which other machines can probably reach this one, or None."""
     host_name: Callable[[], str] = socket.gethostname
     """Returns the name by which a member finds its entry in `members`."""
+    last_seat: Callable[[str], str] = lambda _data_dir: ""
+    """Returns the entry of `members` that the member in a data directory had last; empty without one."""
 
 
 class Loaded(NamedTuple):
@@ -152,7 +154,7 @@ def _finish(
     if values.get("members"):
         excluded = [given[name].key for name in EXCLUDED if values.get(name)]
         all_faults += [Fault(key, None, f"members replaces {key}: remove one of the two") for key in excluded]
-        values = seated(values, machine.host_name())
+        values = seated(values, machine.host_name(), machine.last_seat)
     config = _derive(_build(values), machine, all_notes)
     explicit = [name for name, each in given.items() if each.origin is not SettingSource.FILE]
     if config.seats.members:

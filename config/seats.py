@@ -10,7 +10,7 @@ from actcd.config.urls import Url, parse_url
 from actcd.core.seats.listed import Seat
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Callable, Iterator, Mapping, Sequence
 
 SEATS_MAX: Final = 9
 
@@ -82,10 +82,21 @@ def _seat(name: object, text: object, earlier: Sequence[Seat]) -> Seat:
     return Seat(name, str(url))
 
 
-def seated(values: Mapping[str, Any], host_name: str) -> dict[str, Any]:
-    """Return the settings in *values*, and the name and URLs that follow from this member's seat, if it has one."""
+def seated(values: Mapping[str, Any], host_name: str, last_seat: Callable[[str], str]) -> dict[str, Any]:
+    """Return the settings in *values*, and the name and URLs that follow from this member's seat, if it has one.
+
+    A member that is no longer listed has the *last_seat* of its data directory: its vote may be needed to remove it.
+    """
     seats: Sequence[Seat] = values["members"]
     name = values.get("name") or _name_of(host_name, seats)
+    if name not in {seat.name for seat in seats}:
+        try:
+            seats = read_seats(
+                last_seat(values.get("data-dir") or f"{values.get('name') or name.partition('.')[0]}.etcd")
+            )
+        except BadValue:
+            seats = ()
+        name = values.get("name") or _name_of(host_name, seats)
     url = next((parse_url(seat.url) for seat in seats if seat.name == name), None)
     if url is None:
         return {**values, "name": name}

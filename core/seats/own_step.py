@@ -60,7 +60,9 @@ def own_step(own: Report, survey: Survey, earlier: Survey | None, policy: Policy
         case State.EMPTY:
             return _join(own, survey) or _found(own, survey, earlier, policy)
         case State.MEMBER:
-            return _leave(own, survey, earlier) or (None if own.log.leader else Wait(missing_majority(own, survey)))
+            return _leave(own, survey, earlier) or (
+                None if _has_leader(own, survey) else Wait(missing_majority(own, survey))
+            )
         case State.SUPERSEDED:
             return Wait(f"a person: {own.note}. `actcd cluster rejoin` on {own.name} lets it join that one")
         case State.HELD:
@@ -80,6 +82,12 @@ def missing_majority(member: Report, survey: Survey) -> str:
         f"{'; '.join(_absence(seat, survey) for seat in sorted(absent))}. If their data is lost for good, run "
         "`actcd cluster recover`"
     )
+
+
+def _has_leader(own: Report, survey: Survey) -> bool:
+    """Only a voter notices that its leader is gone, because the others never start an election."""
+    is_voter = any(member.id == own.id for member in own.voters)
+    return bool(own.log.leader) and (is_voter or survey.leader(own.cluster_id) is not None)
 
 
 def _absence(seat: Seat, survey: Survey) -> str:

@@ -24,6 +24,13 @@ def _read_text(path: str) -> str:
     return content.decode("utf-16" if content.startswith((BOM_UTF16_LE, BOM_UTF16_BE)) else "utf-8-sig")
 
 
+def _last_seat(data_dir: str) -> str:
+    try:
+        return Path(data_dir, "member", "seat").read_text("utf-8")
+    except (OSError, ValueError):
+        return ""
+
+
 def _default_host() -> str | None:
     """Return the address of the interface with the default route; None if there is none."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
@@ -53,7 +60,7 @@ def lock_memory() -> None:
         raise OSError(number, os.strerror(number))
 
 
-THIS_MACHINE = SystemInfo(read_text=_read_text, default_host=_default_host)
+THIS_MACHINE = SystemInfo(read_text=_read_text, default_host=_default_host, last_seat=_last_seat)
 
 
 class SystemClock:

@@ -1,6 +1,7 @@
 """The files that the list adds to a data directory, and moving a member's data aside.
 
     member/damaged    why the data is damaged, if the next start could not see that by itself
+    member/seat       its entry of the list, with which it starts while its removal from the list is under way
     member/former     the id of the cluster from which this one was recovered
     member/hold       locked by a command that needs the member to stop
     recovered/        a complete data directory from `actcd cluster recover`, which the next start moves into place
@@ -25,6 +26,8 @@ from actcd.wal.log import VOLUME_NAMES
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
+
+    from actcd.core.seats.listed import Seat
 
 DAY_S: Final = 86_400.0
 
@@ -62,6 +65,11 @@ class SeatFolder:
 
     def mark_former(self, cluster_id: int) -> None:
         _write(self.member / "former", f"{cluster_id:x}")
+
+    def keep_seat(self, seat: Seat) -> None:
+        path = self.member / "seat"
+        if not path.exists() or path.read_bytes() != f"{seat}\n".encode():
+            _write(path, str(seat))
 
     def was_rebuilt(self, wall_s: float) -> bool:
         """Return whether damaged data was moved aside within a day of *wall_s*."""

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 from actcd.actors.messages.common import ConfigUpdate
 from actcd.actors.messages.seat import Decided, Waiting
 from actcd.actors.seat.actor import policy_of
+from actcd.core.seats.listed import Seat
 from actcd.core.seats.own_step import Become, Begin, MoveAside
 from actcd.core.seats.report import NOBODY, Report, State
 from actcd.core.seats.survey import names
@@ -22,7 +23,7 @@ from actcd.daemon.bootstrap.datadir import take
 from actcd.daemon.bootstrap.founding import consult_extensions
 from actcd.daemon.bootstrap.storage import BootstrapError
 from actcd.daemon.process.actor_system import ThreadActorSystem
-from actcd.daemon.process.system import SYSTEM_CLOCK
+from actcd.daemon.process.system import SYSTEM_CLOCK, THIS_MACHINE
 from actcd.daemon.process.systemd import notify_ready, notify_status, notify_stopping
 from actcd.daemon.reload import ReloadNow
 from actcd.daemon.seats.damage import damage_in
@@ -127,7 +128,8 @@ class SeatProcess:
     def run(self) -> None:
         """Return after the request to stop. Raises one of REFUSALS, or Cancelled."""
         name, listed = self._config.member.name, self._config.seats.members
-        if name not in {seat.name for seat in listed}:
+        was_listed = THIS_MACHINE.last_seat(self._config.member.data_dir).startswith(f"{name}=")
+        if name not in {seat.name for seat in listed} and not was_listed:
             raise StartError(
                 f"this member's name, {name}, is not in members ({names(listed)}). The name is the host's, unless the "
                 "setting name, --name or ETCD_NAME gives another"
@@ -249,6 +251,8 @@ class SeatProcess:
                 return self._damaged(error)
             self._reload = member.reload
             self._launched()
+            with suppress(OSError):  # a member on a full disk must start
+                self._folder.keep_seat(Seat(seat.own.name, str(self._config.clustering.initial_advertise_peer_urls[0])))
             own = seat.own._replace(id=member.member_id, cluster_id=member.cluster_id)
             try:
                 self._run_member(member, stay)

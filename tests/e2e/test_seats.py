@@ -121,6 +121,9 @@ def test_shrinks_to_one_and_grows_again(seats):
     seats.launch("bc")
     grown = seats.complete()
     seats.write_list("c")  # the leader has to leave
+    for name in "ab":  # their votes are still needed
+        seats[name].kill()
+    seats.launch("ab")
     assert seats.complete() == {"c": grown["c"]}
     seats.write_list("abc")
     seats.complete(without=[grown["a"], grown["b"]])

@@ -113,8 +113,8 @@ class Machine:
             self.reporter.tell(ConfigUpdate(Config(seats=self.settings)))
 
     def start(self):
-        """Start the process, unless it runs or its file does not list it."""
-        if not self.is_up and self.name in {seat.name for seat in self.settings.members}:
+        """Start the process, unless it runs or has never been listed."""
+        if not self.is_up and (self.disk or self.name in {seat.name for seat in self.settings.members}):
             self.is_up = True
             self._look()
 

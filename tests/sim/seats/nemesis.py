@@ -75,8 +75,9 @@ class Nemesis:
 
     def _edit(self):
         world = self._world
-        if world.acknowledged and not self._is_restoring:
-            kept = self._random.choice(sorted(world.listed & world.ids().keys() or world.listed))
+        with_data = [it.number for it in world.members if it.number in world.listed and it.raft.log.last_term > 1]
+        if world.acknowledged and with_data and not self._is_restoring:
+            kept = self._random.choice(with_data)
             others = [number for number in MACHINES if number != kept]
             world.edit({kept, *self._random.sample(others, self._random.choice((2, 2, 4)))}, spread_s=5.0)
 
@@ -87,6 +88,8 @@ class Nemesis:
             return None
         if self.is_reckless:
             others = [it.disk for it in world.machines.values() if it is not machine and it.is_member]
+            # If all listed seats are empty, they found a cluster, which is a documented limit.
+            others = [it for it in others if it.number in world.listed or not world.acknowledged]
             keeps_data = any(it.raft.log.last_term > 1 and it.id in it.raft.conf_state.voters for it in others)
             has_voted = any(
                 it.raft.log.last_term > 1 for it in [*others, *filter(None, [machine.is_member and machine.disk])]
