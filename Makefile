@@ -12,7 +12,7 @@ COMPILE_BEHIND = $(BIN)/python -m tools.compiled background
 # Earlier versions put compiled modules next to their sources, where Python prefers them even if they are outdated.
 REMOVE_OLD = find $(addprefix actcd/,actors/ core/ net/ services/ storage/ wal/) -name '*.so' -delete
 
-.PHONY: run cluster pure compiled test test-busy test-archive test-client test-console test-extended test-programs test-pythons test-threads test-torchrun check lint types fast proto lock reference interop examples bench profile fuzz fuzz-decoders fuzz-wire sim sim-seats nemesis clean
+.PHONY: run cluster pure compiled test test-busy test-archive test-client test-console test-extended test-programs test-pythons test-threads test-torchrun check lint types fast proto lock reference interop examples bench bench-page profile fuzz fuzz-decoders fuzz-wire sim sim-seats nemesis clean
 
 # ACTCD_PURE skips compiling during the installation; "make run" and "make test" compile later (tools/compiled.py).
 $(VENV)/run.stamp: pyproject.toml constraints.txt
@@ -179,6 +179,12 @@ ROWS ?=
 bench: $(VENV)/dev.stamp
 	-$(BIN)/python -m tools.compiled build
 	$(BIN)/python -m tools.bench --rows '$(ROWS)' $(if $(PROGRAMS),--programs $(PROGRAMS))
+
+# Measures the table of docs/benchmark.md in about eight minutes, and rewrites that page, its chart and README's figures.
+# Needs a quiet machine, h2load and Go.
+bench-page: $(VENV)/dev.stamp
+	$(BIN)/python -m tools.compiled build
+	$(BIN)/python -m tools.bench.page_run
 
 # Writes a flame graph of the server under load: make profile LOAD=txn; see python -m tools.bench.profile --help.
 LOAD ?= put

@@ -9,6 +9,7 @@ import pytest
 
 from tests.tidy.test_advisories import NAMED, names_in
 from tests.tidy.test_layers import ROOT
+from tools.bench import page
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -39,3 +40,8 @@ def test_each_use_of_a_librarys_internals_names_a_test_that_exists() -> None:
     named = [NAMED.findall(line) for line in lines if line.startswith("| ")][1:]
     assert all(named)
     assert [test for row in named for path, test in row if test not in names_in(path)] == []
+
+
+def test_the_benchmarks_page_its_chart_and_the_readme_show_the_figures_of_the_data_file() -> None:
+    """`python -m tools.bench.page` rewrites them."""
+    assert [path.name for path, text in page.documents(page.load()).items() if path.read_text() != text] == []

@@ -39,7 +39,11 @@ MUTEX_UNITS: Final[Mapping[str, str]] = {
 
 
 def rows() -> list[Row]:
-    return [Row("steady state", STEADY_UNITS, _steady_state), Row("mutex", MUTEX_UNITS, _mutex)]
+    return [Row("steady state", STEADY_UNITS, _steady_state), mutex()]
+
+
+def mutex() -> Row:
+    return Row("mutex", MUTEX_UNITS, _mutex)
 
 
 def _mutex(bench: Bench) -> Mapping[str, float]:

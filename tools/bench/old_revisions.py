@@ -7,7 +7,7 @@ import os
 import random
 import time
 from collections import deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, Final
 
@@ -22,27 +22,26 @@ END: Final = b"/registry/pods0"
 TEAM: Final = FIRST + b"team-007/"
 TIMEOUT_S: Final = 600.0
 
-_PODS: Final = f"{KEYS_COUNT:,} pods"
-UNITS: Final[Mapping[str, str]] = {
-    f"{_PODS}, 60 pages of 500 at the newest revision": "s",
-    f"{_PODS}, 60 pages of 500 one write ago": "s",
-    f"{_PODS}, overwrite all": "s",
-    f"{_PODS}, 10 pages of 500 from before that": "s",
-    f"{_PODS}, 10 counts from before that": "s",
-    f"{_PODS}, watch of the overwrites with previous values": "s",
-    f"{_PODS}, the same watch for a 200th of the keys": "s",
-    f"{_PODS}, compaction": "s",
-    f"{_PODS}, revoke a lease of {KEYS_COUNT // 10:,} keys": "s",
-    f"{_PODS}, delete all": "s",
-}
+
+def row(keys_count: int = KEYS_COUNT) -> Row:
+    figures = (
+        "60 pages of 500 at the newest revision",
+        "60 pages of 500 one write ago",
+        "overwrite all",
+        "10 pages of 500 from before that",
+        "10 counts from before that",
+        "watch of the overwrites with previous values",
+        "the same watch for a 200th of the keys",
+        "compaction",
+        f"revoke a lease of {keys_count // 10:,} keys",
+        "delete all",
+    )
+    units = {f"{keys_count:,} pods, {figure}": "s" for figure in figures}
+    return Row("old revisions", units, lambda bench: dict(zip(units, _measure_s(bench, keys_count), strict=True)))
 
 
-def row() -> Row:
-    return Row("old revisions", UNITS, _measure)
-
-
-def _measure(bench: Bench) -> Mapping[str, float]:
-    numbers = [number * 0x9E3779B97F4A7C15 % 2**64 for number in range(KEYS_COUNT)]
+def _measure_s(bench: Bench, keys_count: int) -> list[float]:
+    numbers = [number * 0x9E3779B97F4A7C15 % 2**64 for number in range(keys_count)]
     keys = [FIRST + b"team-%03d/app-%016x" % (number % 200, number) for number in numbers]
     team_count = sum(key.startswith(TEAM) for key in keys)
     server = Server(bench.server.program, bench.directory / "old", {"quota-backend-bytes": 8 << 30})
@@ -57,19 +56,19 @@ def _measure(bench: Bench) -> Mapping[str, float]:
             _timed_s(partial(_write, client, keys)),
             _mean_s(partial(_list, client, loaded, 10)),
             _mean_s(lambda: [client.kv.Range(count, timeout=TIMEOUT_S) for _ in range(10)]),
-            _mean_s(partial(_catch_up, client, first_change, FIRST, KEYS_COUNT)),
+            _mean_s(partial(_catch_up, client, first_change, FIRST, keys_count)),
             _mean_s(partial(_catch_up, client, first_change, TEAM, team_count)),
         ]
         compaction = pb.CompactionRequest(revision=_write(client, keys[:1]), physical=True)
         figures.append(_timed_s(partial(client.kv.Compact, compaction, timeout=TIMEOUT_S)))
         lease = client.lease.LeaseGrant(pb.LeaseGrantRequest(TTL=600), timeout=TIMEOUT_S).ID
-        _write(client, [b"/events" + key for key in keys[: KEYS_COUNT // 10]], lease)
+        _write(client, [b"/events" + key for key in keys[: keys_count // 10]], lease)
         deletion = pb.DeleteRangeRequest(key=FIRST, range_end=END)
         figures += [
             _timed_s(partial(client.lease.LeaseRevoke, pb.LeaseRevokeRequest(ID=lease), timeout=TIMEOUT_S)),
             _timed_s(partial(client.kv.DeleteRange, deletion, timeout=TIMEOUT_S)),
         ]
-    return dict(zip(UNITS, figures, strict=True))
+    return figures
 
 
 def _write(client: Stubs, keys: Sequence[bytes], lease: int = 0) -> int:

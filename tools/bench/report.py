@@ -3,7 +3,6 @@
 import json
 import os
 import platform
-import re
 import statistics
 import time
 from collections.abc import Mapping, Sequence
@@ -17,7 +16,7 @@ Figures = Mapping[str, Mapping[str, Sequence[float]]]
 """Per program, per figure: one number for each round."""
 
 
-def _summary(values: Sequence[float]) -> str:
+def summary(values: Sequence[float]) -> str:
     """Median, with the smallest and largest of several rounds."""
     if not values:
         return "-"
@@ -47,7 +46,7 @@ def _lines(units: Mapping[str, str], figures: Figures) -> list[list[str]]:
         measured = {program: figures[program].get(name, ()) for program in figures}
         if not any(measured.values()):
             continue
-        line = [name, unit, *map(_summary, measured.values())]
+        line = [name, unit, *map(summary, measured.values())]
         for program in ours:
             both = measured[program] and measured[REFERENCE]
             line.append(f"{advantage(unit, measured[program], measured[REFERENCE]):.2f}x" if both else "-")
@@ -61,37 +60,6 @@ def table(units: Mapping[str, str], figures: Figures) -> str:
     widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
     return "\n".join(
         "  ".join(cell.ljust(width) for cell, width in zip(line, widths, strict=True)).rstrip() for line in lines
-    )
-
-
-PAGE: Final = """\
-# Benchmark
-
-{programs} were measured alternately on one machine, with a fresh server for
-each round. The table shows the median of the rounds (smallest-largest), and the factor by which actcd is better than
-etcd. Values have 256 bytes, and every write is synced to the disk.
-h2load generates the load on the same processors.
-
-{table}
-
-Measured on {date}: {processors} processors ({model}), {system}, Python {python}. Command: `{command}`.
-"""
-
-
-def page(units: Mapping[str, str], figures: Figures, versions: Mapping[str, str], command: str) -> str:
-    """Return the start of the documentation's page, up to its first section."""
-    heading, *lines = _lines(units, figures)
-    rows = [heading, ["---"] * len(heading), *lines]
-    cpus = re.findall(r"^model name\s*: (.*)$", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
-    return PAGE.format(
-        programs=", ".join(f"{name} {version}" for name, version in versions.items()),
-        table="\n".join(f"| {' | '.join(row)} |" for row in rows),
-        date=time.strftime("%Y-%m-%d", time.gmtime()),
-        processors=os.cpu_count(),
-        model=cpus[0] if cpus else platform.machine(),
-        system=platform.platform(),
-        python=platform.python_version(),
-        command=command,
     )
 
 

@@ -1,0 +1,74 @@
+"""Measure the figures of docs/benchmark.md, and rewrite the documents that show them."""
+
+import argparse
+import os
+import platform
+import re
+import time
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+from tests.e2e import releases
+from tools.bench import gateway, go_client, old_revisions, page, report, rounds
+from tools.bench.members import three_members
+from tools.bench.rows import rows
+
+ROUNDS: Final = 3
+SECONDS: Final = 0.5
+PODS_COUNT: Final = 100_000
+LEFT_OUT: Final = re.compile(r"\b10(00)? clients|^serializable|processor time")
+"""Rows and figures that would make the table longer, and add little."""
+ON_THREADS: Final = re.compile(r"(put|linearizable range of one key), (1 client|100 clients)")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="python -m tools.bench.page_run", description=__doc__)
+    parser.add_argument("--trial", action="store_true", help="one short round with any build, to test this program")
+    trial = parser.parse_args().trial
+    if not trial and (releases.missing(releases.NEWEST) or not rounds.is_compiled()):
+        parser.error("the page compares compiled actcd with the newest etcd: run `make compiled reference`")
+    known = [
+        *rows(),
+        gateway.row(),
+        go_client.mutex(),
+        old_revisions.row(30_000 if trial else PODS_COUNT),
+        three_members(),
+    ]
+    chosen = [row for row in known if not LEFT_OUT.search(row.name)]
+    actcd, etcd = rounds.actcd(), rounds.etcd()
+    plan = {actcd: chosen, etcd: chosen, rounds.threads(): [row for row in chosen if ON_THREADS.fullmatch(row.name)]}
+    rounds_count = 1 if trial else ROUNDS
+    measured = rounds.measure(plan, rounds_count, SECONDS)
+    units = {name: unit for row in chosen for name, unit in row.units.items()}
+    print(report.write(units, measured, rounds_count, SECONDS))
+    figures = [
+        page.Figure(name, unit, *(_rounded(measured[program.name].get(name, ())) for program in plan))
+        for name, unit in units.items()
+        if not LEFT_OUT.search(name)
+    ]
+    run = page.Run(
+        date=time.strftime("%Y-%m-%d", time.gmtime()),
+        actcd=rounds.version_of(actcd),
+        etcd=rounds.version_of(etcd),
+        processors=os.cpu_count() or 1,
+        machine=f"{_processor()}, {platform.system()} {platform.release().partition('-')[0]}",
+        python=platform.python_version(),
+        seconds=SECONDS,
+        figures=figures,
+    )
+    page.save(run)
+    page.main()
+
+
+def _rounded(values: Sequence[float]) -> list[float]:
+    return [float(f"{value:.4g}") for value in values]
+
+
+def _processor() -> str:
+    model = re.search(r"^model name\s*: (.*)$", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
+    return model[1].replace("(R)", "") if model else platform.machine()
+
+
+if __name__ == "__main__":
+    main()

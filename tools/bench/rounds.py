@@ -1,0 +1,71 @@
+"""The programs of the benchmark, and the rounds in which they take turns."""
+
+import os
+import subprocess
+import tempfile
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+from actcd.daemon.process.compiled import ROOT, library_path
+from tests.e2e import releases
+from tests.e2e.harness import Program, Server, actcd, on_threads, real_etcd, running
+from tools.bench import h2load, report
+from tools.bench.rows import Bench, Row
+from tools.bench.steal_time import noting_steal_time
+
+
+def plain() -> Program:
+    """Return actcd as plain Python, even if it was compiled."""
+    return Program("plain", ("env", "ACTCD_PURE=1", *actcd().command))
+
+
+def threads() -> Program:
+    """Return actcd with a thread for each actor."""
+    return on_threads()._replace(name="threads")
+
+
+def etcd() -> Program:
+    """Return the newest etcd that `make reference` has built, else that of the development environment."""
+    program = real_etcd() if releases.missing(releases.NEWEST) else releases.etcd()
+    return Program("etcd", program.command)  # without the settings for tests
+
+
+PROGRAMS = {"actcd": actcd, "plain": plain, "threads": threads, "etcd": etcd}
+
+
+def measure(plan: Mapping[Program, Sequence[Row]], rounds: int, seconds: float) -> report.Figures:
+    """Run each program's rows in each round. The order of the programs alternates."""
+    h2load.require()
+    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # where it is set, each start would parse all sources again
+    report.RESULTS_DIRECTORY.mkdir(exist_ok=True)
+    figures: dict[str, dict[str, list[float]]] = {program.name: defaultdict(list) for program in plan}
+    for number in range(rounds):
+        print(f"round {number + 1} of {rounds}", flush=True)
+        for program in list(plan)[:: -1 if number % 2 else 1]:
+            with tempfile.TemporaryDirectory(dir=report.RESULTS_DIRECTORY) as directory:
+                _measure_round(program, plan[program], seconds, figures[program.name], Path(directory).resolve())
+    return figures
+
+
+def _measure_round(
+    program: Program, chosen: Sequence[Row], seconds: float, figures: dict[str, list[float]], directory: Path
+) -> None:
+    """Run the *chosen* rows on one fresh server and add their results to *figures*."""
+    with running(Server(program, directory / "server")) as server:
+        bench = Bench(server, seconds, directory)
+        for row in chosen:
+            with noting_steal_time():
+                for name, value in row.measure(bench).items():
+                    figures[name].append(value)
+                    print(f"  {program.name}: {name}: {value:,.2f} {row.units[name]}", flush=True)
+
+
+def version_of(program: Program) -> str:
+    """Return the version that *program* prints in its first line, as ``etcd Version: 3.7.4``."""
+    done = subprocess.run([*program.command, "--version"], capture_output=True, text=True, timeout=60, check=True)
+    return done.stdout.splitlines()[0].rpartition(" ")[2]
+
+
+def is_compiled() -> bool:
+    return not os.environ.get("ACTCD_PURE") and library_path(ROOT).exists()
