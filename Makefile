@@ -105,7 +105,7 @@ proto: $(VENV)/dev.stamp
 # Updates constraints.txt for new dependencies in pyproject.toml. UPGRADE=1 also updates all versions.
 UPGRADE ?=
 lock: $(VENV)/dev.stamp
-	$(BIN)/uv pip compile --quiet --universal --python-version 3.11 --extra dev --group console --no-annotate --no-header \
+	$(BIN)/uv pip compile --quiet --universal --python-version 3.11 --extra dev --group console --group docs --no-annotate --no-header \
 		$(if $(UPGRADE),--upgrade) --output-file constraints.txt pyproject.toml
 
 # Builds the last etcd, etcdctl and etcdutl of each release from their Go modules, for comparisons. Takes two minutes for
