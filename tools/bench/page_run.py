@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from tests.e2e import releases
+from tests.e2e.harness import actcd
 from tools.bench import gateway, go_client, old_revisions, page, report, rounds
 from tools.bench.members import three_members
 from tools.bench.rows import rows
@@ -36,8 +37,8 @@ def main() -> None:
         three_members(),
     ]
     chosen = [row for row in known if not LEFT_OUT.search(row.name)]
-    actcd, etcd = rounds.actcd(), rounds.etcd()
-    plan = {actcd: chosen, etcd: chosen, rounds.threads(): [row for row in chosen if ON_THREADS.fullmatch(row.name)]}
+    ours, etcd = actcd(), rounds.etcd()
+    plan = {ours: chosen, etcd: chosen, rounds.threads(): [row for row in chosen if ON_THREADS.fullmatch(row.name)]}
     rounds_count = 1 if trial else ROUNDS
     measured = rounds.measure(plan, rounds_count, SECONDS)
     units = {name: unit for row in chosen for name, unit in row.units.items()}
@@ -49,7 +50,7 @@ def main() -> None:
     ]
     run = page.Run(
         date=time.strftime("%Y-%m-%d", time.gmtime()),
-        actcd=rounds.version_of(actcd),
+        actcd=rounds.version_of(ours),
         etcd=rounds.version_of(etcd),
         processors=os.cpu_count() or 1,
         machine=f"{_processor()}, {platform.system()} {platform.release().partition('-')[0]}",
