@@ -290,6 +290,9 @@
 #enable-grpc-reflection: false
 # Whether connections to peers and discovery-endpoints follow HTTP_PROXY, HTTPS_PROXY and NO_PROXY, as in etcd.
 #peer-proxy-from-environment: false
+# File with a password for the user root. The member serves clients only once authentication is on, and turns it on
+# itself. An existing root keeps its password.
+#initial-root-password-file: ''
 # Minimum length of a user's password, in characters; 0 also accepts an empty one, as etcd does.
 #auth-password-characters-min: 0
 # From etcd up to 3.5: run a gRPC proxy for the initial cluster instead of a member (readonly: reads only).

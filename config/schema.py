@@ -845,6 +845,13 @@ class ActcdOptions(NamedTuple):
         False,
         "Whether connections to peers and discovery-endpoints follow HTTP_PROXY, HTTPS_PROXY and NO_PROXY, as in etcd.",
     )
+    initial_root_password_file: str = setting(
+        "initial-root-password-file",
+        TEXT,
+        "",
+        "File with a password for the user root. The member serves clients only once authentication is on, and turns it"
+        " on itself. An existing root keeps its password.",
+    )
     auth_password_characters_min: int = setting(
         "auth-password-characters-min",
         UNSIGNED,

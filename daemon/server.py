@@ -30,6 +30,7 @@ from actcd.daemon.bootstrap.existing_cluster import JoinError, fetch_remote_clus
 from actcd.daemon.bootstrap.first_contact import ask_others
 from actcd.daemon.bootstrap.founding import consult_extensions
 from actcd.daemon.bootstrap.late_names import LateNames
+from actcd.daemon.bootstrap.root_password import root_password_hash
 from actcd.daemon.bootstrap.storage import BootstrapEnv, BootstrapError, bootstrap_storage
 from actcd.daemon.discovery.cancellation import StopToken
 from actcd.daemon.listeners.engines import ClientListener, PeerListener, client_places, client_security, peer_security
@@ -158,7 +159,7 @@ class RunningMember:
                 client.tell(StartServing())
             else:
                 waiting.append(client)
-        for awaited in (self._node.published, self._node.may_serve):
+        for awaited in (self._node.published, self._node.may_serve, self._node.secured):
             while not given_up() and not self._host.retired:
                 self._host.exit_if_crashed()
                 try:
@@ -281,6 +282,7 @@ def launch(
             logger.warning("discovery token is ignored since cluster already initialized; valid logs are found")
         trace = tracing_of(config, resources)
         new_token_provider(config.auth, clock, SystemRandom(), logger)  # invalid keys must prevent the start early
+        root_hash = root_password_hash(config, logger)
         transport = load_member_tls(config, logger)
         fetch = partial(
             fetch_remote_cluster, tls=transport.dialling, local_address=local_address(config), proxies=proxies
@@ -315,6 +317,7 @@ def launch(
             trace=trace,
             config_file=config_file,
             seat=seat,
+            root_password_hash=root_hash,
         )
         try:
             node = assemble(config, booted, outside, extensions)

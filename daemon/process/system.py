@@ -19,8 +19,11 @@ _ELSEWHERE = ("192.0.2.1", 9)  # reserved for documentation (RFC 5737)
 
 
 def _read_text(path: str) -> str:
+    return decode_text(Path(path).read_bytes())
+
+
+def decode_text(content: bytes) -> str:
     """Return the text of a file in UTF-8, or in UTF-16 if it begins with a byte-order mark, as editors write it."""
-    content = Path(path).read_bytes()
     return content.decode("utf-16" if content.startswith((BOM_UTF16_LE, BOM_UTF16_BE)) else "utf-8-sig")
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from concurrent.futures import Future
 from math import inf
 from random import Random
 from typing import TYPE_CHECKING, NamedTuple
@@ -27,8 +28,6 @@ from actcd.daemon.listeners.peer_dialer import peer_client
 from actcd.net.rafthttp.headers import Identity
 
 if TYPE_CHECKING:
-    from concurrent.futures import Future
-
     from actcd.actors.messages.disk_space import ObserveDiskSpace
     from actcd.actors.messages.lease import LeaseMessage
     from actcd.actors.messages.membership import MembershipMessage
@@ -204,8 +203,35 @@ def spawn_seat(wiring: Wiring, storage: StorageActors, cluster: ClusterActors, s
     )
 
 
+def spawn_initial_root(wiring: Wiring, storage: StorageActors, cluster: ClusterActors) -> Future[None]:
+    """Spawn the actor that turns authentication on, if that is configured.  The result is resolved when it is done."""
+    secured: Future[None] = Future()
+    secured.set_running_or_notify_cancel()
+    if not wiring.env.root_password_hash:
+        secured.set_result(None)
+        return secured
+    from actcd.actors.initial_root import InitialRootActor  # only needed with the setting
+
+    wiring.spawn(
+        InitialRootActor,
+        password_hash=wiring.env.root_password_hash,
+        request_ids=wiring.request_ids(),
+        retry_s=wiring.request_timeout_s,
+        apply=storage.apply,
+        raft=cluster.raft,
+        secured=secured,
+        logger=wiring.env.log_of("boot"),
+    )
+    return secured
+
+
 def spawn_maintenance(
-    wiring: Wiring, storage: StorageActors, cluster: ClusterActors, published: Future[None], may_serve: Future[None]
+    wiring: Wiring,
+    storage: StorageActors,
+    cluster: ClusterActors,
+    published: Future[None],
+    may_serve: Future[None],
+    secured: Future[None],
 ) -> Address[ObserveDiskSpace]:
     """Spawn the background actors; return DiskSpaceActor, which provides the free space on the disk."""
     config, booted, env = wiring.config, wiring.booted, wiring.env
@@ -252,7 +278,7 @@ def spawn_maintenance(
         bounds=booted.space_guard,
         reserve=booted.reserve,
         log_free_bytes=booted.log_free_bytes,
-        is_published=published.done,
+        is_published=lambda: published.done() and secured.done(),  # both need an entry of this member
         wal=storage.wal,
         apply=storage.apply,
         raft=cluster.raft,

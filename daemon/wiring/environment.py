@@ -102,6 +102,8 @@ class Environment(NamedTuple):
     """Starts the spans of calls; None without tracing."""
     config_file: ConfigFile | None = None
     seat: SeatEnv | None = None
+    root_password_hash: str = ""
+    """With `initial-root-password-file`."""
 
     def log_of(self, actor: str) -> structlog.stdlib.BoundLogger:
         """Return the logger of one actor."""

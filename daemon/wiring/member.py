@@ -9,7 +9,7 @@ from actcd.actors.metrics import MetricsActor
 from actcd.actors.serve.options import ActorRefs
 from actcd.actors.usage.actor import UsageActor
 from actcd.daemon.wiring.clients import spawn_listeners
-from actcd.daemon.wiring.cluster import spawn_cluster, spawn_maintenance, spawn_seat
+from actcd.daemon.wiring.cluster import spawn_cluster, spawn_initial_root, spawn_maintenance, spawn_seat
 from actcd.daemon.wiring.environment import Environment, Wiring
 from actcd.daemon.wiring.storage import spawn_storage
 from actcd.services.extension_routes import NO_ADDITIONS
@@ -41,6 +41,8 @@ class MemberActors(NamedTuple):
     """Resolved once this member's attributes are applied.  It can then serve clients, if `may_serve` permits it."""
     may_serve: Future[None]
     """Resolved once its data was compared with the others'.  Raises CorruptionError if it differs."""
+    secured: Future[None]
+    """Resolved once authentication is on; from the start without `initial-root-password-file`."""
     extensions: Address[StartExtensions | StopExtensions] | None
     """Supervisor of the extensions; None without any."""
     watch: Address[WatchMessage]
@@ -58,7 +60,8 @@ def assemble(
     may_serve: Future[None] = Future()
     for outcome in (published, may_serve):
         outcome.set_running_or_notify_cancel()
-    space = spawn_maintenance(wiring, storage, cluster, published, may_serve)
+    secured = spawn_initial_root(wiring, storage, cluster)
+    space = spawn_maintenance(wiring, storage, cluster, published, may_serve, secured)
     if env.seat is not None:
         spawn_seat(wiring, storage, cluster, env.seat)
     metrics = wiring.spawn(MetricsActor, own=env.samples, clock=env.clock)
@@ -92,5 +95,14 @@ def assemble(
     wiring.connect(metrics)
     reloader = wiring.follow(env.config_file, env.log_of("reload"), [env.seat.process] if env.seat else [])
     return MemberActors(
-        clients, inside, cluster.peers, cluster.membership, published, may_serve, supervisor, cluster.watch, reloader
+        clients,
+        inside,
+        cluster.peers,
+        cluster.membership,
+        published,
+        may_serve,
+        secured,
+        supervisor,
+        cluster.watch,
+        reloader,
     )

@@ -1,4 +1,4 @@
-"""The three files that ``make cluster`` starts form one cluster and share no port or directory."""
+"""The three files of the example without a list form one cluster and share no port or directory."""
 
 from __future__ import annotations
 
