@@ -1,5 +1,6 @@
-"""Run several members on this machine until Ctrl-C: python -m tools.cluster config/three-node/*.yaml.
+"""Run several members on this machine until Ctrl-C: python -m tools.cluster config/cluster.yaml.
 
+A file with the list `members` stands for all its seats, and any other for one member.
 Each member is a process, whose log goes to NAME.log in the current folder.  If one cannot start, all are stopped.  If
 one ends later, the others continue, so that you can watch how the cluster reacts.
 """
@@ -8,15 +9,16 @@ from __future__ import annotations
 
 import json
 import os
+import shlex
 import signal
 import socket
 import subprocess
 import sys
 import tempfile
 import time
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.config.errors import ConfigError
 from actcd.config.load import load_file
@@ -46,14 +48,34 @@ the others continue.
 """
 
 
+class Plan(NamedTuple):
+    """How a member is started."""
+
+    name: str
+    url: str
+    arguments: tuple[str, ...]
+
+
+def plans_of(file: str) -> list[Plan]:
+    """Return the members that *file* describes.  Raises ConfigError."""
+
+    def url_of(name: str) -> str:
+        config = load_file(file, THIS_MACHINE._replace(host_name=lambda: name)).config
+        return str(config.clustering.advertise_client_urls[0])
+
+    config = load_file(file, THIS_MACHINE._replace(host_name=lambda: "")).config
+    names = [seat.name for seat in config.seats.members]
+    if not names or config.member.name in names:
+        return [Plan(Path(file).stem, url_of(""), ("--config-file", file))]
+    return [Plan(name, url_of(name), ("--config-file", file, "--name", name)) for name in names]
+
+
 class Member:
     """The process of one member."""
 
-    def __init__(self, config_file: str, url: str, folder: str, resources: ExitStack) -> None:
+    def __init__(self, plan: Plan, folder: str, resources: ExitStack) -> None:
         """Start it.  It notifies a socket in *folder* when it is ready; *resources* closes that."""
-        self.config_file = config_file
-        self.url = url
-        self.name = Path(config_file).stem
+        self.name, self.url, self.arguments = plan
         self.log = Path(f"{self.name}.log")
         self._is_ready = False
         self._notifications = resources.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
@@ -63,7 +85,7 @@ class Member:
             self._log_start = log.tell()
             # In a session of its own, so that only this process receives Ctrl-C, and stops the members.
             self.process = subprocess.Popen(
-                [sys.executable, "-m", "actcd", "--config-file", config_file],
+                [sys.executable, "-m", "actcd", *plan.arguments],
                 stdout=log,
                 stderr=log,
                 env={**os.environ, "NOTIFY_SOCKET": path},
@@ -71,11 +93,10 @@ class Member:
             )
 
     def is_ready(self) -> bool:
-        """Whether it has begun to serve clients."""
-        try:
-            self._is_ready = self._is_ready or self._notifications.recv(64) == READY
-        except BlockingIOError:
-            return False
+        """Whether it has begun to serve clients.  Takes its notifications, because a full socket would block it."""
+        with suppress(BlockingIOError):
+            while True:
+                self._is_ready |= self._notifications.recv(64) == READY
         return self._is_ready
 
     def has_ended(self) -> bool:
@@ -98,14 +119,14 @@ class Member:
 
 
 def main(config_files: Sequence[str]) -> int:
-    """Run a member for each of *config_files*.  Return 0 after a signal, and 1 if the members end by themselves."""
+    """Run the members of *config_files*.  Return 0 after a signal, and 1 if the members end by themselves."""
     if not config_files:
         say("usage: python -m tools.cluster CONFIG_FILE...")
         return 2
-    urls = {}
+    plans: list[Plan] = []
     for file in config_files:
         try:
-            urls[file] = str(load_file(file, THIS_MACHINE).config.clustering.advertise_client_urls[0])
+            plans += plans_of(file)
         except ConfigError as refused:
             say(f"{Path(file).stem} cannot start: {'; '.join(map(str, refused.faults))}")
             return 1
@@ -116,8 +137,7 @@ def main(config_files: Sequence[str]) -> int:
     with ExitStack() as resources:
         folder = resources.enter_context(tempfile.TemporaryDirectory(prefix="actcd-"))
         resources.callback(stop, members)
-        for file, url in urls.items():
-            members.append(Member(file, url, folder, resources))
+        members.extend(Member(plan, folder, resources) for plan in plans)
         say(f"Starting {', '.join(member.name for member in members)} ...")
         if wait_until_ready(members, lambda: bool(signals)):
             print_first_steps(members)
@@ -155,9 +175,11 @@ def report_ends(members: Sequence[Member], is_stopped: Callable[[], bool]) -> No
     """Print a line for each member that ends.  Return when all have ended, or a signal came."""
     running = list(members)
     while running and not is_stopped():
+        for member in running:
+            member.is_ready()
         for member in [member for member in running if member.has_ended()]:
             running.remove(member)
-            again = f"{program()} --config-file {member.config_file}"
+            again = shlex.join([program(), *member.arguments])
             say(f"{member.name} has ended: {member.reason()}. To start it again: {again}")
         time.sleep(POLL_S)
 

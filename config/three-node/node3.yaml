@@ -1,5 +1,5 @@
-# One of three members on this machine, as started by `make cluster`. On separate machines, replace the addresses: each
-# member listens on its own, and initial-cluster is equal on all. ../actcd.sample.yaml lists all settings.
+# One of three members on this machine, without the list of ../cluster.yaml. On separate machines, replace the
+# addresses: each member listens on its own, and initial-cluster is equal on all. ../actcd.sample.yaml lists all settings.
 
 name: node3
 
