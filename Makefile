@@ -12,7 +12,7 @@ COMPILE_BEHIND = $(BIN)/python -m tools.compiled background
 # Earlier versions put compiled modules next to their sources, where Python prefers them even if they are outdated.
 REMOVE_OLD = find $(addprefix actcd/,actors/ core/ net/ services/ storage/ wal/) -name '*.so' -delete
 
-.PHONY: run cluster pure compiled test test-busy test-archive test-client test-console test-extended test-programs test-pythons test-threads test-torchrun check lint types fast proto lock reference interop examples bench bench-page profile fuzz fuzz-decoders fuzz-wire sim sim-seats nemesis clean
+.PHONY: run cluster pure compiled test test-busy test-archive test-client test-console test-deploy test-extended test-programs test-pythons test-threads test-torchrun check lint types fast proto lock reference interop examples bench bench-page profile fuzz fuzz-decoders fuzz-wire sim sim-seats nemesis clean
 
 # ACTCD_PURE skips compiling during the installation; "make run" and "make test" compile later (tools/compiled.py).
 $(VENV)/run.stamp: pyproject.toml constraints.txt
@@ -37,7 +37,7 @@ run: $(VENV)/run.stamp
 # one and watch the others, for example at http://127.0.0.1:22379/console.
 cluster: $(VENV)/run.stamp
 	@$(COMPILE_BEHIND)
-	@$(BIN)/python -m tools.cluster $(sort $(wildcard actcd/config/three-node/*.yaml))
+	@$(BIN)/python -m tools.cluster actcd/config/cluster.yaml
 
 # Removes the compiled modules, so that the next start runs the sources. ACTCD_PURE=1 ignores compiled modules.
 pure:
@@ -155,6 +155,17 @@ build/azurite/node_modules/.bin/azurite-blob:
 
 build/seaweedfs/bin/weed:
 	micromamba create --yes --quiet --prefix build/seaweedfs --channel conda-forge seaweedfs
+
+# Installs the chart into Kubernetes' API server and controllers, and runs the members of the Compose file and the systemd
+# unit. No container engine is used. Needs Linux with user namespaces, ip, promtool, systemd-analyze and micromamba, which
+# installs the other programs from conda-forge. The tests have a network and processes of their own.
+test-deploy: $(VENV)/dev.stamp build/deploy/bin/helm
+	PATH="$(abspath build/deploy/bin):$$PATH:/usr/sbin" unshare --map-root-user --net --pid --fork --kill-child --mount-proc \
+		$(BIN)/pytest -p no:randomly -k '$(ONLY)' tests/deploy/*_drills.py
+
+build/deploy/bin/helm:
+	micromamba create --yes --quiet --prefix build/deploy --channel conda-forge \
+		bubblewrap docker-compose kubernetes-client kubernetes-helm kubernetes-server
 
 # Runs unchanged tests of other projects: Kubernetes' tests of its storage, its API server for custom resources, and the
 # recipes for locks, elections and queues of etcd's client. Then runs our tests that need the etcds of "make reference".

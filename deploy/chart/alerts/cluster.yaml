@@ -1,0 +1,52 @@
+# Rules for Prometheus. The chart replaces the selector of the job by that of its pods.
+groups:
+- name: actcd
+  rules:
+  - alert: ActcdNoMajority
+    expr: max by (namespace, job) (actcd_cluster_failure_tolerance{job="actcd"}) < 0
+    for: 1m
+    labels: {severity: critical}
+    annotations:
+      summary: The cluster has no healthy majority, and accepts no writes. `actcd cluster status` shows what it waits for.
+  - alert: ActcdDown
+    expr: absent(actcd_cluster_failure_tolerance{job="actcd"})
+    for: 3m
+    labels: {severity: critical}
+    annotations:
+      summary: No member reports metrics.
+  - alert: ActcdMemberUnhealthy
+    expr: max by (namespace, job, seat) (actcd_cluster_seat_healthy{job="actcd"}) == 0
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.seat }} is down, or does not keep up with the leader."
+  - alert: ActcdWaiting
+    expr: max by (namespace, job) (actcd_cluster_waiting{job="actcd"}) > 0
+    for: 30m
+    labels: {severity: warning}
+    annotations:
+      summary: The members are not as listed. `actcd cluster status` shows what the cluster waits for.
+  - alert: ActcdLeaderChanges
+    expr: max by (namespace, job) (increase(etcd_server_leader_changes_seen_total{job="actcd"}[15m])) > 5
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: The leader changes often. Look for slow disks, lost packets and throttled processors.
+  - alert: ActcdQuotaNearlyUsed
+    expr: etcd_mvcc_db_total_size_in_bytes{job="actcd"} / (etcd_server_quota_backend_bytes{job="actcd"} > 0) > 0.85
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: "The store of {{ $labels.instance }} has {{ $value | humanizePercentage }} of its quota. `actcd du` shows what fills it."
+  - alert: ActcdDiskFull
+    expr: actcd_disk_refuses_growth{job="actcd"} > 0
+    for: 1m
+    labels: {severity: critical}
+    annotations:
+      summary: "The volume of {{ $labels.instance }} is full, so it accepts only requests that free space."
+  - alert: ActcdSlowDisk
+    expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{job="actcd"}[5m])) > 0.5
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: "The slowest syncs of the log of {{ $labels.instance }} take {{ $value | humanizeDuration }}."

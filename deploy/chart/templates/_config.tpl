@@ -1,0 +1,54 @@
+{{/* The settings that the chart decides. */}}
+{{- define "actcd.ownConfig" -}}
+{{- $scheme := include "actcd.scheme" . -}}
+members:
+{{- range until (int .Values.replicas) }}
+{{- $pod := printf "%s-%d" (include "actcd.name" $) . }}
+- {{ $pod }}={{ $scheme }}://{{ $pod }}.{{ include "actcd.peerDomain" $ }}:2380
+{{- end }}
+{{- /* A folder in the volume, because the member cannot restrict the permissions of the mount point. */}}
+data-dir: /var/lib/actcd/data
+listen-client-urls: {{ $scheme }}://0.0.0.0:2379
+listen-metrics-urls: http://0.0.0.0:2381
+{{- if .Values.auth.enabled }}
+initial-root-password-file: /etc/actcd/auth/root-password
+{{- end }}
+{{- if .Values.tls.enabled }}
+client-transport-security:
+  cert-file: /etc/actcd/server-tls/tls.crt
+  key-file: /etc/actcd/server-tls/tls.key
+  {{- if .Values.tls.requireClientCertificates }}
+  trusted-ca-file: /etc/actcd/server-tls/ca.crt
+  client-cert-auth: true
+  {{- end }}
+peer-transport-security:
+  cert-file: /etc/actcd/peer-tls/tls.crt
+  key-file: /etc/actcd/peer-tls/tls.key
+  trusted-ca-file: /etc/actcd/peer-tls/ca.crt
+  client-cert-auth: true
+  {{- with .Values.tls.peerCommonName }}
+  allowed-cn: [{{ quote . }}]
+  {{- end }}
+{{- else if or .Values.tls.certManager.enabled .Values.tls.serverSecret .Values.tls.peerSecret .Values.tls.requireClientCertificates }}
+{{- fail "the values below tls have no effect without tls.enabled=true" }}
+{{- end }}
+{{- end }}
+
+{{/* The configuration file of all members. */}}
+{{- define "actcd.config" -}}
+{{- $config := mergeOverwrite (include "actcd.ownConfig" . | fromYaml) (deepCopy .Values.config) -}}
+{{- if .Values.archive.to -}}
+{{- $options := merge (dict "to" .Values.archive.to) .Values.archive.options -}}
+{{- $archive := dict "actor" "actcd.extensions.archive:ArchiveActor" "options" $options -}}
+{{- $_ := set $config "extensions" (append ($config.extensions | default list) $archive) -}}
+{{- end -}}
+{{- toYaml $config -}}
+{{- end }}
+
+{{/*
+The checksum of the settings that need a restart. The list must not start a rollout: that would wait for the new pods,
+which wait until the old ones have the new list.
+*/}}
+{{- define "actcd.restartChecksum" -}}
+{{- omit (include "actcd.config" . | fromYaml) "members" "members-min" "found-cluster" "rebuild-damaged" "limits" | toYaml | sha256sum -}}
+{{- end }}

@@ -1,0 +1,7 @@
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- include "actcd.metadata" (list . "") | nindent 2 }}
+data:
+  actcd.yaml: |
+    {{- include "actcd.config" . | nindent 4 }}

@@ -1,0 +1,44 @@
+# Three members on one machine: docker compose up --detach --wait. docs/cluster.md explains it.
+name: actcd
+
+x-member: &member
+  build: {context: ../.., dockerfile: Containerfile}
+  restart: unless-stopped
+  environment:
+    ETCD_CONFIG_FILE: /etc/actcd/actcd.yaml
+  read_only: true
+  tmpfs: [/tmp]
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+  stop_grace_period: 30s
+  healthcheck:
+    test: [CMD, python, -c, "import http.client as h; c = h.HTTPConnection('127.0.0.1', 2381); c.request('GET', '/readyz'); r = c.getresponse(); print(r.read().decode()); raise SystemExit(r.status != 200)"]
+    interval: 5s
+    timeout: 5s
+    start_period: 60s
+
+# The folder, not the file: an editor replaces the file, and a container would keep the old one.
+x-config: &config ./config:/etc/actcd:ro,z
+
+# A member finds its entry in the list by its host name. None is healthy alone, so none depends on another.
+services:
+  a:
+    <<: *member
+    hostname: a
+    ports: ["127.0.0.1:2379:2379"]
+    volumes: [*config, "data-a:/var/lib/actcd"]
+  b:
+    <<: *member
+    hostname: b
+    ports: ["127.0.0.1:22379:2379"]
+    volumes: [*config, "data-b:/var/lib/actcd"]
+  c:
+    <<: *member
+    hostname: c
+    ports: ["127.0.0.1:32379:2379"]
+    volumes: [*config, "data-c:/var/lib/actcd"]
+
+volumes:
+  data-a:
+  data-b:
+  data-c:

@@ -1,0 +1,12 @@
+# The file of all members. They follow changes of the list while they run.
+members:
+- a=http://a:2380
+- b=http://b:2380
+- c=http://c:2380
+
+data-dir: /var/lib/actcd
+listen-client-urls: http://0.0.0.0:2379
+listen-metrics-urls: http://0.0.0.0:2381
+
+# For authentication, put a password into this folder, in a file that the user 2379 can read:
+#initial-root-password-file: /etc/actcd/root-password

@@ -1,0 +1,301 @@
+"""helm installs the chart into a real API server, whose controllers create the pods. kubelet.py runs them."""
+
+import base64
+import json
+import re
+import shlex
+from functools import partial
+
+import pytest
+import yaml
+
+from actcd import Client
+from actcd.client.errors import EtcdError
+from tests.deploy.control_plane import control_plane
+from tests.deploy.kubelet import Kubelet
+from tests.deploy.machines import PATIENCE_S, run
+from tests.deploy.writer import Writer
+from tests.e2e.harness import ROOT, wait_for
+from tests.pki import Authority
+
+pytestmark = pytest.mark.timeout(1200)
+
+CHART = ROOT / "deploy" / "chart"
+EVERYTHING = "tls.enabled=true,tls.certManager.enabled=true,monitoring.alerts=true,monitoring.serviceMonitor=true"
+ARCHIVE = {
+    "archive": {"to": "/archive", "options": {"restore-on-start": True}},
+    "extraVolumes": [{"name": "archive", "persistentVolumeClaim": {"claimName": "archive"}}],
+    "extraVolumeMounts": [{"name": "archive", "mountPath": "/archive"}],
+}
+
+
+def rendered(values, namespace="default"):
+    text = run("helm", "template", "actcd", CHART, "-n", namespace, "--set", f"image=actcd:1,{values}").stdout
+    return [each for each in yaml.safe_load_all(text) if each]
+
+
+def of_kind(kind, objects):
+    return [each for each in objects if each["kind"] == kind]
+
+
+def alert_rules(namespace):
+    return of_kind("PrometheusRule", rendered(f"{EVERYTHING},archive.to=/archive", namespace))[0]["spec"]
+
+
+class Release:
+    """The release actcd in a namespace that enforces the strictest standard for pods."""
+
+    def __init__(self, plane, network, folder, namespace):
+        self.folder, self.namespace = folder, namespace
+        self.api = partial(plane.request, namespace)
+        self.kubectl, self.helm = partial(plane.kubectl, "-n", namespace), partial(plane.helm, "-n", namespace)
+        self.kubectl("create", "namespace", namespace)
+        self.kubectl("label", "namespace", namespace, "pod-security.kubernetes.io/enforce=restricted")
+        self.authority = Authority(folder / "pki")
+        self.has_tls = False
+        self.kubelet = Kubelet(self.api, namespace, network, folder)
+        self.kubelet.start()
+
+    def issue_certificates(self):
+        """Do cert-manager's work: write the Secrets for the chart's Certificates."""
+        for spec in [each["spec"] for each in of_kind("Certificate", rendered(EVERYTHING, self.namespace))]:
+            if not spec.get("isCA"):
+                name, names = spec["secretName"], {"dns": spec["dnsNames"], "addresses": spec.get("ipAddresses", ())}
+                issued = self.authority.issue(name, common_name=spec["commonName"], **names)
+                files = {"tls.crt": issued.pem, "tls.key": issued.key, "ca.crt": self.authority.pem}
+                secret = {"metadata": {"name": name}, "stringData": {key: it.read_text() for key, it in files.items()}}
+                assert self.api("POST", "secrets", secret) or self.api("PUT", f"secrets/{name}", secret)
+
+    def upgrade(self, values, *flags, check=True):
+        (self.folder / "values.json").write_text(json.dumps(values))
+        file = f"--values={self.folder}/values.json"
+        return self.helm("upgrade", "--install", "--reuse-values", "actcd", CHART, file, *flags, check=check)
+
+    def execute(self, *command, check=True):
+        return self.kubelet.pods["actcd-0"].machine.execute(*command, check=check)
+
+    def complete(self, count, without=()):
+        """Wait for *count* ready pods of the last revision, and then for the members. Return their ids."""
+        seen = [None]
+
+        def is_complete():
+            assert self.kubelet.faults == []
+            if self.kubectl("rollout", "status", "statefulset/actcd", "--timeout=5s", check=False).returncode:
+                return False
+            if not len(self.endpoints()) == len(self.kubelet.pods) == count:
+                return False
+            seen[0] = status = json.loads(self.execute("actcd", "cluster", "status", "-w", "json", check=False).stdout)
+            ids = {seat["id"] for seat in status["seats"]}
+            return not status["waitingFor"] and len(ids) == count and not ids & set(without)
+
+        try:
+            wait_for(is_complete, PATIENCE_S, f"the cluster is complete; see {self.folder}")
+        finally:
+            print(seen[0])
+        return {seat["name"]: seat["id"] for seat in seen[0]["seats"]}
+
+    def pod_ids(self):
+        return {pod.uid for pod in self.kubelet.pods.values()}
+
+    def endpoints(self):
+        return sorted(f"{pod.machine.address}:2379" for pod in self.kubelet.pods.values() if pod.is_ready)
+
+    @property
+    def password(self):
+        return base64.b64decode(self.api("GET", "secrets/actcd-root")["data"]["root-password"]).decode()
+
+    def connect(self, endpoints, *, logs_in=True):
+        login = {"user": "root", "password": self.password} if logs_in else {}
+        tls = {"ca": self.authority.pem, "server_name": f"actcd.{self.namespace}.svc"} if self.has_tls else {}
+        return Client(endpoints, timeout=30.0, **login, **tls)
+
+    def follow_notes(self, notes):
+        """Run the commands that helm has printed."""
+        commands = re.findall(r"exec actcd-0 -- (.*)", notes)
+        for command in commands:
+            output = self.execute(*shlex.split(command.replace("$password", self.password))).stdout
+        assert (len(commands), output) == (3, "OK\n")
+
+    def delete_volumes(self, *pods):
+        self.kubectl("delete", "pvc", *(f"data-{pod}" for pod in pods), "--wait=false")
+        self.kubectl("delete", "pod", *pods)
+
+
+@pytest.fixture(scope="module")
+def plane(network, tmp_path_factory):
+    with control_plane(tmp_path_factory.mktemp("plane")) as running:
+        yield running
+
+
+@pytest.fixture
+def release(plane, network, tmp_path):
+    made = Release(plane, network, tmp_path, f"space-{next(network.numbers)}")
+    yield made
+    made.helm("uninstall", "actcd", check=False)
+    made.kubelet.close()
+    assert made.kubelet.faults == []
+
+
+def test_install_lose_a_volume_resize_and_upgrade_under_writes(release):
+    release.issue_certificates()
+    release.has_tls = True
+    claim = {"accessModes": ["ReadWriteMany"], "resources": {"requests": {"storage": "1Gi"}}}
+    release.api("POST", "persistentvolumeclaims", {"metadata": {"name": "archive"}, "spec": claim})
+    with Writer(release.endpoints, release.connect) as writer:
+        notes = release.upgrade({"image": "actcd:1", "tls": {"enabled": True}, **ARCHIVE}).stdout
+        founders = release.complete(3)
+        release.follow_notes(notes)
+        with release.connect(release.endpoints(), logs_in=False) as client, pytest.raises(EtcdError, match="user name"):
+            client.get("greeting")
+        assert release.execute("touch", "/file", check=False).returncode
+        writer.assert_nothing_is_lost()
+
+        release.delete_volumes("actcd-0")
+        members = release.complete(3, without=[founders["actcd-0"]])
+        assert len(members.items() & founders.items()) == 2
+        writer.assert_nothing_is_lost()
+
+        pods = release.pod_ids()
+        release.upgrade({"replicas": 5, "config": {"found-cluster": "when-all-empty"}})
+        assert members.items() < release.complete(5).items()
+        writer.assert_nothing_is_lost()
+        assert "an upgrade of its own" in release.upgrade({"replicas": 3, "image": "actcd:2"}, check=False).stderr
+        release.upgrade({"replicas": 3})
+        assert release.complete(3) == members
+        assert release.pod_ids() == pods, "resizing restarts no member"
+        assert release.api("GET", "persistentvolumeclaims/data-actcd-4")
+        assert "no majority" in release.upgrade({"replicas": 1}, check=False).stderr
+        writer.assert_nothing_is_lost()
+
+        release.issue_certificates()
+        for change in ({"image": "actcd:2"}, {"config": {"auto-compaction-retention": "1h"}}):
+            pods = release.pod_ids()
+            release.upgrade(change)
+            assert release.complete(3) == members
+            assert not release.pod_ids() & pods
+            writer.assert_nothing_is_lost()
+
+    exposed = "".join(pod.machine.page(2381, "/metrics")[1] for pod in release.kubelet.pods.values())
+    named = set(re.findall(r"(\w+)\{namespace=", yaml.safe_dump(alert_rules(release.namespace))))
+    assert len(named) > 10
+    assert named - set(re.findall(r"^\w+", exposed, re.MULTILINE)) == set()
+
+    last = writer.acknowledged[-1]
+    wait_for(lambda: release.execute("actcd", "archive", "get", "/archive", last).stdout, PATIENCE_S, "it is archived")
+    release.helm("upgrade", "actcd", CHART, "--reuse-values")
+    release.delete_volumes(*members)
+    release.complete(3, without=members.values())
+    with release.connect(release.endpoints()) as client:
+        assert set(writer.acknowledged) <= {each.key for each in client.range(prefix="written/")}
+
+
+def test_one_member_grows_gets_tls_and_outlasts_its_release(release):
+    with Writer(release.endpoints, release.connect) as writer:
+        notes = release.upgrade({"image": "actcd:1", "replicas": 1}).stdout
+        release.complete(1)
+        release.follow_notes(notes)
+        release.upgrade({"replicas": 3})
+        members = release.complete(3)
+        writer.assert_nothing_is_lost()
+
+        def evict(pod, *flags):
+            eviction = json.dumps({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}})
+            path = f"/api/v1/namespaces/{release.namespace}/pods/{pod}/eviction"
+            return release.kubectl("create", "--raw", path, "-f", "-", *flags, input=eviction, check=False)
+
+        wait_for(lambda: evict("actcd-2").returncode == 0, PATIENCE_S, "one pod can be evicted")
+        assert "disruption budget" in evict("actcd-1").stderr
+        assert release.complete(3) == members
+
+        release.issue_certificates()
+        release.upgrade({"tls": {"enabled": True}})
+        release.kubectl("delete", "pod", "--selector=app.kubernetes.io/instance=actcd")
+        release.has_tls = True
+        assert release.complete(3) == members
+        writer.assert_nothing_is_lost()
+
+        release.helm("uninstall", "actcd")
+        wait_for(lambda: not release.kubelet.pods, PATIENCE_S, "the pods are deleted")
+        release.upgrade({"image": "actcd:1", "tls": {"enabled": True}})
+        assert release.complete(3) == members
+        writer.assert_nothing_is_lost()
+
+
+def test_the_api_server_accepts_the_objects_for_all_values(release):
+    values = {
+        "image": "actcd:1",
+        "imagePullSecrets": [{"name": "registry"}],
+        "auth": {"existingSecret": "mine"},
+        "tls": {"enabled": True, "serverSecret": "one", "peerSecret": "two", "requireClientCertificates": True},
+        "archive": {"to": "s3://backups/etcd", "options": {"prune": False}, "credentialsSecret": "bucket"},
+        "config": {"rebuild-damaged": False, "extensions": [{"actor": "actcd.extensions.console.actor:ConsoleActor"}]},
+        "storage": {"size": "20Gi", "className": "fast"},
+        "service": {"type": "LoadBalancer", "annotations": {"a": "b"}},
+        "fullnameOverride": "n" * 50,
+        "serviceAccountName": "mine",
+        "priorityClassName": "high",
+        **{key: {"a": "b"} for key in ("podAnnotations", "podLabels", "nodeSelector")},
+        "tolerations": [{"operator": "Exists"}],
+        "affinity": {"nodeAffinity": {}},
+        "topologySpreadConstraints": [
+            {"maxSkew": 1, "topologyKey": "zone", "whenUnsatisfiable": "ScheduleAnyway", "labelSelector": {}}
+        ],
+        "extraEnv": [{"name": "A", "value": "b"}],
+    }
+    (release.folder / "values.json").write_text(json.dumps(values))
+    text = release.helm("template", "actcd", CHART, f"--values={release.folder}/values.json").stdout
+    assert release.kubectl("create", "--dry-run=server", "--validate=strict", "-f", "-", input=text).stderr == ""
+    (config,) = of_kind("ConfigMap", yaml.safe_load_all(text))
+    settings = yaml.safe_load(config["data"]["actcd.yaml"])
+    assert settings["rebuild-damaged"] is False
+    assert [each.get("options") for each in settings["extensions"]] == [
+        None,
+        {"to": "s3://backups/etcd", "prune": False},
+    ]
+    (release.folder / "actcd.yaml").write_text(config["data"]["actcd.yaml"])
+    run(ROOT / ".venv/bin/actcd", "check-config", "--strict", release.folder / "actcd.yaml")
+
+
+@pytest.mark.parametrize(
+    ("values", "cause"),
+    [
+        ("replicas=4", "1, 3, 5, 7, 9"),
+        ("image=", "Containerfile"),
+        ("replica=3", "replica"),
+        ("config.initial-cluster=a", "initial-cluster"),
+        ("tls.certManager.enabled=true", "tls.enabled=true"),
+        ("archive.to=backups", "archive"),
+    ],
+)
+def test_wrong_values_are_refused(values, cause):
+    assert cause in run("helm", "template", CHART, "--set=image=actcd:1", f"--set={values}", check=False).stderr
+
+
+def test_helm_has_no_objections():
+    run("helm", "lint", "--strict", CHART, f"--set=image=actcd:1,{EVERYTHING}")
+
+
+def test_the_monitor_selects_the_service_with_all_pods():
+    objects = rendered(f"{EVERYTHING},monitoring.labels.release=prometheus")
+    (monitor,) = of_kind("ServiceMonitor", objects)
+    wanted = monitor["spec"]["selector"]["matchLabels"].items()
+    (service,) = [each for each in of_kind("Service", objects) if wanted <= each["metadata"]["labels"].items()]
+    assert service["metadata"]["name"] == "actcd-peers", "the job in the rules"
+    assert monitor["spec"]["endpoints"][0]["port"] in {port["name"] for port in service["spec"]["ports"]}
+    assert monitor["metadata"]["labels"]["release"] == "prometheus"
+
+
+def test_alerts_fire_without_a_majority_and_not_for_one_member_that_is_cut_off(tmp_path):
+    def case(tolerances, alerts):
+        name = 'actcd_cluster_failure_tolerance{{namespace="default",job="actcd-peers",instance="{}"}}'
+        series = [{"series": name.format(at), "values": f"{value}+0x10"} for at, value in enumerate(tolerances)]
+        firing = 'count by (alertname) (ALERTS{alertstate="firing",severity="critical"})'
+        samples = [{"labels": f'{{alertname="{alert}"}}', "value": 1} for alert in alerts]
+        check = {"expr": firing, "eval_time": "8m", "exp_samples": samples}
+        return {"interval": "1m", "input_series": series, "promql_expr_test": [check]}
+
+    cases = [case([1, 1, 1], []), case([0, 0, -1], []), case([-1], ["ActcdNoMajority"]), case([], ["ActcdDown"])]
+    (tmp_path / "rules.yaml").write_text(yaml.safe_dump(alert_rules("default")))
+    (tmp_path / "test.yaml").write_text(yaml.safe_dump({"rule_files": ["rules.yaml"], "tests": cases}))
+    run("promtool", "check", "rules", tmp_path / "rules.yaml")
+    run("promtool", "test", "rules", tmp_path / "test.yaml")

@@ -1,0 +1,60 @@
+"""systemd checks the unit, and its command runs on three machines with the file for systemd."""
+
+import re
+import shlex
+import shutil
+import signal
+import socket
+import sys
+from contextlib import ExitStack, closing
+
+from actcd import Client
+from tests.deploy.machines import PATIENCE_S, Machine, run
+from tests.e2e.harness import ROOT
+from tests.pki import Authority
+
+UNIT = (ROOT / "config/systemd/actcd.service").read_text().replace("/opt/actcd", sys.prefix)
+COMMAND = shlex.split(re.search(r"^ExecStart=(.*)", UNIT, re.MULTILINE)[1])
+
+
+def test_systemd_has_no_objections(tmp_path):
+    (tmp_path / "actcd.service").write_text(UNIT)
+    assert "actcd" not in run("systemd-analyze", "verify", tmp_path / "actcd.service").stderr
+
+
+def test_three_machines_with_one_file_say_what_they_wait_for_and_become_ready(network, tmp_path):
+    authority, machines, managers = Authority(tmp_path / "pki"), {}, {}
+
+    def await_notification(name, text):
+        while text not in managers[name].recv(4096).decode():
+            pass
+
+    with ExitStack() as stack:
+        for name in "abc":
+            folders = {target: tmp_path / name / target[1:4] for target in ("/etc/actcd", "/var/lib/actcd", "/tmp")}
+            for folder in folders.values():
+                folder.mkdir(parents=True)
+            issued = authority.issue(name, common_name="actcd-peer", dns=(f"{name}.example.org",), addresses=())
+            files = {"member.pem": issued.pem, "member.key": issued.key, "ca.pem": authority.pem}
+            for target, source in {**files, "actcd.yaml": ROOT / "deploy/systemd/actcd.yaml"}.items():
+                shutil.copy(source, folders["/etc/actcd"] / target)
+            (folders["/etc/actcd"] / "root-password").write_text("sesame\n")
+            managers[name] = stack.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
+            managers[name].bind(str(tmp_path / name / "tmp" / "notify"))
+            managers[name].settimeout(PATIENCE_S)
+            machines[name] = stack.enter_context(closing(Machine(network, name, tmp_path / f"{name}.log")))
+            machines[name].mounts = [(folder, target, target == "/etc/actcd") for target, folder in folders.items()]
+            machines[name].environment = {"NOTIFY_SOCKET": "/tmp/notify"}
+        network.publish([(machine.address, f"{name}.example.org") for name, machine in machines.items()])
+        machines["a"].start(COMMAND)
+        await_notification("a", "STATUS=waiting for")
+        for name in "bc":
+            machines[name].start(COMMAND)
+        for name in "abc":
+            await_notification(name, "READY=1")
+        tls = {"ca": authority.pem, "server_name": "a.example.org"}
+        with Client(f"{machines['a'].address}:2379", user="root", password="sesame", timeout=30.0, **tls) as client:
+            client.put("greeting", "hello")
+        machines["b"].execute("actcd", "cluster", "wait", "--safe-to-stop=b", "--timeout=2m", *COMMAND[1:])
+        machines["b"].signal(signal.SIGTERM)
+        await_notification("b", "STOPPING=1")
