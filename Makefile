@@ -161,7 +161,7 @@ build/seaweedfs/bin/weed:
 # installs the other programs from conda-forge. The tests have a network and processes of their own.
 test-deploy: $(VENV)/dev.stamp build/deploy/bin/helm
 	PATH="$(abspath build/deploy/bin):$$PATH:/usr/sbin" unshare --map-root-user --net --pid --fork --kill-child --mount-proc \
-		$(BIN)/pytest -p no:randomly -k '$(ONLY)' tests/deploy/*_drills.py
+		$(BIN)/pytest -p no:randomly -o faulthandler_timeout=0 -k '$(ONLY)' tests/deploy/*_drills.py
 
 build/deploy/bin/helm:
 	micromamba create --yes --quiet --prefix build/deploy --channel conda-forge \

@@ -57,6 +57,17 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
       - run: make test-programs
       - run: make test-archive
+  deploy:
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v6
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.11"
+      - uses: mamba-org/setup-micromamba@v2
+      - run: sudo apt-get update && sudo apt-get install --yes prometheus  # for promtool
+      - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0  # Ubuntu forbids user namespaces by default
+      - run: make test-deploy
   examples:
     runs-on: ubuntu-24.04
     steps:

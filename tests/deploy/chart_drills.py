@@ -11,6 +11,8 @@ import yaml
 
 from actcd import Client
 from actcd.client.errors import EtcdError
+from actcd.config.load import load_file
+from actcd.daemon.process.system import THIS_MACHINE
 from tests.deploy.control_plane import control_plane
 from tests.deploy.kubelet import Kubelet
 from tests.deploy.machines import PATIENCE_S, run
@@ -90,8 +92,8 @@ class Release:
 
         try:
             wait_for(is_complete, PATIENCE_S, f"the cluster is complete; see {self.folder}")
-        finally:
-            print(seen[0])
+        except AssertionError as error:
+            raise AssertionError(f"{error}: {seen[0]}") from None
         return {seat["name"]: seat["id"] for seat in seen[0]["seats"]}
 
     def pod_ids(self):
@@ -182,7 +184,6 @@ def test_install_lose_a_volume_resize_and_upgrade_under_writes(release):
 
     last = writer.acknowledged[-1]
     wait_for(lambda: release.execute("actcd", "archive", "get", "/archive", last).stdout, PATIENCE_S, "it is archived")
-    release.helm("upgrade", "actcd", CHART, "--reuse-values")
     release.delete_volumes(*members)
     release.complete(3, without=members.values())
     with release.connect(release.endpoints()) as client:
@@ -253,7 +254,9 @@ def test_the_api_server_accepts_the_objects_for_all_values(release):
         {"to": "s3://backups/etcd", "prune": False},
     ]
     (release.folder / "actcd.yaml").write_text(config["data"]["actcd.yaml"])
-    run(ROOT / ".venv/bin/actcd", "check-config", "--strict", release.folder / "actcd.yaml")
+    loaded = load_file(str(release.folder / "actcd.yaml"), THIS_MACHINE._replace(host_name=lambda: "n" * 50 + "-1"))
+    assert loaded.config.security.client_cert_auth
+    assert loaded.notes == ()
 
 
 @pytest.mark.parametrize(

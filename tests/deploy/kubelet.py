@@ -45,12 +45,14 @@ class Pod(threading.Thread):
         self.folder = kubelet.folder / self.uid
         log, user = kubelet.folder / f"{self.name}.log", self.spec["securityContext"]["runAsUser"]
         self.machine = Machine(kubelet.network, self.spec["hostname"], log, user)
-        self.is_ready = False
+        self.is_ready = self._has_started = False
         self.deleted = threading.Event()
 
     def run(self):
         try:
-            self.api("POST", f"pods/{self.name}/binding", {"metadata": {"name": self.name}, "target": {"name": "node"}})
+            binding = {"metadata": {"name": self.name, "uid": self.uid}, "target": {"name": "node"}}
+            if not self.api("POST", f"pods/{self.name}/binding", binding):
+                return  # it was deleted before it had a node
             while not self._mount():
                 if self.deleted.wait(POLL_S):
                     break
@@ -98,21 +100,22 @@ class Pod(threading.Thread):
             machine.environment |= {key: it.decode() for key, it in self._secret(source["secretRef"]["name"]).items()}
         machine.environment |= {each["name"]: each["value"] for each in container["env"]}
         machine.start([*container.get("command", IMAGE_ENTRYPOINT), *container.get("args", ())])
-        self._report("Running", is_ready=False)
+        self._report(is_ready=False)
         self._watch()
         self.is_ready = False
-        machine.signal(signal.SIGTERM)
+        # Process 1 ignores SIGTERM until Python has started. The real kubelet would kill it after the grace period.
+        machine.signal(signal.SIGTERM if self._has_started else signal.SIGKILL)
         machine.process.wait(self.spec["terminationGracePeriodSeconds"])
 
     def _watch(self):
         """Run the probes and update the volumes until the pod is deleted."""
-        probes = ["startupProbe"]
         due_s, failures = {}, {}
         while not self.deleted.wait(POLL_S):
             assert self.machine.is_running, f"the container has ended: {self.machine.log.read_text()[-2000:]}"
             if time.monotonic() > due_s.get("volumes", 0):
                 due_s["volumes"] = time.monotonic() + random.uniform(1.0, PROJECTION_DELAY_S_MAX)
                 self._mount()
+            probes = ["livenessProbe", "readinessProbe"] if self._has_started else ["startupProbe"]
             for kind in [kind for kind in probes if time.monotonic() > due_s.get(kind, 0)]:
                 probe = self.container[kind]
                 due_s[kind] = time.monotonic() + probe["periodSeconds"]
@@ -123,15 +126,15 @@ class Pod(threading.Thread):
                 has_failed = failures[kind] >= probe["failureThreshold"]
                 if kind != "readinessProbe":
                     assert not has_failed, f"{kind} has failed"
-                    probes = ["livenessProbe", "readinessProbe"] if passed else probes
+                    self._has_started |= passed
                 elif has_failed if self.is_ready else passed:
-                    self._report("Running", is_ready=passed)
+                    self._report(is_ready=passed)
 
-    def _report(self, phase, *, is_ready):
+    def _report(self, *, is_ready):
         self.is_ready = is_ready
         now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
         ready = {"type": "Ready", "status": str(is_ready), "lastTransitionTime": now}
-        self.api("PATCH", f"pods/{self.name}/status", {"status": {"phase": phase, "conditions": [ready]}})
+        self.api("PATCH", f"pods/{self.name}/status", {"status": {"phase": "Running", "conditions": [ready]}})
 
 
 class Kubelet(threading.Thread):
