@@ -22,7 +22,7 @@ READING: Final = 1
 UPKEEP: Final = 2
 
 SLICE_S: Final = 0.002
-"""Time of a job at its start, and of applying in each turn. Reads get half of it in a turn, and upkeep a quarter."""
+"""Time of a job at its start, and of applying in each turn. Reads get at most half of it, and upkeep a quarter."""
 
 RUNNING_PER_CLIENT_MAX: Final = 4
 """This many jobs of a client take turns. Later ones wait for them, because each may gather a large response."""
@@ -64,6 +64,7 @@ class Scheduler:
         """For each priority, the jobs by their client's address. The first client is the next to run."""
         self.counts = [0, 0, 0]
         """The number of queued jobs of each priority."""
+        self._turn_ended_s = 0.0
         self._is_woken = False
         self._is_behind = False
         """Whether a new job has used up its slice since the last turn. Later ones then get a single step."""
@@ -91,14 +92,23 @@ class Scheduler:
             self._add(job, priority)
 
     def turn(self) -> None:
-        """Give each priority its slice."""
+        """Give each priority its slice.
+
+        Long reads get no more time than the thread's other work has taken since the last turn. So a light client waits
+        for one step, and under a heavy load they still get their share.
+        """
         self._is_woken = self._is_behind = False
+        others_s = self._now_s() - self._turn_ended_s
         for priority in (APPLYING, READING, UPKEEP):
-            until_s = self._now_s() + self._slice_s / (1 << priority)
+            slice_s = self._slice_s / (1 << priority)
+            if priority == READING:
+                slice_s = min(slice_s, max(others_s, slice_s / 8))
+            until_s = self._now_s() + slice_s
             while self.counts[priority]:
                 self._continue_next(priority, until_s)
                 if self._now_s() >= until_s:
                     break
+        self._turn_ended_s = self._now_s()
         if any(self.counts):
             self._wake_once()
 

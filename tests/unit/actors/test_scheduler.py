@@ -30,7 +30,9 @@ class Loop:
     def run(self, name, count, priority=READING, client=None, **options):
         self.scheduler.run(self.job(name, count), self.outcomes.append, priority, client, **options)
 
-    def turn(self):
+    def turn(self, after_s=9):
+        """Return the steps of a turn that follows so many seconds of other work."""
+        self.steps += "-" * after_s
         before = len(self.steps)
         self.scheduler.turn()
         return self.steps[before:]
@@ -62,6 +64,12 @@ def test_each_priority_gets_its_share_of_every_turn():
     assert loop.wakes_count == 3
 
 
+def test_long_reads_take_no_more_time_than_the_other_work():
+    loop = Loop()
+    loop.run("r", 99, at_once=False)
+    assert [loop.turn(after_s) for after_s in (0, 2, 9)] == ["r", "rr", "rrrr"]
+
+
 def test_clients_get_equal_shares_whatever_their_number_of_jobs():
     loop, greedy = Loop(), client("1")
     for name in "abcdef":
@@ -76,7 +84,7 @@ def test_a_job_is_cancelled_when_its_client_has_left():
     loop.run("a", 99, client=leaving, paused=lambda: pauses.append(len(loop.steps)))
     loop.turn()
     leaving.done = True
-    assert (loop.turn(), loop.outcomes, pauses, loop.scheduler.counts) == ("", [], [8, 12], [0, 0, 0])
+    assert (loop.turn(), loop.outcomes, pauses, loop.scheduler.counts) == ("", [], [8, 21], [0, 0, 0])
 
 
 @pytest.mark.parametrize("at_once", [True, False])
