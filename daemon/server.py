@@ -152,13 +152,10 @@ class RunningMember:
         self._node.peers.tell(StartServing())
         for peer_url in config.member.listen_peer_urls:
             logger.info("serving peer traffic", address=str(peer_url))
-        waiting = []
         for client, (_, serves) in zip(self._node.clients, client_places(config), strict=True):
             # A seat that waits for a majority is alive, and its metrics say what it waits for.
             if serves is ListenerRole.METRICS and config.seats.members:
-                client.tell(StartServing())
-            else:
-                waiting.append(client)
+                client.tell(StartServing(is_early=True))
         for awaited in (self._node.published, self._node.may_serve, self._node.secured):
             while not given_up() and not self._host.retired:
                 self._host.exit_if_crashed()
@@ -169,7 +166,7 @@ class RunningMember:
                 break
             else:
                 return False
-        for client in waiting:
+        for client in self._node.clients:
             client.tell(StartServing())
         if self._node.extensions is not None:
             from actcd.actors.messages.extension import StartExtensions  # only needed with extensions

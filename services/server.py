@@ -268,6 +268,8 @@ class EtcdServer(Protocol):
     """The state of a downgrade of the cluster."""
     is_learner: bool
     """Whether this member is a learner, which has no vote."""
+    is_starting: bool
+    """Whether this listener answers probes before the member serves clients."""
     term: Term
     """The current raft term."""
     commit_index: int

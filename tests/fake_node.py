@@ -95,7 +95,7 @@ class FakeNode(EtcdServer, Writes, Reads, Queries):
         self.term = Term(3)
         self.member_id = MEMBER
         self.commit_index = 9
-        self.is_learner = False
+        self.is_learner = self.is_starting = False
         self.server_version = SERVER_VERSION
         self.cluster_version = "3.6.0"
         self.storage_version = "3.6.0"

@@ -131,6 +131,9 @@ class Drain(NamedTuple):
 class StartServing(NamedTuple):
     """The member is ready: start to serve clients."""
 
+    is_early: bool = False
+    """Whether the member is not ready yet, and the listener answers probes. A second message follows."""
+
 
 ServeMessage = (
     Completed

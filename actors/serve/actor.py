@@ -152,7 +152,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         # The member's state for the services, as last reported by ApplyActor and RaftActor.
         self.term = Term(0)
         self.commit_index = Index(0)
-        self.is_learner = False
+        self.is_learner = self.is_starting = False
         self.cluster_version = self.storage_version = ""
         self.downgrade = NO_DOWNGRADE
         self._leadership = Leadership(headers.member_id, options.election_timeout_s)
@@ -298,7 +298,9 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
             case SpaceUpdate() | LimitsUpdate() | TakeLoad():
                 self._usage.handle(message)
             case StartServing():
-                self._tasks.run(self._engine.start())
+                if not self.is_starting:
+                    self._tasks.run(self._engine.start())
+                self.is_starting = message.is_early
             case Drain():
                 self._tasks.run(self._drain(message))
 

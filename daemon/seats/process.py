@@ -1,6 +1,6 @@
 """The life of a seat: as a member, or in the lobby, again and again until the process is stopped.
 
-Each stay has its own actors. Between two stays nothing runs, and only then is data created or moved.
+Each stay has its own actors. Data is created or moved only while no member runs.
 """
 
 from __future__ import annotations
@@ -141,8 +141,8 @@ class SeatProcess:
 
     def _next(self, own: Report | None) -> Report | None:
         if self._folder.is_held:
-            self._wait(self._report(State.HELD))
-            return None
+            with self._lobby(self._report(State.HELD)):
+                return None
         member, durable = self._config.member, not self._config.unsafe.unsafe_no_fsync
         begin: Begin | None = None
         with closing(take(member.data_dir, member.wal_dir, self._logger, durable=durable)) as directory:
@@ -151,16 +151,14 @@ class SeatProcess:
                 self._logger.info("installed the recovered data", earlier_data=str(aside or ""))
             own = own or self._look()
             if own is not None:
-                match self._wait(own):
-                    case Begin() as step:
-                        if refusal := self._refusal_of_extensions(step, own, directory):
-                            return self._report(State.EMPTY, refusal)
-                        begin = step
-                    case MoveAside(reason):
-                        self._move_aside(own, reason)
+                with self._lobby(own) as step:  # which answers probes during a restore or a move
+                    if isinstance(step, MoveAside):
+                        self._move_aside(own, step.reason)
+                    if not isinstance(step, Begin):
                         return None
-                    case _:
-                        return None
+                    if refusal := self._refusal_of_extensions(step, own, directory):
+                        return self._report(State.EMPTY, refusal)
+                    begin = step
         return self._serve(begin)
 
     def _look(self) -> Report | None:
@@ -202,8 +200,9 @@ class SeatProcess:
             left.set()
             self._config, self._reload = stay.config, lambda: None
 
-    def _wait(self, own: Report) -> Begin | Become | MoveAside | None:
-        """Stay in the lobby until SeatActor has decided on a step, or something else ends the stay."""
+    @contextmanager
+    def _lobby(self, own: Report) -> Iterator[Begin | Become | MoveAside | None]:
+        """Wait in the lobby for SeatActor's next step, or for another end of the stay. Leave it after this context."""
         if own.state in {State.EMPTY, State.HELD}:
             self._logger.info("this seat is not a member", state=own.state.value)
         else:
@@ -217,7 +216,7 @@ class SeatProcess:
             if reloader is not None:
                 self._reload = lambda: reloader.tell(ReloadNow())
             stay.wait()
-        return None if stay.decided is None or self._stop.came() else stay.decided.step
+            yield None if stay.decided is None or self._stop.came() else stay.decided.step
 
     def _refusal_of_extensions(self, begin: Begin, own: Report, directory: DataDirectory) -> str:
         """Return why the first seat must not found a cluster. It may get restored data instead, as a cluster of one."""

@@ -69,7 +69,7 @@ monitoring:
   interval: 30s
 
 probes:
-  # Probes get no answer while a member opens its data, or restores an archive. These times must be enough for that.
+  # Probes get no answer while a member opens its data. These times must be enough for that.
   startupSeconds: 3600
   livenessSeconds: 600
 

@@ -127,6 +127,9 @@ class HealthCheckHandler:
         report("")
 
     def _check_linearizable_read(self, responder: HttpResponder, report: Report) -> None:
+        if self._node.is_starting:
+            report("this member does not serve clients yet")
+            return
         self._node.reads.read(CheckRead(responder, lambda status: report(status.message)), lambda _view: report(""))
 
     def _check_non_learner(self, _responder: HttpResponder, report: Report) -> None:

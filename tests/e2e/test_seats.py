@@ -379,6 +379,21 @@ def test_an_archive_prevents_an_empty_cluster_or_restores_it(seats, tmp_path):
     assert seats.values("c") == values
 
 
+@pytest.mark.extended
+def test_a_member_without_a_majority_is_alive_but_not_ready(seats):
+    """33."""
+    with reserve_port() as probes:
+        port = probes.getsockname()[1]
+        seats["a"].settings["listen-metrics-urls"] = f"http://127.0.0.1:{port}"
+        seats.found("abc")
+        wait_for(lambda: get(HTTPConnection("127.0.0.1", port), "/readyz")[0] == 200, PATIENCE_S, "it is ready")
+        for name in "abc":
+            seats[name].kill()
+        seats.launch("a")
+        wait_for(lambda: get(HTTPConnection("127.0.0.1", port), "/livez")[0] == 200, PATIENCE_S, "it is alive")
+        assert "does not serve clients yet" in get(HTTPConnection("127.0.0.1", port), "/readyz")[1]
+
+
 def test_a_name_that_is_not_listed_is_refused(seats):
     seats["d"].settings["members"] = [f"a={seats['a'].peer_url}"]
     assert seats["d"].launch().wait(PATIENCE_S) == 1
