@@ -32,10 +32,10 @@ from actcd.extension import (
 from actcd.extensions.console.access import Denied, Sessions, check_origin
 from actcd.extensions.console.archived_history import ArchivedHistory
 from actcd.extensions.console.calls import as_json, filled, find_call
-from actcd.extensions.console.members import Members, MemberState
+from actcd.extensions.console.members import Members, MemberState, MemberSyncs
 from actcd.extensions.console.overview import UNWATCHED_S, Overview
-from actcd.extensions.console.pages import Pages, TailTimeout
-from actcd.extensions.console.pending import PendingRequests, Visitor
+from actcd.extensions.console.pages import Pages
+from actcd.extensions.console.pending import PendingRequests, Timeout, Visitor
 from actcd.extensions.console.usage import load, space
 from actcd.proto import rpc_pb2 as pb
 
@@ -115,6 +115,7 @@ class ConsoleActor(ExtensionActor):
             "actors": pages.actors,
             "archives": pages.archives,
             "archived": pages.archived,
+            "leader": self._overview.leader,
             "leases": pages.leases,
             "load": partial(load, self._pending),
             "login": self._login,
@@ -135,7 +136,7 @@ class ConsoleActor(ExtensionActor):
                 | WatchUpdate()
                 | StreamEnded()
                 | StreamMessage()
-                | TailTimeout()
+                | Timeout()
                 | ArchivedHistory()
             ):
                 self._pending.resume(message.token, message)
@@ -147,6 +148,8 @@ class ConsoleActor(ExtensionActor):
                     self._pending.run(self._overview.sample(UNWATCHED_S / 2))
             case MemberState():
                 self._overview.update_member(message)
+            case MemberSyncs():
+                self._overview.update_syncs(message)
 
     # -- HTTP --------------------------------------------------------------------------------------------------------
 

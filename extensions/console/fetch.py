@@ -20,8 +20,10 @@ class Fetcher:
     def __init__(self, url: str, ca: str, cert: str, key: str) -> None:
         """Read the TLS files, whose paths may be empty.  Raises ValueError if one is unusable."""
         self._url = url
-        context = make_context(TlsFiles(ca or None, cert or None, key or None))
-        context.set_alpn_protocols(["http/1.1"])
+        context = None
+        if url.startswith("https:"):  # loading the certificates takes long, and would delay the request
+            context = make_context(TlsFiles(ca or None, cert or None, key or None))
+            context.set_alpn_protocols(["http/1.1"])
         self._opener = build_opener(ProxyHandler({}), HTTPSHandler(context=context))
 
     def read(self, path: str, body: bytes | None = None) -> bytes:

@@ -9,13 +9,15 @@ import json
 import re
 from itertools import pairwise
 from threading import Thread
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 
 from actcd.extension import Distribution
 from actcd.extensions.console.history import SYNCS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
+
+T = TypeVar("T")
 
 _BUCKET: Final = re.compile(rf'^{SYNCS}_bucket{{le="([^"]+)"}} (\S+)$', re.MULTILINE)
 
@@ -27,46 +29,62 @@ class MemberState(NamedTuple):
     """In decimal."""
     status: dict[str, Any]
     """A StatusResponse, as the JSON gateway encodes it; empty if the member did not respond."""
-    syncs: Distribution | None
-    """Durations of its disk syncs since its start."""
     error: str = ""
 
 
-class Members:
-    """Queries other members, each on its own thread."""
+class MemberSyncs(NamedTuple):
+    """Durations of a member's disk syncs since its start, if it has responded."""
 
-    def __init__(self, tell: Callable[[MemberState], None], *files: str) -> None:
+    id: str
+    syncs: Distribution | None
+
+
+class Members:
+    """Queries other members.  Each query has its own thread, because /metrics takes much longer than the status."""
+
+    def __init__(self, tell: Callable[[MemberState | MemberSyncs], None], *files: str) -> None:
         """*tell* receives each result, on another thread; *files* are the paths of the CA, certificate and key."""
         self._tell = tell
         self._files = files
-        self._asked: set[str] = set()
+        self._asked: dict[type, set[str]] = {MemberState: set(), MemberSyncs: set()}
 
     def ask(self, member: str, urls: Sequence[str]) -> None:
-        """Query the member at its client *urls*, unless a query is in progress."""
-        if member not in self._asked:
-            self._asked.add(member)
-            # A daemon thread, so that an unresponsive member does not keep this process alive.
-            Thread(target=self._ask, args=(member, urls), name="Console", daemon=True).start()
+        """Query the member at its client *urls*, unless the same query is in progress."""
+        for kind, query in ((MemberState, self._ask_status), (MemberSyncs, self._ask_syncs)):
+            if member not in self._asked[kind]:
+                self._asked[kind].add(member)
+                # A daemon thread, so that an unresponsive member does not keep this process alive.
+                Thread(target=query, args=(member, urls), name="Console", daemon=True).start()
 
-    def finished(self, member: str) -> None:
-        """Mark the query of *member* as finished."""
-        self._asked.discard(member)
+    @property
+    def awaits_status(self) -> bool:
+        return bool(self._asked[MemberState])
 
-    def _ask(self, member: str, urls: Sequence[str]) -> None:
+    def finished(self, result: MemberState | MemberSyncs) -> None:
+        """Mark the query with this *result* as finished."""
+        self._asked[type(result)].discard(result.id)
+
+    def _ask_status(self, member: str, urls: Sequence[str]) -> None:
+        status, error = self._read(urls, json.loads, "/v3/maintenance/status", b"{}")
+        self._tell(MemberState(member, status or {}, error))
+
+    def _ask_syncs(self, member: str, urls: Sequence[str]) -> None:
+        syncs, _ = self._read(urls, lambda page: read_syncs(page.decode()), "/metrics", None)
+        self._tell(MemberSyncs(member, syncs))
+
+    def _read(
+        self, urls: Sequence[str], parse: Callable[[bytes], T], path: str, body: bytes | None
+    ) -> tuple[T | None, str]:
+        """Return the parsed response of the first URL that works, or None and the last error."""
         from actcd.extensions.console.fetch import Fetcher  # loads an HTTP client, which a single member does not need
 
         error = "it has no client URL"
         for url in urls:
             try:
-                fetcher = Fetcher(url, *self._files)
-                status = json.loads(fetcher.read("/v3/maintenance/status", b"{}"))
-                syncs = read_syncs(fetcher.read("/metrics").decode())
+                return parse(Fetcher(url, *self._files).read(path, body)), ""
             except (OSError, ValueError) as failure:
                 error = f"{url}: {getattr(failure, 'reason', failure)}"
-            else:
-                self._tell(MemberState(member, status, syncs))
-                return
-        self._tell(MemberState(member, {}, None, error))
+        return None, error
 
 
 def read_syncs(metrics: str) -> Distribution | None:

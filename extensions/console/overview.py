@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from itertools import count
 from typing import TYPE_CHECKING, Final, cast
 
 from actcd.extensions.console.access import Denied
 from actcd.extensions.console.advice import notices
 from actcd.extensions.console.calls import as_json
 from actcd.extensions.console.history import ROUND_TRIPS, SYNCS, LastMinute, MetricsHistory, Snapshot, archives_in
-from actcd.extensions.console.pending import PendingRequests, Visitor, reply_to
+from actcd.extensions.console.pending import PendingRequests, Timeout, Visitor, reply_to
 from actcd.proto import rpc_pb2 as pb
 
 if TYPE_CHECKING:
@@ -21,12 +22,18 @@ if TYPE_CHECKING:
         SlowRequest,
     )
     from actcd.extensions.console.history import ArchiveState
-    from actcd.extensions.console.members import Members, MemberState
+    from actcd.extensions.console.members import Members, MemberState, MemberSyncs
     from actcd.extensions.console.pending import Answer, Question
 
 WATCHED_S: Final = 1.5
 UNWATCHED_S: Final = 10.0
 """Intervals between points of the history, while the overview is open and while it is not."""
+
+OTHERS_S: Final = 0.5
+"""How long the overview waits for the other members. One that takes longer is shown with its previous state."""
+
+FIRST_TOKEN: Final = -100
+"""Requests that wait for the other members count down from here, below the tokens of the node and the archive."""
 
 
 class Overview:
@@ -44,10 +51,18 @@ class Overview:
         """Durations of disk syncs by member id (none for this member), and of round trips by member id in
         hexadecimal."""
         self._sampled_s = float("-inf")
+        self._tokens = count(FIRST_TOKEN, -1)
+        self._waiting_tokens: list[int] = []
 
     def update_member(self, message: MemberState) -> None:
-        self._members.finished(message.id)
+        self._members.finished(message)
         self._others[message.id] = message
+        if not self._members.awaits_status:
+            for token in self._waiting_tokens.copy():
+                self._pending.resume(token, message)
+
+    def update_syncs(self, message: MemberSyncs) -> None:
+        self._members.finished(message)
         if message.syncs is not None:
             self._times[SYNCS, message.id].add(self._node.clock.monotonic_s(), message.syncs)
 
@@ -79,10 +94,10 @@ class Overview:
         if not isinstance(since, int | float):
             raise Denied(400, "since is not a number")
         await self.sample(WATCHED_S)
-        status = await self._pending.call("/etcdserverpb.Maintenance/Status", pb.StatusRequest(), pb.StatusResponse)
         listed = await self._pending.call(
             "/etcdserverpb.Cluster/MemberList", pb.MemberListRequest(), pb.MemberListResponse
         )
+        status = await self._ask_all(listed.members)
         members = [self._member(each, status) for each in sorted(listed.members, key=lambda each: each.name)]
         archives = archives_in(self._metrics)
         found = notices(
@@ -106,6 +121,27 @@ class Overview:
             ],
         }
 
+    async def leader(self, _visitor: Visitor, _question: Question) -> Answer:
+        """Return whether this member knows a leader."""
+        return {"known": bool((await self._status()).leader)}
+
+    async def _status(self) -> pb.StatusResponse:
+        return await self._pending.call("/etcdserverpb.Maintenance/Status", pb.StatusRequest(), pb.StatusResponse)
+
+    async def _ask_all(self, members: Sequence[pb.Member]) -> pb.StatusResponse:
+        """Ask all *members* at the same time, so that their indexes can be compared.  Return this member's status."""
+        for member in members:
+            if self._node.member_id != member.ID:
+                self._members.ask(str(member.ID), member.clientURLs)
+        status = await self._status()
+        if self._members.awaits_status:
+            token = next(self._tokens)
+            self._node.later(OTHERS_S, Timeout(token))
+            self._waiting_tokens.append(token)
+            await reply_to(token)
+            self._waiting_tokens.remove(token)
+        return status
+
     def _list(self) -> dict[str, object] | None:
         """Return the state of the seats, if the cluster follows the list `members`."""
         for waiting in self._metrics.of("actcd_cluster_waiting"):
@@ -123,7 +159,6 @@ class Overview:
         if self._node.member_id == member.ID:
             status, syncs = as_json(own), self._times[(SYNCS,)]
         else:
-            self._members.ask(number, member.clientURLs)
             state = self._others.get(number)
             status, error = ({}, "") if state is None else (state.status, state.error)
             syncs = self._times[SYNCS, number]

@@ -8,7 +8,7 @@ from functools import cache
 from inspect import cleandoc
 from pathlib import Path
 from threading import Thread
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from actcd.core.watch_position import WatchPosition
 from actcd.extension import (
@@ -18,7 +18,7 @@ from actcd.extension import (
 )
 from actcd.extensions.console.access import Denied
 from actcd.extensions.console.archived_history import ArchivedHistory, read_history
-from actcd.extensions.console.pending import STATUSES, PendingRequests, Visitor, binary, reply_to, whole
+from actcd.extensions.console.pending import STATUSES, PendingRequests, Timeout, Visitor, binary, reply_to, whole
 from actcd.proto import rpc_pb2 as pb
 
 if TYPE_CHECKING:
@@ -41,12 +41,6 @@ VALUE_BYTES_MAX: Final = 400
 
 ROOT: Final = Path(__file__).parents[2]
 """Directory of the package actcd."""
-
-
-class TailTimeout(NamedTuple):
-    """Sent to ConsoleActor by a timer: the request that waits for the watch *token* has reached its time limit."""
-
-    token: int
 
 
 @cache
@@ -140,7 +134,7 @@ class Pages:
                 caller=visitor.caller,
             )
         )
-        self._node.later(TAIL_S, TailTimeout(token))
+        self._node.later(TAIL_S, Timeout(token))
         while True:
             match await reply_to(token):
                 case WatchUpdate(response=response) if response.events:

@@ -47,6 +47,12 @@ class Visitor(NamedTuple):
     caller: Caller
 
 
+class Timeout(NamedTuple):
+    """Sent to ConsoleActor by a timer: the request that waits for *token* has reached its time limit."""
+
+    token: int
+
+
 def binary(question: Question, field: str) -> bytes:
     """Return bytes that the page has sent in base64.  Raises Denied."""
     try:

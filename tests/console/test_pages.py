@@ -10,7 +10,8 @@ import os
 import re
 import shutil
 import threading
-from contextlib import ExitStack, contextmanager
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import TYPE_CHECKING, Any, Final
@@ -23,6 +24,7 @@ from actcd.proto import rpc_pb2 as pb
 from tests.e2e.client import connect
 from tests.e2e.cluster import cluster_of
 from tests.e2e.harness import Server, actcd, running, wait_for
+from tests.e2e.seats import Seats
 
 playwright: Any = pytest.importorskip("playwright.sync_api")
 expect = playwright.expect
@@ -481,3 +483,30 @@ def test_a_cluster_as_in_the_readme(browser: Any, tmp_path: Path) -> None:
             next(each for each in cluster.running if each not in (leader, cluster.leader())).kill()
             dead = page.get_by_role("row").filter(has=page.locator(".role.unknown"))
             expect(dead.locator("td[data-heading='Round trip']")).to_have_text("\N{EN DASH}")
+
+
+def test_the_boxes_of_actors_are_explained(open_page: Callable[[str], Any]) -> None:
+    page = open_page("actors")
+    expect(page.get_by_role("button", name="Serve 2")).to_be_visible()
+    expect(page.get_by_text("queued in its mailbox")).to_contain_text("Serve 2")
+
+
+def test_without_a_majority_the_pages_say_so_and_then_recover(browser: Any, tmp_path: Path) -> None:
+    # Playwright's loop runs on this thread, and asking the seats needs one of its own.
+    with closing(Seats(tmp_path, extension())) as seats, ThreadPoolExecutor() as other_thread:
+        other_thread.submit(seats.found).result()
+        with visiting(browser, f"http://{seats['a'].endpoint}/console") as page:
+            section = page.locator("section", has=page.get_by_role("heading", name="Seats"))
+            expect(section).to_contain_text("1 voter may fail. The cluster is complete.")
+            for name in "bc":
+                seats[name].kill()
+            expect(section).to_contain_text("There is no healthy majority.")
+            expect(section.locator("code", has_text="actcd cluster recover")).to_be_visible()
+            notice = page.locator("main").get_by_role("alert")
+            for title, heading in (("Leases", "Leases"), ("Access", "Users and roles")):
+                page.get_by_role("link", name=title).click()
+                expect(page.get_by_role("heading", name=heading)).to_be_visible()
+                expect(notice).to_contain_text("There is no leader")
+            seats["b"].start()
+            expect(notice).to_have_count(0)
+            expect(page.get_by_role("heading", name="Roles", exact=True)).to_have_count(1)

@@ -6,7 +6,7 @@ import { count, fill, h, seconds, svg, table, whole } from "./dom.js";
 /** Actors by column, in the order in which a write passes them.  All others are in the last column. */
 const COLUMNS = [
   ["ServeActor", "PeerTransportActor", "ExtensionSupervisor"],
-  ["RaftActor", "MembershipActor", "PublishActor"],
+  ["RaftActor", "MembershipActor", "PublishActor", "SeatActor"],
   ["WalActor", "ApplyActor", "DiskSpaceActor", "CorruptionActor", "CompactorActor"],
   ["WatchActor", "LeaseActor", "WorkerActor"],
 ];
@@ -54,7 +54,9 @@ export default {
     const detail = h("section", { class: "detail", "aria-live": "off" });
     const extensions = h("section");
     main.append(h("h1", {}, "Actors"), plan,
-      h("p", { class: "quiet" }, "Thicker arrows mean more messages. Arrows from above come from sockets, timers or threads."), detail, extensions);
+      h("p", { class: "quiet" }, "A box shows an actor's messages per second, its time per message, and how many messages are queued in its mailbox. ",
+        "Each listener has a Serve actor of its own: Serve, Serve 2 and so on. One of them has no socket, and takes the calls of extensions such as this console. ",
+        "Thicker arrows mean more messages. Arrows from above come from sockets, timers or threads."), detail, extensions);
 
     const boxes = new Map();
     let before = null;
@@ -82,7 +84,7 @@ export default {
         const messages = actor.message_count - old.message_count;
         const each = (actor.busy_s - old.busy_s) / messages;
         rate.textContent = `${count(messages / span)}/s${each > 0 ? ` · ${seconds(each)}` : ""}`;
-        mail.textContent = actor.mailbox_depth ? `${whole(actor.mailbox_depth)} wait` : "";
+        mail.textContent = actor.mailbox_depth ? `${whole(actor.mailbox_depth)} queued` : "";
         element.setAttribute("aria-pressed", name === chosen);
       }
       // Messages per second by sender, receiver and kind. Those without a known sender are from sockets, timers and threads.

@@ -38,8 +38,11 @@ async function attempt(action) {
   }
 }
 
-/** Send a request regularly while the page is visible, and show each response. Returns a function that stops it. */
-function every(pause, name, question, show) {
+/**
+ * Send a request regularly while the page is visible, and show each response. Returns a function that stops it.
+ * A response removes the error that is shown, unless the request is only a side request of its page.
+ */
+function every(pause, name, question, show, { aside = false } = {}) {
   const gone = new AbortController();
   let timer = 0;
   async function turn() {
@@ -47,7 +50,7 @@ function every(pause, name, question, show) {
     if (!document.hidden) {
       try {
         show(await ask(name, question(), gone.signal));
-        say("");
+        if (!aside) say("");
       } catch (error) {
         fail(error);
         wait = Math.max(pause, 1000);
@@ -60,6 +63,17 @@ function every(pause, name, question, show) {
     gone.abort();
     clearTimeout(timer);
   };
+}
+
+/** For a page that needs a leader: show a notice while there is none, and open the page again when there is one. */
+function followLeader() {
+  const notice = h("article", { class: "notice", role: "alert" }, h("h2", {}, "There is no leader"),
+    h("p", {}, "This page stays empty or outdated until more than half of the members run and reach each other. The ",
+      h("a", { href: "#overview" }, "overview"), " shows which ones do not respond."));
+  return every(2000, "leader", () => ({}), ({ known }) => {
+    if (known && notice.isConnected) open();
+    else if (!known && !notice.isConnected) main.querySelector("h1").after(notice);
+  }, { aside: true });
 }
 
 function login() {
@@ -95,7 +109,8 @@ function open() {
   }
   main.replaceChildren();
   say("");
-  close = page.open(main, { attempt, every, reload: open, rest, session });
+  const stops = [page.open(main, { attempt, every, reload: open, rest, session }), ...(page.needsLeader ? [followLeader()] : [])];
+  close = () => stops.forEach((stop) => stop());
 }
 
 /** Load the session, and open the page. */

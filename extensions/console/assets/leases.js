@@ -11,6 +11,7 @@ function left(seconds) {
 
 export default {
   title: "Leases",
+  needsLeader: true,
 
   open(main, page) {
     const total = h("p", { class: "quiet" });

@@ -31,13 +31,18 @@ function archiveRow({ url, lag_s, lag_revisions, is_writer }) {
   return [url, lag_s ? `${seconds(lag_s)} behind` : "up to date", lag_revisions ? `${whole(lag_revisions)} revisions` : ""];
 }
 
+/** Shows what *text* has between backticks as code. */
+const withCode = (text) => text.split("`").map((part, number) => (number % 2 ? h("code", {}, part) : part));
+
 function seatsOf({ tolerance, waiting, seats }) {
   const mayFail = tolerance < 0 ? "There is no healthy majority."
     : `${tolerance || "No"} ${tolerance > 1 ? "voters" : "voter"} may fail.`;
   return [
     h("h2", {}, "Seats"),
-    h("p", {}, `${mayFail} The cluster ${waiting ? `waits for ${waiting}` : "is complete"}.`),
-    table(["Seat", "Role", "Healthy"], seats.map(([name, role, healthy]) => [name, role, healthy ? "yes" : "no"])),
+    h("p", { class: "seats" }, h("b", {}, mayFail), withCode(` The cluster ${waiting ? `waits for ${waiting}` : "is complete"}.`)),
+    table(["Seat", "Role", "Healthy"], seats.map(([name, role, healthy]) => [name, role, healthy ? "yes" : h("span", { class: "refused" }, "no")]),
+      { class: "few" }),
+    h("p", { class: "quiet" }, withCode("A seat is an entry of the list `members`. It is healthy if its member keeps up with the leader.")),
   ];
 }
 
