@@ -1,7 +1,7 @@
 """Generate docs/compatibility.md: the whole interface of etcd 3.7, and its state in actcd.
 
 ``python tools/genfeatures.py`` writes the page.  etcd's interface is listed in tools/etcd_3_7.json.  actcd's comes from
-the routes, settings, feature gates and metrics that the server itself uses, so the page lists nothing that is missing.
+the routes, settings, feature gates and metrics that the server itself uses.
 """
 
 from __future__ import annotations
@@ -24,6 +24,7 @@ from actcd.config.feature_gates import GATES  # noqa: E402
 from actcd.config.flags import FLAG_NAMES  # noqa: E402 - needs the path above
 from actcd.config.schema import BY_NAME  # noqa: E402
 from actcd.core.version import SERVER_VERSION  # noqa: E402
+from actcd.daemon.process.metrics import STAYING_EMPTY, STAYING_ZERO, STAYING_ZERO_BY_ACTION  # noqa: E402
 from actcd.services.gateway.handler import PATHS  # noqa: E402
 from actcd.services.http.metric_families import FAMILIES  # noqa: E402
 from actcd.services.routes import client_routes  # noqa: E402
@@ -33,7 +34,20 @@ PAGE = ROOT / "docs" / "compatibility.md"
 ETCD = ROOT / "tools" / "etcd_3_7.json"
 
 WORKS, NOT_YET, WITHOUT_EFFECT, ETCDCTL = "works", "not yet", "accepted, without effect", "missing; use `etcdctl`"
-_CODE = ("services", "actors", "net", "daemon", "cli")
+ALWAYS, IN_PROXY = "always", "works in the gRPC proxy; 0 in a member, as in etcd"
+_TRACES = "works with `--log-level debug`; actcd's own tables"
+_PAGES = {
+    "/debug/vars": "works; `memstats` has Python's figures",
+    "/debug/pprof/": "works with `--enable-pprof`; Python's stacks and profiles as text, not in pprof's format",
+    "/debug/requests": _TRACES,
+    "/debug/events": _TRACES,
+}
+_METRICS = {
+    "etcd_debugging_mvcc_pending_events_total": f"{ALWAYS} 0; see `etcd_debugging_mvcc_slow_watcher_total`",
+    "etcd_server_request_duration_seconds": "works for clients' requests. Unlike etcd, it has no series for a member's "
+    "own proposals (such as `ClusterVersionSet`, `ClusterMemberAttrSet` and expired leases), or for listing alarms",
+}
+"""Pages and metrics that differ from etcd's, or need a setting."""
 _PROGRAMS = {
     "etcd": "",
     "etcd gateway start": "gateway",
@@ -68,9 +82,8 @@ def route_rows(paths: Iterable[str]) -> list[Row]:
 
 
 def page_rows(paths: Iterable[str]) -> list[Row]:
-    """Return each page, and whether its path occurs in our code."""
-    code = "\n".join(path.read_text() for folder in _CODE for path in sorted((ROOT / folder).rglob("*.py")))
-    return [(path, WORKS if f'"{path}' in code or f'"{path.rstrip("/")}' in code else NOT_YET) for path in paths]
+    """Return each page.  tests/e2e/test_compatibility.py requests all of them from a member."""
+    return [(path, _PAGES.get(path, WORKS)) for path in paths]
 
 
 def flag_rows(names: Iterable[str]) -> list[Row]:
@@ -101,8 +114,16 @@ def gate_rows(names: Iterable[str]) -> list[Row]:
 
 
 def metric_rows(names: Iterable[str]) -> list[Row]:
-    """Return each metric, and whether it is in our table."""
-    return [(name, WORKS if name in FAMILIES or name.startswith("process_") else NOT_YET) for name in names]
+    """Return each metric.  tests/e2e/test_compatibility.py observes that those which work get values."""
+
+    def state(name: str) -> str:
+        if name in STAYING_EMPTY:
+            return f"{ALWAYS} empty: actcd has no such step"
+        if name in STAYING_ZERO or name in STAYING_ZERO_BY_ACTION:
+            return IN_PROXY if "grpc_proxy" in name else f"{ALWAYS} 0: actcd has no v2 store"
+        return _METRICS.get(name, WORKS) if name in FAMILIES or name.startswith("process_") else NOT_YET
+
+    return [(name, state(name)) for name in names]
 
 
 def program_rows(names: Iterable[str]) -> list[Row]:
@@ -152,12 +173,13 @@ def page() -> str:
         f"Of that release's RPCs, {', '.join(f'`{name}`' for name in missing_rpcs)} are missing.\n\n"
         if missing_rpcs
         else "All RPCs of that release work.\n\n",
-        "| | in etcd | in actcd | missing |\n| --- | --- | --- | --- |\n",
+        "| | in etcd | work in actcd | present, without effect | missing |\n| --- | --- | --- | --- | --- |\n",
     ]
     for title, _, rows in tables:
         missing = [name for name, state in rows if state.startswith((NOT_YET, ETCDCTL))]
         shown = ", ".join(f"`{name}`" for name in missing) or "nothing"
-        parts.append(f"| {title} | {len(rows)} | {len(rows) - len(missing)} | {shown} |\n")
+        idle_count = sum(state.startswith((WITHOUT_EFFECT, ALWAYS)) for _, state in rows)
+        parts.append(f"| {title} | {len(rows)} | {len(rows) - len(missing) - idle_count} | {idle_count} | {shown} |\n")
     for title, what, rows in tables:
         parts.append(f"\n## {title}\n\n| {what} | state |\n| --- | --- |\n")
         parts.extend(f"| `{name}` | {state} |\n" for name, state in rows)

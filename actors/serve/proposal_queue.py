@@ -113,8 +113,13 @@ class ProposalQueue:
         elif slowed:
             self._raft.tell(make_tuple(Propose, (slowed, self._proposer, None)))
 
-    def complete(self, outcomes: Sequence[tuple[RequestId, bytes | EtcdError]], now_s: float) -> None:
-        """Respond to calls. Ids without a pending call are ignored."""
+    def complete(
+        self, outcomes: Sequence[tuple[RequestId, bytes | EtcdError]], now_s: float, *, were_applied: bool = True
+    ) -> None:
+        """Respond to calls. Ids without a pending call are ignored.
+
+        As in etcd's metrics, a request that was applied counts as a success, even if its result is an error.
+        """
         waiting, durations, slow = self._waiting, self._durations, self._slow
         slow_before_s = now_s - slow.threshold_s
         answered = []
@@ -125,9 +130,11 @@ class ProposalQueue:
             call, since_s, _, proposed = waited
             if isinstance(outcome, bytes):
                 call.reply(outcome)
-                answered.append(waited)
             else:
                 call.fail(status_of(outcome))
+            if were_applied:
+                answered.append(waited)
+            else:
                 durations.failed(waited, now_s)
             if since_s < slow_before_s:
                 answer_bytes = len(outcome) if isinstance(outcome, bytes) else 0
@@ -137,7 +144,7 @@ class ProposalQueue:
     def drop(self, request_ids: Sequence[RequestId], error: EtcdError, now_s: float) -> None:
         """Fail the calls whose requests raft has rejected."""
         self._failed_count += len(request_ids)
-        self.complete([(request_id, error) for request_id in request_ids], now_s)
+        self.complete([(request_id, error) for request_id in request_ids], now_s, were_applied=False)
 
     def defer(self, request_ids: Sequence[RequestId]) -> None:
         """Let these calls wait without a timeout."""

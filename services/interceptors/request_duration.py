@@ -58,7 +58,7 @@ class RequestDurations:
         """Number of successful short reads in this group that were not measured, and are not counted yet."""
 
     def written(self, calls: Sequence[Waited], ended_s: float) -> None:
-        """Count writes that succeeded at *ended_s*."""
+        """Count writes that were applied at *ended_s*."""
         if len(calls) == 1:
             [(_, since_s, tag, _)] = calls
             self._histogram(METRIC_LABELS[tag], succeeded=True).observe(ended_s - since_s)
@@ -68,7 +68,7 @@ class RequestDurations:
             self._histogram(METRIC_LABELS[tag], succeeded=True).observe_all(durations_s)
 
     def failed(self, call: Waited, ended_s: float) -> None:
-        """Count a write that was rejected or timed out."""
+        """Count a write that raft has dropped, or that timed out."""
         self._histogram(METRIC_LABELS[call[2]], succeeded=False).observe(ended_s - call[1])
 
     def answer_range(self, call: Call, request: Message, make: Callable[[], bytes]) -> None:

@@ -11,7 +11,7 @@ COUNTERS = ("core", "services", "actors", "proxy", "daemon", "cli", "archive")
 NAME = re.compile(r'"((?:etcd|actcd|grpc_server|os_fd|promhttp|process_network|process_virtual)_[a-z_]+)"')
 
 
-def test_every_family_is_counted_and_every_count_has_a_family() -> None:
+def test_the_code_names_exactly_the_declared_families() -> None:
     """A sample without a family would break the page. A family without samples would promise a missing metric."""
     code = "\n".join(
         path.read_text() for layer in COUNTERS for path in modules(layer) if path.name != "metric_families.py"

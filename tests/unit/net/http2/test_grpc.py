@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gzip
+import tracemalloc
 from dataclasses import replace
 
 import pytest
@@ -11,7 +12,7 @@ from actcd.net.http2 import frames
 from actcd.net.http2.frames import END_HEADERS, END_STREAM, ErrorCode, frame
 from actcd.net.http2.grpc_framing import STATUS_MESSAGE_BYTES_MAX, percent_encode
 from actcd.net.rpc import OK, Code, HttpRequest, HttpResponder, Limits, Status
-from tests.unit.net.harness import FrameClient, World, data
+from tests.unit.net.harness import GRPC_HEADERS, FrameClient, World, data
 
 
 def status_of(client: FrameClient, stream_id: int = 1) -> tuple[Code, str]:
@@ -253,6 +254,39 @@ def test_request_in_pieces(cut: int) -> None:
         assert client.received() == []
         client.feed(last)
         assert client.outcome(stream_id)[0] == body
+
+
+def test_a_path_without_its_leading_slash_reaches_no_method() -> None:
+    """CVE-2026-33186."""
+    client = FrameClient()
+    client.feed(client.headers(1, (":path", "test.Echo/Hold")), data(1, b"x"))
+    assert status_of(client, 1)[0] == Code.UNIMPLEMENTED
+    assert client.service.held == []
+
+
+def test_a_call_without_an_authority_is_answered() -> None:
+    """CVE-2026-84445."""
+    client = FrameClient()
+    fields = [(name, value) for name, value in dict(GRPC_HEADERS).items() if name != ":authority"]
+    client.feed(frame(frames.HEADERS, END_HEADERS, 1, client.encoder.encode(fields)), data(1, b"x"))
+    assert status_of(client, 1) == (Code.OK, "")
+
+
+def test_a_message_in_tiny_frames_takes_only_the_memory_of_its_bytes() -> None:
+    """CVE-2026-84304."""
+    size_bytes = 4000
+    client = FrameClient()
+    client.feed(client.headers(1, path="Hold"), frame(frames.DATA, 0, 1, b"\0" + size_bytes.to_bytes(4, "big")))
+    tracemalloc.start()
+    try:
+        for _ in range(size_bytes // 2):
+            client.feed(frame(frames.DATA, 0, 1, b"xy"))
+        held = tracemalloc.take_snapshot().filter_traces([tracemalloc.Filter(True, "*/net/http2/*")])
+    finally:
+        tracemalloc.stop()
+    assert size_bytes <= sum(trace.size for trace in held.traces) < 3 * size_bytes
+    client.feed(frame(frames.DATA, END_STREAM, 1, b""))
+    assert client.service.held[0][1] == b"xy" * (size_bytes // 2)
 
 
 def test_unary_waits_for_the_end() -> None:
