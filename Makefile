@@ -12,7 +12,7 @@ COMPILE_BEHIND = $(BIN)/python -m tools.compiled background
 # Earlier versions put compiled modules next to their sources, where Python prefers them even if they are outdated.
 REMOVE_OLD = find $(addprefix actcd/,actors/ core/ net/ services/ storage/ wal/) -name '*.so' -delete
 
-.PHONY: run cluster pure compiled test test-busy test-archive test-client test-console test-deploy test-extended test-programs test-pythons test-threads test-torchrun check lint types fast proto lock reference interop examples bench bench-page profile fuzz fuzz-decoders fuzz-wire sim sim-seats nemesis clean
+.PHONY: run cluster pure compiled test test-busy test-archive test-client test-console test-deploy test-extended test-programs test-pythons test-threads test-torchrun check docs lint types fast proto lock reference interop examples bench bench-page profile fuzz fuzz-decoders fuzz-wire sim sim-seats nemesis clean
 
 # ACTCD_PURE skips compiling during the installation; "make run" and "make test" compile later (tools/compiled.py).
 $(VENV)/run.stamp: pyproject.toml constraints.txt
@@ -98,6 +98,12 @@ types: $(VENV)/dev.stamp
 	$(BIN)/mypy
 	$(BIN)/mypy --platform darwin --no-warn-unreachable --follow-imports skip --cache-dir .mypy_cache/darwin \
 		actcd/override.py actcd/wal/errors.py $$(grep -Rl 'if .*sys\.platform' actcd --include='*.py')
+
+# Builds the manual in build/site, and fails on a broken link. make docs MKDOCS=serve shows it with its search.
+MKDOCS ?= build
+docs: $(VENV)/dev.stamp
+	$(BIN)/uv pip install --quiet --python $(BIN)/python --constraint constraints.txt --group docs
+	PATH="$(abspath $(BIN)):$$PATH" NO_MKDOCS_2_WARNING=1 $(BIN)/mkdocs $(MKDOCS)
 
 proto: $(VENV)/dev.stamp
 	$(BIN)/python tools/genproto.py

@@ -14,6 +14,7 @@ jobs:
         with:
           python-version: "3.11"
       - run: make test
+      - run: make docs
       - run: make test-extended
   threads:
     runs-on: ubuntu-24.04

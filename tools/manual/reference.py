@@ -1,0 +1,57 @@
+"""The reference of settings and commands as Markdown, from the declarations that the program itself uses."""
+
+import re
+from collections.abc import Iterator
+from dataclasses import replace
+from html import escape
+from itertools import groupby
+
+from actcd.cli.commands.declarations import program
+from actcd.cli.tools.commands import Command, help_of
+from actcd.config.schema import DECLARED
+from actcd.config.setting import Setting
+
+
+def settings() -> str:
+    lines = []
+    for title, group in groupby(DECLARED, key=lambda declared: declared.title):
+        lines.append(f"## {title}")
+        for declared in group:
+            lines += _setting(declared.setting)
+    return "\n\n".join(lines)
+
+
+def _setting(setting: Setting) -> list[str]:
+    default = setting.default_text
+    facts = {
+        "Default": setting.shown_default or (f"`{default}`" if default else "none"),
+        "File": setting.file_key and f"`{setting.file_key}`",
+        "Flag": setting.flag and f"`--{setting.name}`",
+        "Variable": setting.flag and f"`{setting.variable}`",
+    }
+    notes = f" Note: {setting.note}." if setting.note else ""
+    notes += " A running member follows changes in the file." if setting.reloads else ""
+    shown = " · ".join(f"{name}: {fact}" for name, fact in facts.items() if fact)
+    return [f"### {setting.name}", _as_text(setting.meaning + notes), shown]
+
+
+def _as_text(text: str) -> str:
+    """Escape the characters that Markdown would interpret, except in code."""
+    return re.sub(r"`[^`]*`|[<*_\[]", lambda found: found[0] if len(found[0]) > 1 else f"&#{ord(found[0])};", text)
+
+
+def commands() -> str:
+    every = sorted(program().commands, key=lambda command: command.name)
+    return "\n\n".join(line for command in every for line in _command(command, f"actcd {command.name}"))
+
+
+def _command(command: Command, path: str) -> Iterator[str]:
+    yield f"{'##' if path.count(' ') == 1 else '###'} {path.removeprefix('actcd ')}"
+    yield _as_text(command.meaning)
+    for below in command.commands:
+        yield from _command(below, f"{path} {below.name}")
+    if not command.commands:
+        text, _, common = help_of(replace(command, meaning=""), path).partition("\n\nCommon flags:\n")
+        yield "```text\n" + re.sub(r"\n{3,}", "\n\n", text).strip() + "\n```"
+        if common:
+            yield f"<details><summary>Common flags</summary><pre><code>{escape(common)}</code></pre></details>"
