@@ -25,7 +25,8 @@ extra_css: [theme/manual.css]
 extra: {generator: false}
 
 markdown_extensions:
-  - admonition
+  - def_list
+  - md_in_html
   - pymdownx.highlight
   - pymdownx.superfences
   - toc: {permalink: true, toc_depth: 3}
@@ -45,6 +46,7 @@ plugins:
             separate_signature: true
             show_bases: false
             show_if_no_docstring: true
+            show_labels: false
             show_root_full_path: false
             show_root_toc_entry: false
             show_signature_annotations: true

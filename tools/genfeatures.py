@@ -118,7 +118,7 @@ def metric_rows(names: Iterable[str]) -> list[Row]:
 
     def state(name: str) -> str:
         if name in STAYING_EMPTY:
-            return f"{ALWAYS} empty: actcd has no such step"
+            return f"{ALWAYS} empty: actcd has no such step, or does not time it"
         if name in STAYING_ZERO or name in STAYING_ZERO_BY_ACTION:
             return IN_PROXY if "grpc_proxy" in name else f"{ALWAYS} 0: actcd has no v2 store"
         return _METRICS.get(name, WORKS) if name in FAMILIES or name.startswith("process_") else NOT_YET

@@ -510,3 +510,19 @@ def test_without_a_majority_the_pages_say_so_and_then_recover(browser: Any, tmp_
             seats["b"].start()
             expect(notice).to_have_count(0)
             expect(page.get_by_role("heading", name="Roles", exact=True)).to_have_count(1)
+
+
+def test_the_overview_shows_all_members_at_the_same_moment(browser: Any, tmp_path: Path) -> None:
+    """With states from the previous request, the others would always lack the last put."""
+    overview = "async () => (await import('./api.js')).ask('overview')"
+    with cluster_of(3, tmp_path, extension()) as cluster:
+        endpoint = cluster.leader().endpoint
+        with visiting(browser, f"http://{endpoint}/console#keys") as page, connect(endpoint) as client:
+
+            def all_have_a_new_put() -> bool:
+                revision = client.kv.Put(pb.PutRequest(key=b"k")).header.revision
+                cluster.wait_until_equal()
+                headers = [each["status"].get("header", {}) for each in page.evaluate(overview)["members"]]
+                return [header.get("revision") for header in headers] == [str(revision)] * 3
+
+            wait_for(all_have_a_new_put, 60.0, "the overview shows the same revision for all")

@@ -116,6 +116,8 @@ def maintain(cluster, client, observer):
     client.maintenance.HashKV(pb.HashKVRequest())
     list(client.maintenance.Snapshot(pb.SnapshotRequest()))
     cluster.leader().page("/readyz")
+    with pytest.raises(grpc.RpcError):  # an oversized message breaks the stream
+        list(client.watch.Watch(iter([pb.WatchRequest(create_request=pb.WatchCreateRequest(key=bytes(3 << 20)))])))
     client.maintenance.Alarm(pb.AlarmRequest(action=pb.AlarmRequest.ACTIVATE, memberID=1, alarm=pb.NOSPACE))
     observer.until("debugging_server_alarms", "debugging_server_lease_expired_total")
     cluster.leader().page("/health")

@@ -3,8 +3,8 @@
 import re
 from collections.abc import Iterator
 from dataclasses import replace
-from html import escape
 from itertools import groupby
+from textwrap import dedent
 
 from actcd.cli.commands.declarations import program
 from actcd.cli.tools.commands import Command, help_of
@@ -51,7 +51,20 @@ def _command(command: Command, path: str) -> Iterator[str]:
     for below in command.commands:
         yield from _command(below, f"{path} {below.name}")
     if not command.commands:
-        text, _, common = help_of(replace(command, meaning=""), path).partition("\n\nCommon flags:\n")
-        yield "```text\n" + re.sub(r"\n{3,}", "\n\n", text).strip() + "\n```"
-        if common:
-            yield f"<details><summary>Common flags</summary><pre><code>{escape(common)}</code></pre></details>"
+        usage, *sections = re.split(r"\n{2,}", help_of(replace(command, meaning=""), path).strip())
+        yield f"```text\n{usage.removeprefix('Usage: ')}\n```"
+        yield from map(_section, sections)
+
+
+def _section(text: str) -> str:
+    """Convert a section of a command's help, so that its lines can be wrapped to any width."""
+    title, _, body = ("", "", text) if text.startswith(" ") else text.partition(":\n")
+    if title == "Examples":
+        return f"```sh\n{dedent(body)}\n```"
+    entries = "\n\n".join(
+        f"`{name}`\n:   {_as_text(' '.join(meaning.split()))}"
+        for name, meaning in re.findall(r"^  (\S.*)((?:\n {6}.*)*)", body, re.MULTILINE)
+    )
+    if title == "Common flags":
+        return f'<details markdown="1"><summary>{title}</summary>\n\n{entries}\n\n</details>'
+    return entries
