@@ -132,9 +132,15 @@ def watch(cluster, client, observer):
     large = pb.PutRequest(key=b"large", value=os.urandom(1 << 20))
     observer.until("debugging_mvcc_slow_watcher_total", repeating=lambda: [client.kv.Put(large) for _ in range(4)])
     responses.cancel()
-    chunks = client.maintenance.Snapshot(pb.SnapshotRequest())
-    observer.until("mvcc_db_open_read_transactions")
-    chunks.cancel()
+    snapshots = []
+
+    def open_a_larger_snapshot():  # until one does not fit into the client's window
+        client.kv.Put(large)
+        snapshots.append(client.maintenance.Snapshot(pb.SnapshotRequest()))
+
+    observer.until("mvcc_db_open_read_transactions", repeating=open_a_larger_snapshot)
+    for snapshot in snapshots:
+        snapshot.cancel()
     client.kv.Compact(pb.CompactionRequest(revision=cluster.revision(), physical=True))
 
 
