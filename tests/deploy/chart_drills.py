@@ -4,7 +4,10 @@ import base64
 import json
 import re
 import shlex
+import ssl
+from contextlib import closing
 from functools import partial
+from http.client import HTTPSConnection
 
 import pytest
 import yaml
@@ -87,7 +90,7 @@ class Release:
             if not len(self.endpoints()) == len(self.kubelet.pods) == count:
                 return False
             seen[0] = status = json.loads(self.execute("actcd", "cluster", "status", "-w", "json", check=False).stdout)
-            ids = {seat["id"] for seat in status["seats"]}
+            ids = {seat.get("id") for seat in status["seats"]}
             return not status["waitingFor"] and len(ids) == count and not ids & set(without)
 
         try:
@@ -106,10 +109,10 @@ class Release:
     def password(self):
         return base64.b64decode(self.api("GET", "secrets/actcd-root")["data"]["root-password"]).decode()
 
-    def connect(self, endpoints, *, logs_in=True):
+    def connect(self, endpoints, *, logs_in=True, **options):
         login = {"user": "root", "password": self.password} if logs_in else {}
         tls = {"ca": self.authority.pem, "server_name": f"actcd.{self.namespace}.svc"} if self.has_tls else {}
-        return Client(endpoints, timeout=30.0, **login, **tls)
+        return Client(endpoints, timeout=30.0, **login, **tls, **options)
 
     def follow_notes(self, notes):
         """Run the commands that helm has printed."""
@@ -138,6 +141,19 @@ def release(plane, network, tmp_path):
     assert made.kubelet.faults == []
 
 
+def assert_peer_certificate_works_only_in_pods(release):
+    context = ssl.create_default_context()
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    context.load_cert_chain(*(release.folder / f"pki/actcd-peer-tls.{kind}" for kind in ("pem", "key")))
+    address = release.kubelet.pods["actcd-1"].machine.address
+    http = HTTPSConnection(address, 2380, context=context, timeout=PATIENCE_S)
+    with closing(http), pytest.raises((ssl.SSLError, ConnectionError)):  # noqa: PT012 - either call can fail
+        http.request("GET", "/version")
+        http.getresponse()
+    log = release.folder / "actcd-1.log"
+    wait_for(lambda: "127.9.0.1" in log.read_text(), PATIENCE_S, "the member logs the address that it has rejected")
+
+
 def test_install_lose_a_volume_resize_and_upgrade_under_writes(release):
     release.issue_certificates()
     release.has_tls = True
@@ -150,6 +166,7 @@ def test_install_lose_a_volume_resize_and_upgrade_under_writes(release):
         with release.connect(release.endpoints(), logs_in=False) as client, pytest.raises(EtcdError, match="user name"):
             client.get("greeting")
         assert release.execute("touch", "/file", check=False).returncode
+        assert_peer_certificate_works_only_in_pods(release)
         writer.assert_nothing_is_lost()
 
         release.delete_volumes("actcd-0")
@@ -170,6 +187,10 @@ def test_install_lose_a_volume_resize_and_upgrade_under_writes(release):
         writer.assert_nothing_is_lost()
 
         release.issue_certificates()
+        renewed = (release.folder / "pki/actcd-server-tls.pem").read_text()
+        for pod in release.kubelet.pods.values():
+            served = partial(ssl.get_server_certificate, (pod.machine.address, 2379))
+            wait_for(lambda served=served: served() == renewed, PATIENCE_S, "the renewed certificate is served")
         for change in ({"image": "actcd:2"}, {"config": {"auto-compaction-retention": "1h"}}):
             pods = release.pod_ids()
             release.upgrade(change)
@@ -220,6 +241,14 @@ def test_one_member_grows_gets_tls_and_outlasts_its_release(release):
         release.upgrade({"image": "actcd:1", "tls": {"enabled": True}})
         assert release.complete(3) == members
         writer.assert_nothing_is_lost()
+
+    release.upgrade({"tls": {"requireClientCertificates": True}})
+    release.complete(3)
+    root = release.authority.issue("root")
+    with release.connect(release.endpoints(), logs_in=False, cert=root.pem, key=root.key) as client:
+        assert client.get("greeting").text == "hello"
+    with release.connect(release.endpoints()) as client, pytest.raises(EtcdError):
+        client.get("greeting", timeout=5.0)
 
 
 def test_the_api_server_accepts_the_objects_for_all_values(release):

@@ -20,6 +20,7 @@ from pathlib import Path
 from tests.e2e.harness import ROOT
 
 PATIENCE_S = 240.0
+PATIENT_COMMANDS = ("--setenv", "ETCDCTL_DIAL_TIMEOUT", "60s", "--setenv", "ETCDCTL_COMMAND_TIMEOUT", "60s")
 HOSTS_BYTES = 4096
 OWN_ADDRESS = "sysctl -q net.ipv4.conf.all.route_localnet=1; ip link set lo up; ip addr flush dev lo; "
 OWN_ADDRESS += "ip addr add 127.0.0.1/32 dev lo"
@@ -76,8 +77,8 @@ class Machine:
 
     def _command(self, command, *options):
         folders = dict.fromkeys(("/usr", "/bin", "/lib", "/lib64", "/etc/ssl", sys.base_prefix, sys.prefix, str(ROOT)))
-        words = [*self._enter, "bwrap", "--unshare-user", "--unshare-uts", "--unshare-pid", "--as-pid-1", *options]
-        words += [*self._identity, "--proc", "/proc", "--dev", "/dev", "--clearenv", "--chdir", "/"]
+        words = [*self._enter, "bwrap", "--unshare-user", "--unshare-uts", "--unshare-pid", "--as-pid-1"]
+        words += [*self._identity, "--proc", "/proc", "--dev", "/dev", "--clearenv", "--chdir", "/", *options]
         for folder in folders:
             words += ["--ro-bind-try", folder, folder]
         for source, target, is_read_only in self.mounts:
@@ -104,7 +105,7 @@ class Machine:
                 os.kill(self._first_pid, number)
 
     def execute(self, *command, check=True):
-        return run(*self._command(command), check=check)
+        return run(*self._command(command, *PATIENT_COMMANDS), check=check)
 
     def page(self, port, path, timeout_s=10.0):
         """Return the status and the text of a page; status 0 without an answer."""
