@@ -116,7 +116,7 @@ class SeatedMember:
         memory: Memory,
         then: Callable[[str], None],
     ) -> None:
-        """Take *step* as the leader. Call *then* with what it waits for if the step has failed, or with nothing."""
+        """Take *step* as the leader. Call *then* with a reason to wait if it has failed, otherwise with ""."""
         if isinstance(step, CompareHashes):
             others = [member for member in step.members if member != self._local]
             self._hashes.own(partial(self._ask_for_hashes, others, memory, then, self._clock.monotonic_s()))

@@ -208,6 +208,7 @@ CLUSTER = Command(
             _recover,
             options=(_YES, _BUMP),
             shared=_SHARED,
+            examples=("actcd cluster recover --config-file /etc/actcd/actcd.yaml",),
         ),
         Command(
             "rejoin",
@@ -216,6 +217,7 @@ CLUSTER = Command(
             _rejoin,
             options=(_YES,),
             shared=_SHARED,
+            examples=("actcd cluster rejoin --config-file /etc/actcd/actcd.yaml",),
         ),
     ),
 )

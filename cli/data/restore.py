@@ -94,6 +94,7 @@ class Restored:
     snapshot_revision: int
     revision: int
     key_count: int
+    """Without the empty key, which only marks a raised revision."""
     lease_count: int
     notes: tuple[str, ...]
     """Sentences with information for the operator."""
@@ -192,7 +193,7 @@ def _restore(options: RestoreOptions, fs: FileSystem, progress: Callable[[str, i
             metadata.cluster_id,
             snapshot_revision,
             applier.store.revision,
-            sum(1 for _ in applier.store.staging.scan_keys(CURRENT, after(CURRENT))),
+            sum(row != CURRENT for row in applier.store.staging.scan_keys(CURRENT, after(CURRENT))),
             len(applier.leases),
             tuple(_notes(options, applier, imported.unknown_buckets, newer_version, kept_version)),
         )

@@ -1,4 +1,4 @@
-"""What the configuration says: the seats of the list, and what may happen by itself."""
+"""The settings of a list: its seats, and the limits on automatic changes."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ class Seat(NamedTuple):
 
 
 class Policy(NamedTuple):
-    """The settings that limit what happens by itself."""
+    """The settings that limit automatic changes."""
 
     founds: bool = True
     voters_min: int = 3

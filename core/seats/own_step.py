@@ -63,6 +63,8 @@ def own_step(own: Report, survey: Survey, earlier: Survey | None, policy: Policy
             return _leave(own, survey, earlier) or (
                 None if _has_leader(own, survey) else Wait(missing_majority(own, survey))
             )
+        case State.SUPERSEDED if _are_others_empty(own, survey) and survey.leader() is None:
+            return Become(State.MEMBER)
         case State.SUPERSEDED:
             return Wait(f"a person: {own.note}. `actcd cluster rejoin` on {own.name} lets it join that one")
         case State.HELD:
@@ -77,10 +79,10 @@ def missing_majority(member: Report, survey: Survey) -> str:
     absent = [place_of(each, survey.listed) for each in voters if survey.running(each, member.cluster_id) is None]
     if not voters or len(voters) - len(absent) >= quorum(len(voters)):
         return "an election"
+    advice = "" if member.is_blank else ". If their data is lost for good, run `actcd cluster recover`"
     return (
         f"a majority, {quorum(len(voters))} of {names(place_of(each, survey.listed) for each in voters)}: "
-        f"{'; '.join(_absence(seat, survey) for seat in sorted(absent))}. If their data is lost for good, run "
-        "`actcd cluster recover`"
+        f"{'; '.join(_absence(seat, survey) for seat in sorted(absent))}{advice}"
     )
 
 
@@ -157,6 +159,8 @@ def _leave(own: Report, survey: Survey, earlier: Survey | None) -> Become | Move
     for report in survey.reports:
         if report.former_cluster_id == own.cluster_id:
             return Become(State.SUPERSEDED, f"its cluster was given up, and {report.name} has recovered a new one")
+    if rivals := _rival_majority(own, survey):
+        return Become(State.SUPERSEDED, f"{names(rivals)} are a majority of the seats, and belong to another cluster")
     leader = survey.leader(own.cluster_id)
     if leader is not None and own.id in leader.removed and _is_credible(own, leader, survey):
         return Become(State.REMOVED)
@@ -168,9 +172,36 @@ def _leave(own: Report, survey: Survey, earlier: Survey | None) -> Become | Move
     return None
 
 
+def _holds_most_seats(member: Report, listed: tuple[Seat, ...]) -> bool:
+    """Return whether the voters of *member*'s cluster have a majority of the *listed* seats."""
+    return sum(seat_of(voter, listed) is not None for voter in member.voters) >= quorum(len(listed))
+
+
+def _rival_majority(own: Report, survey: Survey) -> list[Seat]:
+    """Return a majority of the seats that runs another cluster, as after a snapshot was restored on *own* alone.
+
+    A cluster that holds most seats never yields, because a list with wrong addresses must not stop it for good.
+    """
+    if own.is_blank or _holds_most_seats(own, survey.listed):
+        return []
+    clusters: dict[int, list[Seat]] = {}
+    for seat in survey.listed:
+        report = survey.report(seat)
+        if report is not None and report.state is State.MEMBER and not report.is_blank:
+            clusters.setdefault(report.cluster_id, []).append(seat)
+    rivals = (seats for it, seats in clusters.items() if it not in {own.cluster_id, own.former_cluster_id})
+    return next((seats for seats in rivals if len(seats) >= quorum(len(survey.listed))), [])
+
+
+def _are_others_empty(own: Report, survey: Survey) -> bool:
+    """Return whether there are other seats, and all of them answer that they are empty."""
+    others = [survey.report(seat) for seat in survey.listed if seat.name != own.name]
+    return bool(others) and all(each is not None and each.state is State.EMPTY for each in others)
+
+
 def _is_credible(own: Report, leader: Report, survey: Survey) -> bool:
     """Return whether *leader* is that of the real cluster, and not a single member that was forced to be one."""
-    if sum(seat_of(member, own.listed) is not None for member in leader.voters) >= quorum(len(own.listed)):
+    if _holds_most_seats(leader, own.listed):
         return True
     lost = [
         member.id
@@ -184,8 +215,7 @@ def _is_credible(own: Report, leader: Report, survey: Survey) -> bool:
 def _is_stranded(own: Report, survey: Survey) -> bool:
     """Return whether so many seats of *own*'s cluster have other occupants that it cannot elect a leader."""
     if not own.log.last:
-        others = [survey.report(seat) for seat in survey.listed if seat.name != own.name]
-        return bool(others) and all(each is not None and each.state is State.EMPTY for each in others)
+        return _are_others_empty(own, survey)
     lost = [
         member
         for member in own.members

@@ -22,11 +22,11 @@ class Refused(Exception):
 class Recovery(NamedTuple):
     source: Report
     warnings: tuple[str, ...]
-    """Sentences on what may be lost."""
+    """Sentences that describe the possible loss."""
 
 
 def plan_recovery(name: str, survey: Survey) -> Recovery:
-    """Return what follows if the seat *name* makes a new cluster of its data. Raises Refused."""
+    """Return the plan for a new cluster from the data of the seat *name*. Raises Refused."""
     if (leader := survey.leader()) is not None:
         raise Refused(f"{leader.name} leads a cluster, so there is nothing to recover; see `actcd cluster status`")
     for seat in survey.answers:

@@ -25,7 +25,7 @@ class State(Enum):
     DAMAGED = "damaged"
     REMOVED = "removed"
     SUPERSEDED = "superseded"
-    """Its cluster was given up by `actcd cluster recover` on another seat."""
+    """Another cluster has taken the place of its own: a recovered one, or that of most seats."""
     HELD = "held"
     """A command works on its data."""
 
@@ -58,7 +58,7 @@ class Report(NamedTuple):
     note: str = ""
     """Why it is damaged, or why it must not found a cluster."""
     waiting: str = ""
-    """What it waits for."""
+    """The reason for its wait, which completes "waits for"; empty if it does not wait."""
     members: tuple[Member, ...] = ()
     removed: tuple[MemberId, ...] = ()
     cluster_version: str = ""

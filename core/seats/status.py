@@ -1,4 +1,4 @@
-"""The state of a cluster for people: each seat, the failure tolerance, and what it waits for."""
+"""The state of a cluster for people: each seat, the failure tolerance, and the reason for a wait."""
 
 from __future__ import annotations
 
@@ -50,7 +50,8 @@ class Status(NamedTuple):
 
 def status(survey: Survey, earlier: Survey | None) -> Status:
     leader = survey.leader()
-    healthy = [] if leader is None else survey.healthy(leader, earlier)
+    split = _split(survey)
+    healthy = [] if leader is None or split else survey.healthy(leader, earlier)
     healthy_seats = {place_of(member, survey.listed) for member in healthy}
     seats = tuple(
         SeatStatus(
@@ -60,6 +61,8 @@ def status(survey: Survey, earlier: Survey | None) -> Status:
     )
     if leader is None:
         return Status(seats, None, -1, _without_leader(survey))
+    if split:
+        return Status(seats, leader, -1, split)
     ailing = "; ".join(survey.describe(each.seat) for each in seats if not each.is_healthy)
     waiting = leader.waiting or (ailing and f"healthy members: {ailing}")
     if not waiting and any(each.role == "learner" or not each.is_listed for each in seats):
@@ -76,7 +79,20 @@ def why_not_stop(name: str, found: Status) -> str:
     if len(others) >= needed:
         return ""
     cause = found.waiting and f"; the cluster waits for {found.waiting}"
-    return f"a majority is {needed} of {len(found.leader.voters)} voters, and {len(others)} others are healthy{cause}"
+    voters = len(found.leader.voters)
+    return f"a majority is {needed} of {voters}, and the healthy voters without {name} are {len(others)}{cause}"
+
+
+def _split(survey: Survey) -> str:
+    """Return what the seats wait for if more than one cluster serves among them; otherwise empty."""
+    leaders = {report.cluster_id: report.name for report in survey.reports if report.is_leader}
+    if len(leaders) < 2:
+        return ""
+    clusters = " and ".join(f"{name} leads {cluster_id:x}" for cluster_id, name in sorted(leaders.items()))
+    return (
+        f"a person, because the seats serve different clusters: {clusters}. Stop the members whose data is not "
+        "wanted, and start them with empty data directories"
+    )
 
 
 def _role(answer: Report | NoReport, leader: Report | None) -> str:

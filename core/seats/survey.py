@@ -36,7 +36,7 @@ def dialled(member: Member, listed: Sequence[Seat]) -> tuple[str, ...]:
 
 
 def places(listed: Sequence[Seat], members: Iterable[Member]) -> list[Seat]:
-    """Return whom a round asks: all seats, and the members that are not listed."""
+    """Return the addresses for a round: all seats, and the members that are not listed."""
     return list(dict.fromkeys([*listed, *(place_of(member, listed) for member in members)]))
 
 
@@ -46,7 +46,7 @@ def names(seats: Iterable[Seat]) -> str:
 
 class Survey(NamedTuple):
     listed: tuple[Seat, ...]
-    """The list of the one who has asked."""
+    """The list of the asking seat or command."""
     answers: Mapping[Seat, Report | NoReport]
 
     def answer(self, seat: Seat) -> Report | NoReport:
@@ -115,6 +115,8 @@ class Survey(NamedTuple):
             return f"{seat.name} does not report ({answer.reason})"
         if answer.state is not State.MEMBER:
             return f"{seat.name} is {answer.state.value}"
+        if (leader := self.leader()) is not None and leader.cluster_id != answer.cluster_id:
+            return f"{seat.name} has the data of another cluster"
         return f"{seat.name} is " + ("behind" if answer.log.leader else "without a leader")
 
     def other_list(self, report: Report) -> str:

@@ -13,7 +13,6 @@ import signal
 import sys
 import traceback
 from contextlib import suppress
-from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -138,7 +137,7 @@ def serve(
         from actcd.daemon.seats.process import SeatProcess  # only needed with the list
 
         read_root_password(config)  # a seat may wait for hours before its member starts
-        seat = SeatProcess(config, logger, stop, file, load_failpoints(logger), cache(tune_gc))
+        seat = SeatProcess(config, logger, stop, file, load_failpoints(logger), tune_gc)
         if file is not None:
             reload_on_hangup(seat)
         with suppress(Cancelled):
@@ -192,6 +191,7 @@ def tune_gc() -> None:
     the youngest objects are collected within some milliseconds.  A full collection occurs after millions of objects:
     with a hundred thousand leases it takes a tenth of a second, during which all clients wait.
     """
+    gc.unfreeze()  # a seat starts one member after another, and the earlier one is garbage now
     gc.collect()
     gc.freeze()
     gc.set_threshold(10_000, 5, 100)

@@ -1,6 +1,7 @@
 """The files that the list adds to a data directory, and moving a member's data aside.
 
     member/damaged    why the data is damaged, if the next start could not see that by itself
+    member/superseded why it must not serve beside another cluster
     member/seat       its entry of the list, with which it starts while its removal from the list is under way
     member/former     the id of the cluster from which this one was recovered
     member/hold       locked by a command that needs the member to stop
@@ -20,6 +21,7 @@ from itertools import count
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from actcd.core.seats.report import State
 from actcd.daemon.bootstrap.datadir import ASIDE, DIRECTORY_MODE, RECOVERED
 from actcd.files.datasync import sync_path
 from actcd.wal.log import VOLUME_NAMES
@@ -31,9 +33,12 @@ if TYPE_CHECKING:
 
 DAY_S: Final = 86_400.0
 
+KEPT_STATES: Final = (State.DAMAGED, State.SUPERSEDED)
+"""States that a file keeps, because the next start may find no evidence of them."""
+
 
 class SeatFolder:
-    """Whoever changes it holds the lock of the data directory. Methods raise OSError."""
+    """A seat's data directory. Changes need its lock. Methods raise OSError."""
 
     def __init__(self, data_dir: str | Path, wal_dir: str | Path) -> None:
         self.path = Path(data_dir)
@@ -45,16 +50,19 @@ class SeatFolder:
     def has_data(self) -> bool:
         return (self.member / "db").exists() or any(self.wal.glob("*.wal"))
 
-    @property
-    def damage(self) -> str:
-        """The stored reason why the data is damaged; empty without one."""
+    def reason_for(self, state: State) -> str:
+        """Return the stored reason why the seat is in one of KEPT_STATES; empty without one."""
         try:
-            return (self.member / "damaged").read_text("utf-8", "replace").strip() or "it is marked as damaged"
+            reason = (self.member / state.value).read_text("utf-8", "replace")
         except FileNotFoundError:
             return ""
+        return reason.strip() or f"it is marked as {state.value}"
 
-    def mark_damaged(self, reason: str) -> None:
-        _write(self.member / "damaged", reason)
+    def mark(self, state: State, reason: str) -> None:
+        _write(self.member / state.value, reason)
+
+    def unmark(self, state: State) -> None:
+        (self.member / state.value).unlink(missing_ok=True)
 
     @property
     def former_cluster_id(self) -> int:
@@ -121,7 +129,7 @@ def _move_data(source: SeatFolder, target: SeatFolder) -> None:
         for path in sorted(old.iterdir()) if old.is_dir() else ():
             if path.name not in VOLUME_NAMES:
                 _move(path, new / path.name)
-    for name in ("former", "db", "damaged"):
+    for name in ("former", "db", *(state.value for state in KEPT_STATES)):
         if (source.member / name).exists():
             _move(source.member / name, target.member / name)
     for folder in (target.member, target.path, target.path.parent, source.path):

@@ -27,7 +27,7 @@ from actcd.daemon.process.system import SYSTEM_CLOCK, THIS_MACHINE
 from actcd.daemon.process.systemd import notify_ready, notify_status, notify_stopping
 from actcd.daemon.reload import ReloadNow
 from actcd.daemon.seats.damage import damage_in
-from actcd.daemon.seats.folder import SeatFolder
+from actcd.daemon.seats.folder import KEPT_STATES, SeatFolder
 from actcd.daemon.seats.lobby import lobby
 from actcd.daemon.server import REFUSALS, StartError, launch, named_files
 from actcd.daemon.wiring.environment import SeatEnv
@@ -154,6 +154,8 @@ class SeatProcess:
                 with self._lobby(own) as step:  # which answers probes during a restore or a move
                     if isinstance(step, MoveAside):
                         self._move_aside(own, step.reason)
+                    if isinstance(step, Become):  # a member again
+                        self._folder.unmark(own.state)
                     if not isinstance(step, Begin):
                         return None
                     if refusal := self._refusal_of_extensions(step, own, directory):
@@ -163,8 +165,9 @@ class SeatProcess:
 
     def _look(self) -> Report | None:
         """Return the report of a seat whose data directory is known not to start."""
-        if damage := self._folder.damage:
-            return self._report(State.DAMAGED, damage)
+        for state in KEPT_STATES:
+            if reason := self._folder.reason_for(state):
+                return self._report(state, reason)
         return None if self._folder.has_data else self._report(State.EMPTY)
 
     def _report(self, state: State, note: str = "") -> Report:
@@ -232,7 +235,7 @@ class SeatProcess:
     def _move_aside(self, own: Report, reason: str) -> None:
         if own.state is State.DAMAGED:
             (self._folder.member / "reserve").unlink(missing_ok=True)
-            self._folder.mark_damaged(reason)
+            self._folder.mark(State.DAMAGED, reason)
         aside = self._folder.move_aside(SYSTEM_CLOCK.wall_s())
         self._logger.warning(
             "moved this member's data aside; delete it when it is no longer needed", path=str(aside), reason=reason
@@ -259,8 +262,8 @@ class SeatProcess:
                 return self._damaged(error)._replace(id=own.id, cluster_id=own.cluster_id)
         match stay.decided and stay.decided.step:
             case Become(state, note):
-                if state is State.DAMAGED:
-                    self._remember_damage(note)
+                if state in KEPT_STATES:
+                    self._remember(state, note)
                 return own._replace(state=state, note=note)
             case MoveAside(reason):
                 with closing(take(self._folder.path, self._folder.wal, self._logger)):
@@ -280,7 +283,7 @@ class SeatProcess:
                     notify_stopping(self._logger)
                 member.stop(signal=self._stop.name)
         except _Damaged as damage:
-            self._remember_damage(str(damage))  # first, because the next start may not notice it
+            self._remember(State.DAMAGED, str(damage))  # first, because the next start may not notice it
             member.abandon()
             raise
 
@@ -291,6 +294,6 @@ class SeatProcess:
             raise error
         return self._report(State.DAMAGED, damage)
 
-    def _remember_damage(self, reason: str) -> None:
+    def _remember(self, state: State, reason: str) -> None:
         with suppress(OSError):  # on such a disk, only this process can know it
-            self._folder.mark_damaged(reason)
+            self._folder.mark(state, reason)

@@ -276,10 +276,49 @@ def test_members_of_a_cluster_that_was_given_up_wait_for_a_person(seats):
     values = fill(seats)
     seats.launch("bc")
     seats.wait_until(lambda status: [it["role"] for it in status["seats"][1:]] == ["superseded"] * 2, "they stop")
+    for name in "abc":
+        seats[name].kill()
+    seats.launch("bc")
+    seats.wait_until(lambda status: [it["role"] for it in status["seats"]] == ["silent", *["superseded"] * 2], "still")
+    seats.launch("a")
+    seats.wait_until(lambda status: status["leader"] == "a", "a leads again")
     for name in "bc":
         assert seats[name].command("rejoin", "--yes").returncode == 0
         seats.wait_until(lambda status, name=name: status["seats"]["abc".index(name)]["role"] == "voter", "it votes")
     assert seats.values("c") == values
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("wanted", ["the snapshot", "the others' data"])
+def test_a_seat_that_was_restored_beside_a_majority_waits_for_a_person(seats, tmp_path, wanted):
+    """13."""
+    seats.found("abc")
+    values, restored, snapshot = fill(seats), seats["a"], str(tmp_path / "snapshot")
+    assert run_command(["snapshot", "save", snapshot, "--endpoints", restored.endpoint], {}).returncode == 0
+    with seats.client() as client:
+        client.put("later", "x")
+    restored.wipe()
+    done = run_command(
+        [
+            *("snapshot", "restore", snapshot, "--name=a", f"--data-dir={restored.data_dir}", "--bump-revision=100"),
+            *(f"--initial-cluster=a={restored.peer_url}", f"--initial-advertise-peer-urls={restored.peer_url}"),
+            "--mark-compacted",
+        ],
+        {},
+    )
+    assert f"{len(values)} keys" in done.stdout + done.stderr
+    restored.launch()
+    seats.wait_until(lambda status: status["seats"][0]["role"] == "superseded", "it stops")
+    if wanted == "the snapshot":
+        for name in "bc":
+            seats[name].wipe()
+        seats.launch("bc")
+    else:
+        seats.wait_until(lambda status: status["failureTolerance"] == 0, "the others serve")
+        assert restored.command("rejoin", "--yes").returncode == 0
+        values["later"] = b"x"
+    seats.complete()
+    assert [seats.values(name) for name in "abc"] == [values] * 3
 
 
 @pytest.mark.extended

@@ -93,5 +93,5 @@ def test_an_emptied_member_that_starts_first_stops_before_it_votes(monkeypatch: 
     emptied = cluster.members[cluster.members.index(lost)] = SimMember(lost.number, cluster)
     assert emptied.start()
     assert away.start()
-    with pytest.raises(Failure, match=f"of {emptied.name} crashed: DataLost.*knows it from an earlier start"):
+    with pytest.raises(Failure, match=f"of {emptied.name} crashed: OwnDataLost.*knows it from an earlier start"):
         schedule.run_until(schedule.now_s + PATIENCE_S)

@@ -45,6 +45,8 @@ class Run(NamedTuple):
     python: str
     seconds: float
     figures: Sequence[Figure]
+    stolen_share: float = 0.0
+    """Share of the processor time that the host of a virtual machine withheld."""
 
 
 class Topic(NamedTuple):
@@ -67,6 +69,7 @@ TOPICS: Final = (
         "overwriting very many keys",
         "Each put reads its key's row from LevelDB, and its record from the log.",
     ),
+    Topic("^(put|txn).*, 1 client", "a lone client's writes"),
     Topic("^load of", "bulk loads"),
     Topic("^mutex", "locks"),
     Topic("^lease grant", "lease grants"),
@@ -148,10 +151,11 @@ def _table(run: Run) -> str:
 
 
 def _method(run: Run) -> str:
+    stolen = f"The host withheld {run.stolen_share * 100:.0f} % of the processor time. " if run.stolen_share else ""
     return (
         f"actcd {run.actcd} on Python {run.python} and etcd {run.etcd} ran {len(run.figures[0].actcd)} rounds on "
         f"{run.date}, on {run.processors} processors ({run.machine}). A load lasts at least {run.seconds} s. "
-        "[benchmark.json](benchmark.json) has the values of all rounds."
+        f"{stolen}[benchmark.json](benchmark.json) has the values of all rounds."
     )
 
 

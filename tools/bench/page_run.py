@@ -14,6 +14,7 @@ from tests.e2e.harness import actcd
 from tools.bench import gateway, go_client, old_revisions, page, report, rounds
 from tools.bench.members import three_members
 from tools.bench.rows import rows
+from tools.bench.steal_time import watch_steal_time
 
 ROUNDS: Final = 3
 SECONDS: Final = 0.5
@@ -40,6 +41,7 @@ def main() -> None:
     ours, etcd = actcd(), rounds.etcd()
     plan = {ours: chosen, etcd: chosen, rounds.threads(): [row for row in chosen if ON_THREADS.fullmatch(row.name)]}
     rounds_count = 1 if trial else ROUNDS
+    stolen_share = watch_steal_time()
     measured = rounds.measure(plan, rounds_count, SECONDS)
     units = {name: unit for row in chosen for name, unit in row.units.items()}
     print(report.write(units, measured, rounds_count, SECONDS))
@@ -56,6 +58,7 @@ def main() -> None:
         machine=f"{_processor()}, {platform.system()} {platform.release().partition('-')[0]}",
         python=platform.python_version(),
         seconds=SECONDS,
+        stolen_share=round(stolen_share(), 2),
         figures=figures,
     )
     page.save(run)

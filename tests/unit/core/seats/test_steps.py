@@ -211,6 +211,46 @@ def test_a_forced_member_convinces_nobody():
     assert scene.own("b") == Become(State.REMOVED)
 
 
+def beside_another_cluster(voters):
+    """Return a scene in which a leads a cluster of *voters*, and b and c are members of another one."""
+    scene = Scene(voters="bca")
+    log = LogPosition(7, ord("a"), 7, 3, 3, 3)
+    scene.change("a", cluster_id=CLUSTER + 1, members=tuple(map(member, voters)), log=log)
+    return scene
+
+
+def test_a_restored_seat_yields_to_a_majority_unless_it_was_recovered_from_it():
+    scene = beside_another_cluster("a")
+    assert (scene.own("a").state, scene.own("b")) == (State.SUPERSEDED, None)
+    scene.change("a", former_cluster_id=CLUSTER)
+    assert (scene.own("a"), scene.own("b").state) == (None, State.SUPERSEDED)
+
+
+def test_a_list_with_the_addresses_of_another_cluster_stops_nobody():
+    assert beside_another_cluster("abc").own("a") is None
+
+
+def test_a_superseded_seat_serves_again_only_if_all_others_are_empty():
+    scene = Scene(voters="")
+    scene.change("a", state=State.SUPERSEDED)
+    assert scene.own("a") == Become(State.MEMBER)
+    scene.answers["b"] = SILENT
+    assert isinstance(scene.own("a"), Wait)
+
+
+def test_the_status_names_two_clusters_and_lets_nothing_be_stopped():
+    found = status(beside_another_cluster("a").survey, None)
+    assert (found.tolerance, "b leads 4d and a leads 4e" in found.waiting) == (-1, True)
+    assert all(why_not_stop(name, found) for name in "abc")
+
+
+def test_a_founder_is_not_advised_to_recover():
+    scene = Scene(voters="")
+    founders = scene.own("a", scene.survey).members
+    scene.change("a", state=State.MEMBER, is_blank=True, cluster_id=CLUSTER, members=founders, log=LogPosition(last=3))
+    assert scene.own("a").reason.endswith("b is empty; c is empty")
+
+
 def test_a_promotion_counts_for_the_tolerance_only_where_it_is_known():
     """22."""
     scene = Scene()

@@ -8,6 +8,7 @@ import time
 import pytest
 
 from actcd.core.membership.lost_data import outlived, rolled_back
+from actcd.core.seats.report import State
 from actcd.daemon.bootstrap.datadir import DataDirectoryError
 from actcd.daemon.bootstrap.storage import BootstrapError
 from actcd.daemon.seats.damage import damage_in
@@ -60,10 +61,11 @@ def test_only_damaged_data_counts_as_a_rebuild_and_only_for_a_day(tmp_path):
     filled(tmp_path, "removed").move_aside(now_s)
     folder = filled(tmp_path, "damaged")
     assert not folder.was_rebuilt(now_s)
-    folder.mark_damaged("a reason")
-    assert folder.damage == "a reason"
+    folder.mark(State.DAMAGED, "a reason")
+    assert folder.reason_for(State.DAMAGED) == "a reason"
     folder.move_aside(now_s)
-    assert (folder.has_data, folder.damage, len(list(tmp_path.glob("aside/*")))) == (False, "", 2)
+    assert (folder.has_data, folder.reason_for(State.DAMAGED)) == (False, "")
+    assert len(list(tmp_path.glob("aside/*"))) == 2
     assert [folder.was_rebuilt(now_s + days * DAY_S) for days in (-2, 0, 2)] == [False, True, False]
 
 
