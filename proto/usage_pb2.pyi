@@ -58,7 +58,7 @@ class TopRequest(_message.Message):
 class TopResponse(_message.Message):
     __slots__ = ("duration_s", "rows", "watchers", "limits")
     class Row(_message.Message):
-        __slots__ = ("table", "name", "user", "requests", "time_s", "received_bytes", "sent_bytes")
+        __slots__ = ("table", "name", "user", "requests", "time_s", "received_bytes", "sent_bytes", "processor_s")
         TABLE_FIELD_NUMBER: _ClassVar[int]
         NAME_FIELD_NUMBER: _ClassVar[int]
         USER_FIELD_NUMBER: _ClassVar[int]
@@ -66,6 +66,7 @@ class TopResponse(_message.Message):
         TIME_S_FIELD_NUMBER: _ClassVar[int]
         RECEIVED_BYTES_FIELD_NUMBER: _ClassVar[int]
         SENT_BYTES_FIELD_NUMBER: _ClassVar[int]
+        PROCESSOR_S_FIELD_NUMBER: _ClassVar[int]
         table: str
         name: bytes
         user: str
@@ -73,7 +74,8 @@ class TopResponse(_message.Message):
         time_s: float
         received_bytes: int
         sent_bytes: int
-        def __init__(self, table: _Optional[str] = ..., name: _Optional[bytes] = ..., user: _Optional[str] = ..., requests: _Optional[int] = ..., time_s: _Optional[float] = ..., received_bytes: _Optional[int] = ..., sent_bytes: _Optional[int] = ...) -> None: ...
+        processor_s: float
+        def __init__(self, table: _Optional[str] = ..., name: _Optional[bytes] = ..., user: _Optional[str] = ..., requests: _Optional[int] = ..., time_s: _Optional[float] = ..., received_bytes: _Optional[int] = ..., sent_bytes: _Optional[int] = ..., processor_s: _Optional[float] = ...) -> None: ...
     class Watchers(_message.Message):
         __slots__ = ("connection", "user", "key", "watchers", "backlog_revisions", "unsent_bytes")
         CONNECTION_FIELD_NUMBER: _ClassVar[int]

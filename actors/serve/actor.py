@@ -133,8 +133,12 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         additions: ExtensionRoutes = NO_ADDITIONS,
         make_backend: Callable[[Address[FromExtensions]], SupervisorBackend] | None = None,
         trace: StartSpan | None = None,
+        thread_s: Callable[[], float] = lambda: 0.0,
     ) -> None:
-        """*additions* are routes of extensions, whose supervisor *make_backend* connects to. *trace* starts spans."""
+        """*additions* are routes of extensions, whose supervisor *make_backend* connects to. *trace* starts spans.
+
+        *thread_s* returns the processor time of the calling thread.
+        """
         super().__init__(dispatcher)
         me, self._now_s = self.actor_ref, clock.monotonic_s
         self._refs = refs
@@ -175,7 +179,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
             refs.raft, me, dispatcher.scheduler, workers, self._replies, self._slow, self._now_s, self._schedule_flush
         )
         self._proposals = ProposalQueue(refs.raft, me, self._leadership, self.reads.times, self._slow, self.call_later)
-        self.admission = Admission(self, self._now_s, logger)
+        self.admission = Admission(self, self._now_s, logger, thread_s)
         prefix_limits = PrefixLimits(self.admission)
         self.writes = ServerWrites(
             refs.raft,

@@ -66,6 +66,7 @@ class UsageActor(NodeActor[_Message]):
         later: Callable[[float, AnyDelivery], None],
         clock: Clock,
         logger: structlog.stdlib.BoundLogger,
+        process_s: Callable[[], float] = lambda: 0.0,
     ) -> None:
         super().__init__(dispatcher)
         self._limits = limits
@@ -73,7 +74,9 @@ class UsageActor(NodeActor[_Message]):
         self._logger = logger
         self._listeners: list[Address[ListenerUpdate]] = []
         self._spaces = PrefixSpaces(dispatcher.scheduler, self._tell_listeners)
-        self._measurements = Measurements(self.actor_ref, watch, self._listeners, later, clock, self._used_parts)
+        self._measurements = Measurements(
+            self.actor_ref, watch, self._listeners, later, clock, process_s, self._used_parts
+        )
         self._is_explaining = False
 
     def setup(self) -> None:

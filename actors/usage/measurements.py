@@ -14,7 +14,7 @@ from actcd.actors.messages.usage import LoadReport, MeasureLoad, TakeLoad, Watch
 from actcd.actors.messages.watch import ListBacklogs
 from actcd.actors.runtime.address import Delivery
 from actcd.core.errors import TooManyRequests
-from actcd.core.usage.load import ROWS_MAX, Load
+from actcd.core.usage.load import ROWS_MAX, Load, with_other_work
 from actcd.proto.usage_pb2 import TopResponse
 from actcd.services.interceptors.limit_events import DELAYED, REFUSED
 
@@ -39,9 +39,11 @@ class MeasurementDue(NamedTuple):
 
 
 class _Measurement:
-    def __init__(self, asked: MeasureLoad, began_s: float, listeners_count: int) -> None:
+    def __init__(self, asked: MeasureLoad, began_s: float, process_s: float, listeners_count: int) -> None:
         self.asked = asked
         self.began_s = self.ended_s = began_s
+        self.process_s = process_s
+        """The processor time of the process at the beginning."""
         self.last_round: int | None = None
         self.missing_count = listeners_count
         """Reports of the last round that have not arrived."""
@@ -51,7 +53,10 @@ class _Measurement:
 
 
 class Measurements:
-    """Belongs to UsageActor. *used_parts* returns the limits, each with the part of it that is in use."""
+    """Belongs to UsageActor. *used_parts* returns the limits, each with the part of it that is in use.
+
+    *process_s* returns the processor time of the process.
+    """
 
     def __init__(
         self,
@@ -60,6 +65,7 @@ class Measurements:
         listeners: Sequence[Address[ListenerUpdate]],
         later: Callable[[float, AnyDelivery], None],
         clock: Clock,
+        process_s: Callable[[], float],
         used_parts: Callable[[], dict[Limit, float]],
     ) -> None:
         self._actor = actor
@@ -67,6 +73,7 @@ class Measurements:
         self._listeners = listeners
         self._later = later
         self._clock = clock
+        self._process_s = process_s
         self._used_parts = used_parts
         self._round = 0
         self._running: dict[int, _Measurement] = {}
@@ -78,7 +85,9 @@ class Measurements:
                 message.reply_to.tell(Reply(message.token, TooManyRequests()))
             case MeasureLoad():
                 first_round = self._begin_round()
-                self._running[first_round] = _Measurement(message, self._clock.monotonic_s(), len(self._listeners))
+                self._running[first_round] = _Measurement(
+                    message, self._clock.monotonic_s(), self._process_s(), len(self._listeners)
+                )
                 self._later(message.duration_s, Delivery(self._actor, MeasurementDue(first_round)))
             case MeasurementDue():
                 measurement = self._running[message.first_round]
@@ -111,7 +120,7 @@ class Measurements:
 
     def _encoded(self, measurement: _Measurement) -> bytes:
         response = TopResponse(duration_s=measurement.ended_s - measurement.began_s)
-        for row in measurement.load.rows():
+        for row in with_other_work(measurement.load.rows(), self._process_s() - measurement.process_s):
             response.rows.add(**row._asdict())
         for watchers in sorted(measurement.watchers, key=backlog_order, reverse=True)[:ROWS_MAX]:
             response.watchers.add(**watchers._asdict())

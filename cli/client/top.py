@@ -160,8 +160,9 @@ COMMANDS = (
     Command(
         "top",
         "Show which users, addresses, methods and prefixes load a member.\n\nIt also shows the most written keys, "
-        "watchers with their backlog in revisions, and the limits. TIME is the share of all time between requests and "
-        "their responses. Several endpoints are added up. Outside a terminal, and with -w json, it measures once.",
+        "watchers with their backlog in revisions, and the limits. CPU is the member's processor time for a row; "
+        "--sort time orders by it. Several endpoints are added up. Outside a terminal, and with -w json, it "
+        "measures once.",
         _top,
         (),
         (_INTERVAL, _SORT, _ROWS, WHOLE_CLUSTER),

@@ -20,8 +20,8 @@ Tables = dict[str, list[Row]]
 """As in the output of ``-w json``."""
 
 ORDERS: Final[dict[str, Callable[[Row], tuple[float, float]]]] = {
-    "time": lambda row: (row["seconds_per_second"], row["requests_per_second"]),
-    "requests": lambda row: (row["requests_per_second"], row["seconds_per_second"]),
+    "time": lambda row: (row["processor_seconds_per_second"], row["requests_per_second"]),
+    "requests": lambda row: (row["requests_per_second"], row["processor_seconds_per_second"]),
     "bytes": lambda row: (row["received_bytes_per_second"] + row["sent_bytes_per_second"], row["requests_per_second"]),
 }
 _RATES: Final = {
@@ -29,6 +29,7 @@ _RATES: Final = {
     "seconds_per_second": "time_s",
     "received_bytes_per_second": "received_bytes",
     "sent_bytes_per_second": "sent_bytes",
+    "processor_seconds_per_second": "processor_s",
 }
 _TITLES: Final = {
     "users": ("USER", "(anonymous)"),
@@ -90,7 +91,7 @@ def as_json(tables: Tables) -> Tables:
 
 
 def summary(tables: Tables) -> str:
-    requests, _, received, sent = (sum(row[rate] for row in tables["methods"]) for rate in _RATES)
+    requests, _, received, sent, _ = (sum(row[rate] for row in tables["methods"]) for rate in _RATES)
     return f"{_count(requests)} requests/s, {human_size(received)}/s in, {human_size(sent)}/s out"
 
 
@@ -108,12 +109,11 @@ def lines(tables: Tables, rows_max: int, height: int | None = None, *, bold: boo
 
 
 def _sections(tables: Tables) -> Iterable[list[str]]:
-    total_s = sum(row["seconds_per_second"] for row in tables["methods"])
     for table, (title, unnamed) in _TITLES.items():
         rows = tables[table]
         if table != "users" or any(row["name"] for row in rows):
-            heading = _line("REQ/S", "IN/S", "OUT/S", "LATENCY", "TIME", title)
-            yield [heading, *(_load_line(row, total_s, unnamed) for row in rows)]
+            heading = _line("REQ/S", "IN/S", "OUT/S", "LATENCY", "CPU", title)
+            yield [heading, *(_load_line(row, unnamed) for row in rows)]
     yield [
         _line("WRITES/S", "IN/S", "", "", "", "WRITTEN KEY"),
         *(
@@ -131,12 +131,11 @@ def _line(first: str, second: str, third: str, fourth: str, part: str, name: str
     return f"{first:>8} {second:>8} {third:>7} {fourth:>8}  {part:<{_BAR_WIDTH + 5}}  {name}".rstrip()
 
 
-def _load_line(row: Row, total_s: float, unnamed: str) -> str:
-    requests, time_s, received, sent = (row[rate] for rate in _RATES)
+def _load_line(row: Row, unnamed: str) -> str:
+    requests, time_s, received, sent, processor_s = (row[rate] for rate in _RATES)
     latency = _duration(time_s / requests) if requests and time_s else ""
     name = f"{_name(row) or unnamed}  {_text(row.get('user', ''))}"
-    share = _part(time_s / total_s if total_s else 0.0)
-    return _line(_count(requests), human_size(received), human_size(sent), latency, share, name)
+    return _line(_count(requests), human_size(received), human_size(sent), latency, _part(processor_s), name)
 
 
 def _watchers_line(row: Row) -> str:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from actcd.core.usage.disk_usage import next_level
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Sequence
     from random import Random
 
 TABLES: Final = ("users", "addresses", "connections", "methods", "prefixes", "written_keys")
@@ -38,6 +38,8 @@ class LoadRow(NamedTuple):
     """The sum of the times from request to response."""
     received_bytes: int
     sent_bytes: int
+    processor_s: float = 0.0
+    """The processor time of its long reads. `with_other_work` adds that of the other requests."""
 
 
 class Origin(NamedTuple):
@@ -51,11 +53,18 @@ class Origin(NamedTuple):
 
 
 class _Sums:
-    __slots__ = ("received_bytes", "requests", "sent_bytes", "time_s")
+    __slots__ = ("processor_s", "received_bytes", "requests", "sent_bytes", "time_s")
 
     def __init__(self) -> None:
         self.requests = self.received_bytes = self.sent_bytes = 0
-        self.time_s = 0.0
+        self.time_s = self.processor_s = 0.0
+
+    def add(self, requests: int, time_s: float, received_bytes: int, sent_bytes: int, processor_s: float) -> None:
+        self.requests += requests
+        self.time_s += time_s
+        self.received_bytes += received_bytes
+        self.sent_bytes += sent_bytes
+        self.processor_s += processor_s
 
 
 class Load:
@@ -64,7 +73,15 @@ class Load:
     def __init__(self) -> None:
         self._tables: dict[str, dict[tuple[bytes, str], _Sums]] = {table: {} for table in TABLES}
 
-    def add(self, origin: Origin, requests: int, time_s: float, received_bytes: int, sent_bytes: int) -> None:
+    def add(
+        self,
+        origin: Origin,
+        requests: int,
+        time_s: float,
+        received_bytes: int,
+        sent_bytes: int,
+        processor_s: float = 0.0,
+    ) -> None:
         user, peer, method, key = origin
         names = [
             ("users", _encoded(user), ""),
@@ -75,14 +92,17 @@ class Load:
         if key is not None:
             names.append(("prefixes", prefix_of(key), ""))
         for table, name, owner in names:
-            self._add(table, name, owner, requests, time_s, received_bytes, sent_bytes)
+            self._sums(table, name, owner).add(requests, time_s, received_bytes, sent_bytes, processor_s)
 
-    def add_write(self, key: bytes, requests: int, size_bytes: int) -> None:
-        self._add("written_keys", key, "", requests, 0.0, size_bytes, 0)
+    def add_write(self, key: bytes, weight: int, size_bytes: int) -> None:
+        """Add a sample that stands for *weight* writes. The first of a key counts once: it may be the only write."""
+        sums = self._sums("written_keys", key, "")
+        count = weight if sums.requests else 1
+        sums.add(count, 0.0, count * size_bytes, 0, 0.0)
 
     def merge(self, rows: Iterable[LoadRow]) -> None:
-        for table, name, user, requests, time_s, received_bytes, sent_bytes in rows:
-            self._add(table, name, user, requests, time_s, received_bytes, sent_bytes)
+        for table, name, user, requests, time_s, received_bytes, sent_bytes, processor_s in rows:
+            self._sums(table, name, user).add(requests, time_s, received_bytes, sent_bytes, processor_s)
 
     def rows(self) -> tuple[LoadRow, ...]:
         """Return the heaviest rows of each table, the heaviest first."""
@@ -90,33 +110,58 @@ class Load:
         for table, rows in self._tables.items():
             for (name, user), sums in _heaviest(rows).items():
                 found.append(
-                    LoadRow(table, name, user, sums.requests, sums.time_s, sums.received_bytes, sums.sent_bytes)
+                    LoadRow(
+                        table,
+                        name,
+                        user,
+                        sums.requests,
+                        sums.time_s,
+                        sums.received_bytes,
+                        sums.sent_bytes,
+                        sums.processor_s,
+                    )
                 )
         return tuple(found)
 
-    def _add(
-        self, table: str, name: bytes, user: str, requests: int, time_s: float, received_bytes: int, sent_bytes: int
-    ) -> None:
+    def _sums(self, table: str, name: bytes, user: str) -> _Sums:
         rows = self._tables[table]
         sums = rows.get((name, user))
         if sums is None:
             if len(rows) >= 4 * ROWS_MAX:
                 rows = self._tables[table] = _heaviest(rows)
             sums = rows[name, user] = _Sums()
-        sums.requests += requests
-        sums.time_s += time_s
-        sums.received_bytes += received_bytes
-        sums.sent_bytes += sent_bytes
+        return sums
+
+
+def with_other_work(rows: Sequence[LoadRow], process_s: float) -> list[LoadRow]:
+    """Return *rows* with their parts of the processor time *process_s* that long reads have not taken.
+
+    Short requests are handled in batches, so their time is divided: half by their number, half by their bytes. A row
+    gets no more than its requests have waited, because the process also works for other members and for itself.
+    """
+    methods = [row for row in rows if row.table == "methods"]
+    half_s = max(process_s - sum([row.processor_s for row in methods]), 0.0) / 2
+    request_s = half_s / (sum([row.requests for row in methods]) or 1)
+    byte_s = half_s / (sum([row.received_bytes for row in methods]) or 1)
+    found: list[LoadRow] = []
+    for row in rows:
+        part_s = min(row.requests * request_s + row.received_bytes * byte_s, row.time_s)
+        found.append(row._replace(processor_s=row.processor_s + part_s))
+    return found
 
 
 def _heaviest(rows: dict[tuple[bytes, str], _Sums]) -> dict[tuple[bytes, str], _Sums]:
-    """Return the rows with the largest sums of their shares of requests, time and bytes."""
+    """Return the rows with the largest sums of their shares of requests, bytes, and both kinds of time."""
     values = list(rows.values())
     requests = sum([each.requests for each in values]) or 1
     time_s = sum([each.time_s for each in values]) or 1.0
+    processor_s = sum([each.processor_s for each in values]) or 1.0
     size_bytes = sum([each.received_bytes + each.sent_bytes for each in values]) or 1
     shares = {
-        name: each.requests / requests + each.time_s / time_s + (each.received_bytes + each.sent_bytes) / size_bytes
+        name: each.requests / requests
+        + each.time_s / time_s
+        + each.processor_s / processor_s
+        + (each.received_bytes + each.sent_bytes) / size_bytes
         for name, each in rows.items()
     }
     return {name: rows[name] for name in sorted(shares, key=shares.__getitem__, reverse=True)[:ROWS_MAX]}

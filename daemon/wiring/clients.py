@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import time
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -94,6 +95,7 @@ def spawn_listeners(
             make_engine=make_engine,
             make_export=env.disk.make_export,
             clock=env.clock,
+            thread_s=time.thread_time,
             logger=logger,
             additions=additions,
             make_backend=make_backend,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from concurrent.futures import Future
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -79,6 +80,7 @@ def assemble(
         later=env.ticker.after,
         clock=env.clock,
         logger=env.log_of("usage"),
+        process_s=time.process_time,
     )
     refs = ActorRefs(
         raft=cluster.raft,

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.core.apply.fast_path import parse_get
 from actcd.core.errors import TooManyRequests
+from actcd.core.usage.disk_usage import NAME_BYTES_MAX
 from actcd.core.usage.load import Origin, Sampler
 from actcd.core.usage.rates import DELAY_S_MAX, Rate, Rates
 from actcd.net.rpc import Code, Status
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
 
     import structlog
 
+    from actcd.core.steps import Steps
     from actcd.core.usage.limits import Limit
     from actcd.net.rpc import Call, Context, UnaryMethod
     from actcd.services.server import EtcdServer
@@ -47,11 +49,18 @@ OVER_RATE: Final = Status(Code.RESOURCE_EXHAUSTED, TooManyRequests.text)
 
 
 class Admission:
-    """Belongs to the listener's thread. *now_s* returns monotonic seconds."""
+    """Belongs to the listener's thread. *now_s* returns monotonic seconds, and *thread_s* its processor time."""
 
-    def __init__(self, node: EtcdServer, now_s: Callable[[], float], logger: structlog.stdlib.BoundLogger) -> None:
+    def __init__(
+        self,
+        node: EtcdServer,
+        now_s: Callable[[], float],
+        logger: structlog.stdlib.BoundLogger,
+        thread_s: Callable[[], float] = lambda: 0.0,
+    ) -> None:
         self.node = node
         self.now_s = now_s
+        self._thread_s = thread_s
         self.is_active = self.is_measuring = self.has_rates = False
         self.rates = Rates()
         self.meter = LoadMeter(now_s)
@@ -92,6 +101,31 @@ class Admission:
             self.node.identify(context, lambda identity: then(identity.user), lambda _error: then(""))
         else:
             then(certified_name(context) or "")
+
+    def timed(self, context: Context, method: str, key: bytes, steps: Steps[bytes]) -> Steps[bytes]:
+        """Run the *steps* of a read, and measure their processor time, even if a measurement begins after the read.
+
+        A read that ends within its first step is short, and counts like other requests.
+        """
+        users: list[str] = []
+        is_asked = False
+        while True:
+            is_measured = self.is_measuring
+            began_s = self._thread_s() if is_measured else 0.0
+            try:
+                next(steps)
+            except StopIteration as stop:
+                response: bytes = stop.value
+                return response
+            if is_measured:
+                spent_s = self._thread_s() - began_s
+                if not is_asked:
+                    is_asked = True
+                    self.with_user(context, users.append)
+                if users:
+                    origin = Origin(users[0], context.peer, method, key[:NAME_BYTES_MAX] or None)
+                    self.meter.load.add(origin, 0, 0.0, 0, 0, spent_s)
+            yield
 
     def delay(self, delay_s: float, size_bytes: int, then: Callable[[], None]) -> bool:
         """Call *then* later, which holds *size_bytes*. Return False if too much waits already."""
@@ -181,7 +215,7 @@ class Entrance:
         if weight and self._admission.is_measuring:
             key, written = keys_of(self._name, payload)
             for each, size_bytes in written:
-                meter.load.add_write(each, weight, weight * size_bytes)
+                meter.load.add_write(each, weight, size_bytes)
             metered = MeteredCall(call, meter, rates)
             metered.measure(Origin(user, call.peer, self._name, key), weight, len(payload))
             if self._name in WAITING_METHODS:

@@ -53,14 +53,19 @@ def _txn(payload: bytes) -> TxnRequest:
 
 
 def _keys_of_txn(txn: TxnRequest) -> tuple[bytes | None, list[tuple[bytes, int]]]:
-    first = txn.compare[0].key[:NAME_BYTES_MAX] if txn.compare else None
     written: list[tuple[bytes, int]] = []
     for op in txn.success[:_OPS_MAX]:
         key, size_bytes = _key_of_op(op)
-        first = first or key
         if key and size_bytes:
             written.append((key, size_bytes))
-    return first, written
+    return first_key(txn), written
+
+
+def first_key(txn: TxnRequest) -> bytes | None:
+    """Return the key of the first comparison, or else of the first operation."""
+    if txn.compare:
+        return txn.compare[0].key[:NAME_BYTES_MAX]
+    return _key_of_op(txn.success[0])[0] if txn.success else None
 
 
 def _key_of_op(op: RequestOp) -> tuple[bytes | None, int]:

@@ -21,6 +21,7 @@ from actcd.core.wire import tags
 from actcd.proto.rpc_pb2 import CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest
 from actcd.services.decode import decode, decode_entry, reencode
 from actcd.services.interceptors.auth import admit_read
+from actcd.services.interceptors.request_keys import first_key
 
 if TYPE_CHECKING:
     from actcd.core.mvcc.view import View
@@ -123,7 +124,11 @@ class KvService:
         if not request.range_end or (request.count_only and is_indexed):
             times.answer_range(call, request, lambda: finish(range_response(view, request, header)))
         else:
-            self._reads.run(times.long_range(call, request), lambda own: range_response(own, request, header))
+            admission = self._node.admission
+            self._reads.run(
+                times.long_range(call, request),
+                lambda own: admission.timed(call, "Range", request.key, range_response(own, request, header)),
+            )
 
     def _read_only_txn(self, call: Call, request: TxnRequest) -> None:
         if self._node.auth.enabled:
@@ -139,7 +144,10 @@ class KvService:
     def _answer_txn(self, call: Call, request: TxnRequest) -> None:
         _, header = self._newest()
         timed = self._reads.times.long_txn(call, request)
-        self._reads.run(timed, lambda view: read_only_txn_response(view, request, header))
+        admission, key = self._node.admission, first_key(request) or b""
+        self._reads.run(
+            timed, lambda view: admission.timed(call, "Txn", key, read_only_txn_response(view, request, header))
+        )
 
     def _newest(self) -> tuple[View, bytes]:
         """Return the latest view, and the header of responses from it.

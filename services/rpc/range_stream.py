@@ -7,7 +7,6 @@ that revision ends the stream.  Spec: RangeStream in etcd 3.7's API.
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from google.protobuf.message import DecodeError
@@ -148,7 +147,9 @@ class RangeStream(ReadWaiter):
         view = self._node.reads.view
         self._header = self._node.headers.encode(view.revision, self._node.term)
         if request.count_only or request.sort_target != RangeRequest.KEY:
-            self._node.reads.run(_ChunkCall(self, self._send_last), partial(self._whole, request))
+            self._node.reads.run(
+                _ChunkCall(self, self._send_last), lambda own: self._timed(request.key, self._whole(request, own))
+            )
             return
         self._view = view.pin()
         self._revision = request.revision if request.revision > 0 else view.revision
@@ -160,6 +161,9 @@ class RangeStream(ReadWaiter):
         pieces = yield from range_pieces(view, request, self._header, Meter())
         return (yield from _message(pieces))
 
+    def _timed(self, key: bytes, steps: Steps[bytes]) -> Steps[bytes]:
+        return self._node.admission.timed(self._stream, "RangeStream", key, steps)
+
     def _let_go(self) -> None:
         self._view = None
 
@@ -168,7 +172,9 @@ class RangeStream(ReadWaiter):
         found: list[Chunk] = []
         self._reading = True
         call = _ChunkCall(self, lambda message: self._send(found[0], message))
-        self._node.reads.run(call, partial(self._read_chunk, found), at_once=not self._sent_count)
+        self._node.reads.run(
+            call, lambda own: self._timed(self._key, self._read_chunk(found, own)), at_once=not self._sent_count
+        )
 
     def _read_chunk(self, found: list[Chunk], newest: View) -> Steps[bytes]:
         """Return the message of the next chunk, and append the chunk to *found*."""

@@ -8,7 +8,7 @@ const TABLES = {
   users: ["User", "anonymous"], addresses: ["Address", "unix socket"], connections: ["Connection", "unix socket"],
   methods: ["Method", ""], prefixes: ["Prefix", "no prefix"],
 };
-const ORDERS = { Time: (row) => row.time, Requests: (row) => row.requests, Bytes: (row) => row.received + row.sent };
+const ORDERS = { CPU: (row) => row.processor, Requests: (row) => row.requests, Bytes: (row) => row.received + row.sent };
 
 const quiet = (text) => h("span", { class: "quiet" }, text);
 const part = (ratio) => h("span", {}, `${Math.round(100 * ratio)} % `, h("meter", { value: ratio, "aria-hidden": "true" }));
@@ -18,14 +18,14 @@ function draw({ duration_s: duration, rows = [], watchers = [], limits = [] }, o
   const rate = (value = 0) => Number(value) / duration;
   const all = rows.map((row) => ({
     table: row.table, name: name(atob(row.name ?? "")), user: visible(row.user ?? ""),
-    requests: rate(row.requests), time: rate(row.time_s), received: rate(row.received_bytes), sent: rate(row.sent_bytes),
+    requests: rate(row.requests), time: rate(row.time_s), processor: rate(row.processor_s), received: rate(row.received_bytes), sent: rate(row.sent_bytes),
   })).sort((one, other) => order(other) - order(one) || other.requests - one.requests);
   const of = (wanted) => all.filter((row) => row.table === wanted);
   const total = (field) => of("methods").reduce((sum, row) => sum + row[field], 0);
   const load = Object.entries(TABLES).map(([wanted, [title, unnamed]]) => (wanted !== "users" || of(wanted).some((row) => row.name)) &&
-    section([title, "Requests/s", "In/s", "Out/s", "Latency", "Time"], of(wanted).map((row) => [
+    section([title, "Requests/s", "In/s", "Out/s", "Latency", "CPU"], of(wanted).map((row) => [
       [row.name || quiet(unnamed), " ", quiet(row.user)], count(row.requests), bytes(row.received), bytes(row.sent),
-      seconds(row.requests && row.time ? row.time / row.requests : null), part(row.time / (total("time") || 1)),
+      seconds(row.requests && row.time ? row.time / row.requests : null), part(row.processor),
     ])));
   const pressure = (limit) => [rate(limit.refused), rate(limit.delayed), limit.used ?? 0];
   const byPressure = (one, other) => pressure(other).map((value, at) => value - pressure(one)[at]).find(Boolean) ?? 0;

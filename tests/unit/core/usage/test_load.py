@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from actcd.core.usage.load import ROWS_MAX, SAMPLES_PER_TICK, Load, Origin, Sampler, host_of, prefix_of
+from actcd.core.usage.load import ROWS_MAX, SAMPLES_PER_TICK, Load, Origin, Sampler, host_of, prefix_of, with_other_work
 
 
 def test_a_late_heavy_client_is_first_among_many_light_ones():
@@ -31,6 +31,30 @@ def test_many_requests_are_sampled_and_few_are_all_measured():
     assert sum(map(len, weights)) < 20 * 2 * SAMPLES_PER_TICK
     sampler.tick()
     assert [sampler.weight() for _ in range(5)] == [1] * 5
+
+
+def test_a_scanner_has_more_processor_time_than_the_writers_that_wait_for_it():
+    load = Load()
+    load.add(Origin("writers", "a:1", "Txn", None), 999, 99.0, 3_000_000, 9)
+    load.add(Origin("scanner", "b:1", "Range", None), 1, 1.0, 0, 9, 0.6)
+    users = {row.name: row.processor_s for row in with_other_work(load.rows(), 1.0) if row.table == "users"}
+    assert users == pytest.approx({b"scanner": 0.6, b"writers": 0.4}, abs=0.001)
+
+
+def test_a_single_client_is_not_charged_with_the_work_for_other_members():
+    load = Load()
+    load.add(Origin("probe", "a:1", "Range", None), 1, 0.002, 9, 9)
+    assert {row.processor_s for row in with_other_work(load.rows(), 0.9)} == {0.002}
+
+
+def test_a_key_in_a_single_sample_counts_as_written_once():
+    load = Load()
+    for key in (b"rare", b"hot", b"hot", b"hot"):
+        load.add_write(key, 70, 10)
+    assert [(row.name, row.requests, row.received_bytes) for row in load.rows()] == [
+        (b"hot", 141, 1410),
+        (b"rare", 1, 10),
+    ]
 
 
 def test_names():

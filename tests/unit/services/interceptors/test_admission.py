@@ -1,8 +1,11 @@
 """Rates delay and refuse calls, and measurements count them."""
 
+from itertools import count
+
 import pytest
 import structlog
 
+from actcd.core import steps
 from actcd.core.auth.rules import AuthInfo, AuthRules
 from actcd.core.usage.limits import Limit
 from actcd.core.usage.rates import DELAY_S_MAX
@@ -23,7 +26,9 @@ class Listener(FakeNode):
     def __init__(self, *limits):
         super().__init__()
         self.clock, self.log = FakeClock(), structlog.testing.LogCapture()
-        self.admission = Admission(self, self.clock.monotonic_s, structlog.stdlib.BoundLogger(None, [self.log], {}))
+        self.admission = Admission(
+            self, self.clock.monotonic_s, structlog.stdlib.BoundLogger(None, [self.log], {}), count().__next__
+        )
         self.admission.set_rates(limits)
         self.timers, self.served = [], []
 
@@ -123,13 +128,43 @@ def test_unfinished_and_abandoned_calls_are_measured_until_nobody_looks():
     left.leave()
     admission.tick(node.clock.now_s)
     rows = {row.table: row[1:] for row in admission.meter.take()}
-    assert rows["prefixes"] == (b"/a/b/", "", 2, 2.0, 2 * len(PUT), 0)
+    assert rows["prefixes"] == (b"/a/b/", "", 2, 2.0, 2 * len(PUT), 0, 0.0)
     assert rows["written_keys"][:3] == (b"/a/b/c", "", 2)
     node.clock.pass_s(4)
     node.served[1].reply(b"123")
-    assert admission.meter.take()[0][3:] == (0, 4.0, 0, 3)
+    assert admission.meter.take()[0][3:] == (0, 4.0, 0, 3, 0.0)
     admission.tick(node.clock.now_s)
     assert not admission.is_active
+
+
+@pytest.mark.parametrize("method", ["Range", "Txn", "RangeStream"])
+def test_a_long_read_is_charged_with_its_processor_time(method):
+    node, scan = Listener(), pb.RangeRequest(key=b"/a/", range_end=b"/a0", serializable=True)
+    for number in range(4 * steps.ROWS_PER_STEP):
+        node.put(b"/a/%d" % number)
+    node.admission.measure(5)
+    routes, path = client_routes(node), f"/etcdserverpb.KV/{method}"
+    if method == "RangeStream":
+        routes.streams[path](FakeStream()).on_message(scan.SerializeToString())
+    else:
+        request = scan if method == "Range" else pb.TxnRequest(success=[pb.RequestOp(request_range=scan)])
+        routes.unary[path](FakeCall(), request.SerializeToString())
+    rows = {row.name: (row.requests, row.processor_s >= 1) for row in node.admission.meter.take()}
+    assert rows[method.encode()] == rows[b"/a/"] == (1, True)
+
+
+def test_a_read_that_began_before_the_measurement_is_charged_from_then_on():
+    def scan():
+        yield from [None] * 5
+        return b"response"
+
+    admission = Listener().admission
+    timed = admission.timed(FakeCall(), "Range", b"/a/", scan())
+    next(timed)
+    next(timed)
+    admission.measure(5)
+    assert steps.finish(timed) == b"response"
+    assert {(row.requests, row.processor_s) for row in admission.meter.take()} == {(0, 3)}
 
 
 @pytest.mark.parametrize("payload", [b"", b"\x0a", b"\x0a\xff\xff\xff\xff\xff\xff", b"\x0a\x09a", b"\x12\x00", b"\xff"])
