@@ -42,7 +42,18 @@ def _as_text(text: str) -> str:
 
 def commands() -> str:
     every = sorted(program().commands, key=lambda command: command.name)
-    return "\n\n".join(line for command in every for line in _command(command, f"actcd {command.name}"))
+    lines = (line for command in every for line in _command(command, f"actcd {command.name}"))
+    return "\n\n".join(_without_repeated_headings(lines))
+
+
+def _without_repeated_headings(lines: Iterator[str]) -> Iterator[str]:
+    """Keep commands of the same name under one heading: `defrag` has a form for running and for stopped members."""
+    seen: set[str] = set()
+    for line in lines:
+        if line not in seen:
+            yield line
+        if line.startswith("#"):
+            seen.add(line)
 
 
 def _command(command: Command, path: str) -> Iterator[str]:
@@ -60,7 +71,7 @@ def _section(text: str) -> str:
     """Convert a section of a command's help, so that its lines can be wrapped to any width."""
     title, _, body = ("", "", text) if text.startswith(" ") else text.partition(":\n")
     if title == "Examples":
-        return f"```sh\n{dedent(body)}\n```"
+        return f"Examples:\n\n```sh\n{dedent(body)}\n```"
     entries = "\n\n".join(
         f"`{name}`\n:   {_as_text(' '.join(meaning.split()))}"
         for name, meaning in re.findall(r"^  (\S.*)((?:\n {6}.*)*)", body, re.MULTILINE)
