@@ -33,7 +33,7 @@ class FakeClock:
         self.now_s += seconds
 
 
-class Told:
+class FakeMailbox:
     """A mailbox that records its messages in order."""
 
     def __init__(self, journal: list[Any] | None = None) -> None:

@@ -74,7 +74,7 @@ from actcd.proto.rpc_pb2 import (
 )
 from tests.actors.dispatcher import TestDispatcher
 from tests.entries import MEMBER, MINIMUM_TTL_S, Log, contents, make_applier
-from tests.fakes import Told
+from tests.fakes import FakeMailbox
 from tests.large_revisions import make_revisions_large, make_steps_small
 
 if TYPE_CHECKING:
@@ -109,9 +109,9 @@ class Machine:
         self.discarded: list[int] = []
         """The raft index of each call of discard_received."""
         self.journal: list[Any] = []
-        self.raft, self.wal, self.worker = Told(self.journal), Told(self.journal), Told()
-        self.defragmenter, self.janitor, self.writer = Told(), Told(), Told()
-        self.listener = Told(self.journal)
+        self.raft, self.wal, self.worker = FakeMailbox(self.journal), FakeMailbox(self.journal), FakeMailbox()
+        self.defragmenter, self.janitor, self.writer = FakeMailbox(), FakeMailbox(), FakeMailbox()
+        self.listener = FakeMailbox(self.journal)
         self.actor = self.dispatcher.spawn(
             ApplyActor,
             applier=self.applier,
@@ -208,7 +208,7 @@ def test_a_large_deletion_is_invisible_until_its_last_step(machine, monkeypatch,
         log.request(**deletion)[0],
         log.put(b"d"),
     )
-    answers = Told()
+    answers = FakeMailbox()
     machine.actor.handle(LocalQuery(0, PinnedView(), answers))
     machine.actor.handle(_WriteDue())
     assert machine.writer.messages == []
@@ -473,7 +473,7 @@ def test_observers_get_the_current_state_immediately(machine: Machine) -> None:
 
 def test_outcomes_go_to_the_listener_of_the_request(machine: Machine) -> None:
     """Each listener gets its own outcomes, in a single message. Requests of other members have no listener here."""
-    mine, other = Told(), Told()
+    mine, other = FakeMailbox(), FakeMailbox()
     machine.tell(ObserveOutcomes(OWNER, mine), ObserveOutcomes(3, other))
     entry_1, id_1 = machine.log.request(put=PutRequest(key=b"a"))
     entry_2, id_2 = machine.log.request(put=PutRequest(key=b"b"))
@@ -538,7 +538,7 @@ def test_a_snapshot_that_is_due_among_waiting_entries_waits_for_the_current_writ
 def test_other_messages_are_handled_between_the_slices_of_a_large_batch(machine: Machine) -> None:
     machine.dispatcher.pause_after_each_step()
     entries = [machine.log.put(b"%d" % number) for number in range(6)]
-    seen = Told()
+    seen = FakeMailbox()
     machine.tell(
         ApplyEntries(entries[:5], Term(1), Index(5), machine.raft),
         ApplyEntries(entries[5:], Term(1), Index(6), machine.raft),
@@ -577,7 +577,7 @@ def test_leases_are_reported_with_their_remaining_time(machine: Machine) -> None
         )[0],
         machine.log.request(lease_grant=LeaseGrantRequest(ID=6, TTL=1))[0],
     )
-    observer = Told()
+    observer = FakeMailbox()
     machine.tell(ObserveLeases(observer))
     assert observer.last(Granted).leases == [(5, 100), (6, MINIMUM_TTL_S)]
     assert observer.last(Checkpointed).leases == [(5, 40)]
@@ -717,7 +717,7 @@ def test_watchers_know_of_a_compaction_before_it_removes_anything(machine, monke
     """They catch up in a job, which may run before their next message. With their old view, they would miss events."""
     machine.tell(ObserveChanges(machine.listener))
     machine.apply(*[machine.log.put(b"a") for _ in range(3)])
-    immediately = Told()
+    immediately = FakeMailbox()
     monkeypatch.setattr(machine.dispatcher, "inline_ref", lambda _address: immediately)
     machine.apply(machine.log.request(compaction=CompactionRequest(revision=4))[0])
     assert [told.view.compact_revision for told in immediately.messages] == [4]

@@ -16,7 +16,7 @@ from actcd.core.types import MemberId, RequestId, Term
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from tests.actors.dispatcher import TestDispatcher, answer_query
 from tests.entries import make_applier
-from tests.fakes import Told
+from tests.fakes import FakeMailbox
 
 if TYPE_CHECKING:
     from actcd.core.apply.applier import Applier
@@ -31,7 +31,7 @@ class Compactor:
 
     def __init__(self) -> None:
         self.dispatcher = TestDispatcher()
-        self.apply, self.raft = Told(), Told()
+        self.apply, self.raft = FakeMailbox(), FakeMailbox()
         self.applier: Applier = make_applier()
         self.actor = self.dispatcher.spawn(
             CompactorActor,

@@ -29,7 +29,7 @@ from actcd.proto.rpc_pb2 import AlarmRequest, AlarmType
 from actcd.services.http.peer_requests import HASH_PATH
 from tests.actors.dispatcher import TestDispatcher, answer_query
 from tests.entries import Log, make_applier
-from tests.fakes import Told
+from tests.fakes import FakeMailbox
 from tests.large_revisions import make_steps_small
 
 LOCAL, B, C = MemberId(1), MemberId(2), MemberId(3)
@@ -44,7 +44,7 @@ class Member1:
 
     def __init__(self, *, initial: bool = False, periodic_s: float = 0.0, compaction_s: float = 0.0) -> None:
         self.dispatcher = TestDispatcher()
-        self.apply, self.raft, self.peers = Told(), Told(), Told()
+        self.apply, self.raft, self.peers = FakeMailbox(), FakeMailbox(), FakeMailbox()
         self.may_serve: Future[None] = Future()
         self.applier = make_applier()
         self.log = Log()
@@ -113,7 +113,7 @@ class Member1:
         return found
 
     def counts(self) -> dict[tuple[str, ...], Any]:
-        told = Told()
+        told = FakeMailbox()
         self.tell(Collect(1, told))
         return {sample.labels: sample.value for sample in told.last(Collected).samples if sample.labels[0] != OWN}
 

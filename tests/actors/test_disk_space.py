@@ -18,7 +18,7 @@ from actcd.core.alarms.disk_space import BOUNDLESS_BYTES, DiskSpaceMonitor
 from actcd.core.metrics import Sample
 from actcd.storage.reserve import ReserveFile
 from tests.actors.dispatcher import TestDispatcher
-from tests.fakes import Told
+from tests.fakes import FakeMailbox
 from tests.memory_filesystem import MemoryFileSystem
 
 
@@ -45,7 +45,13 @@ class Disk:
         self.fs = MemoryFileSystem()
         self.fs.make_folder(FOLDER)
         self.others = self.fs.create(FOLDER / "others")
-        self.wal, self.apply, self.raft, self.worker, self.listener = Told(), Told(), Told(), Told(), Told()
+        self.wal, self.apply, self.raft, self.worker, self.listener = (
+            FakeMailbox(),
+            FakeMailbox(),
+            FakeMailbox(),
+            FakeMailbox(),
+            FakeMailbox(),
+        )
         self.measured_bytes = self.store_bytes = 10 * RESERVE_BYTES
         self.unapplied_bytes = 0
         self.lacks_space = False
@@ -169,7 +175,7 @@ def test_while_space_is_scarce_the_store_is_measured_each_time(disk: Disk) -> No
 @pytest.mark.parametrize(("free_bytes", "value"), [(80_000, 0), (50, 1)])
 def test_there_is_a_metric_for_alerts(disk: Disk, free_bytes: int, value: int) -> None:
     """Not all monitoring systems read the log."""
-    metrics = Told()
+    metrics = FakeMailbox()
     disk.leave(free_bytes)
     disk.tick()
     disk.dispatcher.tell(disk.actor, Collect(3, metrics))
@@ -186,7 +192,7 @@ def test_scarce_space_is_reported_with_each_tick(disk: Disk) -> None:
 
 def test_several_listeners_share_the_space(disk: Disk) -> None:
     """Each may accept its share before the next check."""
-    other = Told()
+    other = FakeMailbox()
     disk.dispatcher.tell(disk.actor, ObserveDiskSpace(other))
     other.take()
     disk.leave(3000)

@@ -17,7 +17,7 @@ from actcd.actors.runtime.actor import NodeActor, StartupProbe
 from actcd.actors.runtime.loop_dispatcher import LoopDispatcher
 from actcd.actors.runtime.thread_dispatcher import ThreadDispatcher
 from tests.actors.dispatcher import TestDispatcher
-from tests.fakes import Told
+from tests.fakes import FakeMailbox
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -218,7 +218,7 @@ def test_a_tick_is_acknowledged_when_it_is_handled(house: House) -> None:
     journal: list[Any] = []
     ref = Recorder.start(house.dispatcher, journal)
     house.settle(ref, 2)
-    ref.tell(Tick(1.0, Told(journal)))
+    ref.tell(Tick(1.0, FakeMailbox(journal)))
     house.settle(ref)
     house.stop(ref)
     assert [type(each) if isinstance(each, Tick) else each for each in journal[2:]] == [None, Tick, "teardown"]

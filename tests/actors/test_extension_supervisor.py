@@ -55,7 +55,7 @@ from actcd.services.errors import status_of
 from actcd.services.interceptors.audit import AuditEvent
 from actcd.services.interceptors.slow_requests import SlowRequest
 from tests.actors.dispatcher import TestDispatcher
-from tests.fakes import FakeCall, FakeStream, Told
+from tests.fakes import FakeCall, FakeMailbox, FakeStream
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -160,8 +160,8 @@ class House:
         self.slow_starts = False
         self.calls: list[tuple[Call, bytes]] = []
         self.streams: list[Streaming] = []
-        self.raft = Told()
-        self.metrics = Told()
+        self.raft = FakeMailbox()
+        self.metrics = FakeMailbox()
         kinds = [
             ExtensionSpec(
                 ExtensionInfo(
@@ -582,7 +582,7 @@ def test_an_extension_gets_only_the_current_leader() -> None:
 def test_extensions_stop_in_reverse_and_one_that_hangs_is_left_behind() -> None:
     """Extensions must not delay the node's stop forever."""
     house = House(count=3)
-    stopped = Told()
+    stopped = FakeMailbox()
     hanging = house.running.pop(1)
     house.tell(StopExtensions(Delivery(stopped, "stopped")))
     house.run()
@@ -602,7 +602,7 @@ def test_extensions_stop_in_reverse_and_one_that_hangs_is_left_behind() -> None:
 def test_a_stop_takes_no_longer_for_many_that_hang() -> None:
     """All extensions share the five seconds. A slow one may still finish in time."""
     house = House(count=6)
-    stopped = Told()
+    stopped = FakeMailbox()
     hanging = [house.running.pop(number) for number in (5, 4, 3, 1)]
     house.tell(StopExtensions(Delivery(stopped, "stopped")))
     for _ in range(10):
@@ -650,7 +650,7 @@ def test_metrics_show_the_state_of_extensions() -> None:
     """Operators can see a crash loop before users miss the extension."""
     house = House()
     house.crash(RuntimeError("end"))
-    numbers = Told()
+    numbers = FakeMailbox()
     house.tell(Collect(1, numbers))
     samples = {(sample.family, *sample.labels): sample.value for sample in numbers.last(Collected).samples}
     assert samples == {

@@ -50,7 +50,7 @@ from actcd.proxy.grpcproxy.register import RegistryActor, encode_endpoint
 from actcd.proxy.grpcproxy.settings import ProxyOptions
 from actcd.proxy.grpcproxy.watch.actor import NO_LEADER, WatchProxyActor
 from tests.actors.dispatcher import TestDispatcher
-from tests.fakes import Told
+from tests.fakes import FakeMailbox
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -65,7 +65,7 @@ class Middle:
 
     def __init__(self, make: Any, **more: Any) -> None:
         self.dispatcher = TestDispatcher()
-        self.upstream, self.front = Told(), Told()
+        self.upstream, self.front = FakeMailbox(), FakeMailbox()
         self.actor = self.dispatcher.spawn(make, upstream=self.upstream, **more)
 
     def tell(self, *messages: Any) -> None:
@@ -251,7 +251,7 @@ def test_equal_watchers_share_one_of_the_member(watches: Middle) -> None:
     watches.tell(MessageReceived(number, event(watch_id, b"k", 7)))
     received = watches.received()
     assert [revisions(received[client]) for client in (1, 2)] == [[7], [7]]
-    numbers = Told()
+    numbers = FakeMailbox()
     watches.tell(Collect(1, numbers))
     samples = {sample.family: sample.value for sample in numbers.last(Collected).samples}
     assert samples["etcd_grpc_proxy_watchers_coalescing_total"] == 1
@@ -334,7 +334,7 @@ class Registry:
 
     def __init__(self) -> None:
         self.dispatcher = TestDispatcher()
-        self.upstream, self.front = Told(), Told()
+        self.upstream, self.front = FakeMailbox(), FakeMailbox()
         settings = ProxyOptions(
             {}, advertise_client_url="me:1", resolver_prefix="px", resolver_ttl_s=6, host_name="host"
         )
@@ -374,7 +374,7 @@ def test_a_proxy_registers_itself_on_a_lease_and_follows_the_others() -> None:
     registry.tell(Tick(3.5))
     renewals = [each for each in registry.upstream.of(SendMessage) if each.number != watch.number]
     assert [LeaseKeepAliveRequest.FromString(each.body).ID for each in renewals] == [9]
-    left = Told()
+    left = FakeMailbox()
     registry.tell(Drain(5.0, Delivery(left, "left")), Tick(100.0))
     assert left.messages == [], "the proxy must first be removed from the registry"
     revoke = registry.answer("/LeaseRevoke", LeaseRevokeResponse())

@@ -19,7 +19,7 @@ from actcd.core.raft.messages import ConfState, Entry, EntryType, HardState, Mes
 from actcd.core.raft.node import RaftConfig, RaftNode
 from tests.actors.dispatcher import TestDispatcher
 from tests.actors.test_raft import Raft
-from tests.fakes import Told
+from tests.fakes import FakeMailbox
 
 PRE_VOTE = Message(MessageType.PRE_VOTE, 1, 2, term=9, log_term=8, index=50)
 HEARTBEAT = Message(MessageType.HEARTBEAT, 1, 2, term=9)
@@ -43,7 +43,7 @@ class Checked(Raft):
         self.node = RaftNode(RaftConfig(1), log, HardState(2, 0, 1), ConfState(voters), 1, Random(1))
         self.cluster = Cluster(members() if is_new else members(1, 2))
         self.dispatcher = TestDispatcher()
-        self.wal, self.apply, self.carrier, self.asker = Told(), Told(), Told(), Told()
+        self.wal, self.apply, self.carrier, self.asker = FakeMailbox(), FakeMailbox(), FakeMailbox(), FakeMailbox()
         self.attended = []
         self.actor = self.dispatcher.spawn(
             RaftActor, self.node, self.wal, self.apply, 10, 1, self.dispatcher.logger, cluster_id=0xC1, is_new=is_new

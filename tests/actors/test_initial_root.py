@@ -12,7 +12,7 @@ from actcd.core.types import MemberId, Term
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.proto.rpc_pb2 import AuthStatusResponse
 from tests.actors.dispatcher import TestDispatcher
-from tests.fakes import Told
+from tests.fakes import FakeMailbox
 
 FOLLOWS = SoftState(Term(2), MemberId(9), is_leader=False)
 OFF, ON = (AuthStatusResponse(enabled=enabled).SerializeToString() for enabled in (False, True))
@@ -22,13 +22,13 @@ ENABLING = ["auth_role_add", "auth_user_add", "auth_user_grant_role", "auth_enab
 
 class Start:
     def __init__(self):
-        self.dispatcher, self.raft, self.secured = TestDispatcher(), Told(), Future()
+        self.dispatcher, self.raft, self.secured = TestDispatcher(), FakeMailbox(), Future()
         self.actor = self.dispatcher.spawn(
             InitialRootActor,
             password_hash="aGFzaA==",
             request_ids=RequestIds(MemberId(1), 1, 1),
             retry_s=7.0,
-            apply=Told(),
+            apply=FakeMailbox(),
             raft=self.raft,
             secured=self.secured,
             logger=self.dispatcher.logger,

@@ -24,7 +24,7 @@ from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.proto.rpc_pb2 import LeaseTimeToLiveResponse
 from actcd.services.server import LeaseTimes
 from tests.actors.dispatcher import TestDispatcher
-from tests.fakes import Told
+from tests.fakes import FakeMailbox
 
 MEMBER = MemberId(1)
 EXTEND_S = 1.0
@@ -37,9 +37,9 @@ class Leases:
 
     def __init__(self, *, checkpoint_s: float = inf, fast_renewals: bool = True) -> None:
         self.dispatcher = TestDispatcher()
-        self.raft = Told()
-        self.apply = Told()
-        self.asker = Told()
+        self.raft = FakeMailbox()
+        self.apply = FakeMailbox()
+        self.asker = FakeMailbox()
         self.actor = self.dispatcher.spawn(
             LeaseActor,
             lessor=Lessor(retry_s=RETRY_S, in_flight_max=500, checkpoint_interval_s=checkpoint_s),
@@ -244,7 +244,9 @@ def test_a_late_renewal_waits_for_the_revoke(leases: Leases) -> None:
 
 def test_a_renewal_without_a_leader_times_out(leases: Leases) -> None:
     """A leader may be elected at any moment. Clients of etcd go to another member after this error."""
-    leases.dispatcher.tell(leases.actor, SetPeerClient(Told(), 7.0), SoftState(Term(3), MemberId(0), is_leader=False))
+    leases.dispatcher.tell(
+        leases.actor, SetPeerClient(FakeMailbox(), 7.0), SoftState(Term(3), MemberId(0), is_leader=False)
+    )
     leases.renew((1, A))
     leases.pass_time(6.9)
     assert leases.renewed() == []
@@ -328,7 +330,7 @@ def test_an_expired_lease_is_not_gone_before_its_keys_are(leases: Leases) -> Non
 
 def test_a_leaders_negative_remaining_time_counts_as_0(leases: Leases) -> None:
     """A leader of etcd counts below 0 while the revoke is in flight. The keys still exist."""
-    carrier = Told()
+    carrier = FakeMailbox()
     leases.dispatcher.tell(
         leases.actor, SetPeerClient(carrier, 7.0), role(is_leader=False), TimeToLive(1, A, leases.asker)
     )

@@ -37,7 +37,7 @@ from actcd.core.types import MemberId, Term
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.wal.codec import decode_conf_change
 from tests.actors.dispatcher import TestDispatcher, answer_query
-from tests.fakes import Told
+from tests.fakes import FakeMailbox
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -80,7 +80,7 @@ class FakeNode:
         self.log = type("Log", (), {"last": 10})()
 
 
-class Kept(Told):
+class Kept(FakeMailbox):
     """A mailbox whose messages can be removed by type."""
 
     def pick(self, kind: type[K]) -> list[K]:

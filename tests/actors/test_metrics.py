@@ -7,7 +7,7 @@ from actcd.actors.messages.metrics import Collect, Collected, Gather, RegisterCo
 from actcd.actors.metrics import ROUND_MAX_S, MetricsActor
 from actcd.core.metrics import Sample
 from tests.actors.dispatcher import TestDispatcher
-from tests.fakes import Told
+from tests.fakes import FakeMailbox
 
 OWN, ONE, TWO = (Sample(name, 1) for name in ("own", "one", "two"))
 
@@ -18,8 +18,8 @@ class Desk:
     def __init__(self) -> None:
         self.dispatcher = TestDispatcher()
         self.actor = self.dispatcher.spawn(MetricsActor, own=lambda: (OWN,), clock=self.dispatcher.clock)
-        self.sources = (Told(), Told())
-        self.asker = Told()
+        self.sources = (FakeMailbox(), FakeMailbox())
+        self.asker = FakeMailbox()
         self.tell(*(RegisterCollector(source) for source in self.sources))
 
     def tell(self, *messages: object) -> None:
@@ -73,7 +73,7 @@ def test_a_silent_source_is_left_out() -> None:
 
 def test_without_sources_the_response_is_immediate() -> None:
     """While the others start, the response has the metrics of the process."""
-    dispatcher, asker = TestDispatcher(), Told()
+    dispatcher, asker = TestDispatcher(), FakeMailbox()
     actor = dispatcher.spawn(MetricsActor, own=lambda: (OWN,), clock=dispatcher.clock)
     dispatcher.tell(actor, Gather(1, asker))
     assert asker.take() == [Reply(1, (OWN,))]

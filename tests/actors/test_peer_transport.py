@@ -27,7 +27,7 @@ from actcd.net.rpc import HttpRequest
 from actcd.storage.bbolt.export import export
 from tests.actors.dispatcher import TestDispatcher, answer_query
 from tests.entries import CLUSTER, MEMBER, make_applier
-from tests.fakes import Told
+from tests.fakes import FakeMailbox
 from tests.unit.core.raft.nodes import make_node
 from tests.unit.services.http.test_pages import FakeResponder
 
@@ -108,7 +108,7 @@ class Transport:
         folder.mkdir()
         self.dispatcher = TestDispatcher()
         self.loop = asyncio.new_event_loop()
-        self.raft, self.apply, self.lease, self.worker = Told(), Told(), Told(), Told()
+        self.raft, self.apply, self.lease, self.worker = FakeMailbox(), FakeMailbox(), FakeMailbox(), FakeMailbox()
         self.links = FakeLinks()
         self.engine: list[str] = []
         self.removed: list[bool] = []
@@ -318,7 +318,7 @@ def test_members_are_counted_as_known_and_removed_ones_as_not(transport: Transpo
     """As in etcd, a single member knows itself, so dashboards always find the metric."""
     transport.links.peers.clear()
     transport.tell(MembershipUpdate((Member(MEMBER, ("http://a:1",)),), (OTHER,), "3.6.0"))
-    asked = Told()
+    asked = FakeMailbox()
     transport.tell(Collect(1, asked))
     (measured,) = asked.messages
     known = {sample.labels: sample.value for sample in measured.samples if sample.family == "etcd_network_known_peers"}
@@ -327,7 +327,7 @@ def test_members_are_counted_as_known_and_removed_ones_as_not(transport: Transpo
 
 def test_connected_peers_are_reported_immediately_and_at_each_change(transport: Transport) -> None:
     """Membership changes and transfers of leadership depend on it."""
-    observer = Told()
+    observer = FakeMailbox()
     transport.tell(ObserveActivity(observer))
     transport.links.peers[OTHER].active_since_s = 5.0
     transport.actor.activity_changed()
@@ -360,7 +360,7 @@ def test_renewals_are_answered_by_token(transport: Transport) -> None:
 
 def test_listeners_open_and_drain(transport: Transport) -> None:
     """The end of the drain is reported."""
-    drained = Told()
+    drained = FakeMailbox()
     transport.tell(StartServing())
     transport.tell(Drain(5.0, Delivery(drained, "drained")))
     assert transport.engine == ["start", "drain 5.0", "close"]

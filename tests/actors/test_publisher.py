@@ -14,7 +14,7 @@ from actcd.core.types import MemberId, RequestId, Term
 from actcd.core.version import CLUSTER_VERSION, SERVER_VERSION
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from tests.actors.dispatcher import TestDispatcher
-from tests.fakes import Told
+from tests.fakes import FakeMailbox
 
 MEMBER = MemberId(1)
 RETRY_S = 7.0
@@ -27,7 +27,7 @@ class Boot:
 
     def __init__(self, *, is_founder: bool = False) -> None:
         self.dispatcher = TestDispatcher()
-        self.raft = Told()
+        self.raft = FakeMailbox()
         self.published: Future[None] = Future()
         self.actor = self.dispatcher.spawn(
             PublishActor,
@@ -38,7 +38,7 @@ class Boot:
             is_founder=is_founder,
             request_ids=RequestIds(MEMBER, 1, 1),
             retry_s=RETRY_S,
-            apply=Told(),
+            apply=FakeMailbox(),
             raft=self.raft,
             published=self.published,
             logger=self.dispatcher.logger,

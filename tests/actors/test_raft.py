@@ -48,7 +48,7 @@ from actcd.core.raft.messages import (
 from actcd.core.raft.role import Role
 from actcd.core.types import Index, MemberId, RequestId, Term
 from tests.actors.dispatcher import TestDispatcher
-from tests.fakes import Told
+from tests.fakes import FakeMailbox
 from tests.unit.core.raft.nodes import make_leader, make_node, message
 
 if TYPE_CHECKING:
@@ -66,10 +66,10 @@ class Raft:
     def __init__(self, node: RaftNode, catch_up_entries: int = 5000) -> None:
         self.node = node
         self.dispatcher = TestDispatcher()
-        self.wal = Told()
-        self.apply = Told()
-        self.carrier = Told()
-        self.asker = Told()
+        self.wal = FakeMailbox()
+        self.apply = FakeMailbox()
+        self.carrier = FakeMailbox()
+        self.asker = FakeMailbox()
         self.actor = self.dispatcher.spawn(
             RaftActor, node, self.wal, self.apply, catch_up_entries, FIRST_READ, self.dispatcher.logger
         )
@@ -350,7 +350,7 @@ def test_a_read_round_is_answered_with_the_commit_index() -> None:
 
 def test_two_listeners_may_use_the_same_number() -> None:
     """Each listener numbers its own rounds."""
-    raft, other = alone(), Told()
+    raft, other = alone(), FakeMailbox()
     raft.tell(ReadIndex(7, raft.asker), ReadIndex(7, other))
     assert len(raft.asker.of(ReadIndexResult)) == len(other.of(ReadIndexResult)) == 1
 
@@ -385,7 +385,7 @@ def test_reads_are_numbered_from_the_given_number_on() -> None:
 
 def test_observers_get_the_leader_immediately_and_at_each_change() -> None:
     """Listeners reject requests depending on it, and leases run depending on it."""
-    raft, observer = of_three(), Told()
+    raft, observer = of_three(), FakeMailbox()
     raft.tell(ObserveRole(observer))
     led_by_two(raft)
     led_by_two(raft)
@@ -399,8 +399,8 @@ def test_observers_are_notified_of_leadership_before_its_first_entry() -> None:
     """LeaseActor becomes primary when it has received both."""
     raft = Raft(make_node([1], commit=1, applied=1, voters=(1,)))
     journal: list[Any] = []
-    raft.tell(ObserveRole(Told(journal)))
-    raft.actor._apply = Told(journal)
+    raft.tell(ObserveRole(FakeMailbox(journal)))
+    raft.actor._apply = FakeMailbox(journal)
     raft.sync()
     raft.sync()
     kinds = [type(each) for each in journal if type(each) is ApplyEntries or getattr(each, "is_leader", False)]
@@ -466,7 +466,7 @@ def test_messages_that_depend_on_the_disk_are_sent_after_the_sync() -> None:
 
 def test_the_sender_is_notified_when_its_messages_are_handled() -> None:
     """The sender reads further messages only then, so that a fast peer cannot fill the mailbox."""
-    raft, taken = of_three(), Told()
+    raft, taken = of_three(), FakeMailbox()
     raft.tell(Step([message(MessageType.HEARTBEAT, 2, term=Term(2))], Delivery(taken, "go on")))
     assert taken.messages == ["go on"]
     assert raft.node.leader_id == 2
@@ -481,7 +481,7 @@ def test_a_follower_ignores_a_lost_message() -> None:
 
 def test_questions_are_answered_on_the_actors_own_thread() -> None:
     """No other thread may access the raft core."""
-    raft, answer = alone(), Told()
+    raft, answer = alone(), FakeMailbox()
     raft.tell(QueryRaft(7, RaftStatus(), answer), ReportUnapplied(answer))
     status, unapplied = answer.messages
     assert (status.token, status.outcome["commit"]) == (7, raft.node.commit)

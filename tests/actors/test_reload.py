@@ -6,7 +6,7 @@ from actcd.config.load import load_file
 from actcd.daemon.process.system import THIS_MACHINE
 from actcd.daemon.reload import POLL_INTERVAL_S, ConfigFile, ReloadActor, ReloadNow
 from tests.actors.dispatcher import TestDispatcher
-from tests.fakes import Told
+from tests.fakes import FakeMailbox
 
 FIRST = "name: one\ndata-dir: data\n"
 REFUSED = "the configuration file is refused; the old values stay"
@@ -20,7 +20,7 @@ class Followed:
         self.folder, self.path = folder, folder / "actcd.yaml"
         self.swap_link(FIRST)
         self.path.symlink_to("..data/actcd.yaml")
-        self.dispatcher, self.observer = TestDispatcher(), Told()
+        self.dispatcher, self.observer = TestDispatcher(), FakeMailbox()
         self.actor = self.dispatcher.spawn(
             ReloadActor,
             file=ConfigFile(str(self.path), load_file(str(self.path), THIS_MACHINE), THIS_MACHINE),

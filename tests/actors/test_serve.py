@@ -53,7 +53,7 @@ from actcd.services.tokens.passwords import Passwords
 from actcd.services.tokens.provider import SimpleTokenProvider
 from tests.actors.dispatcher import TestDispatcher, answer_query
 from tests.entries import CLUSTER, MEMBER, make_applier
-from tests.fakes import FakeCall, FakeStream, Told
+from tests.fakes import FakeCall, FakeMailbox, FakeStream
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -116,9 +116,9 @@ class Listener:
     def __init__(self, *, quota_bytes: int | None = None, fail_on: str = "") -> None:
         self.dispatcher = TestDispatcher()
         self.loop = TestLoop(self.dispatcher)
-        self.raft, self.apply, self.space = Told(), Told(), Told()
-        self.watch, self.lease = Told(), Told()
-        self.worker, self.hasher = Told(), Told()
+        self.raft, self.apply, self.space = FakeMailbox(), FakeMailbox(), FakeMailbox()
+        self.watch, self.lease = FakeMailbox(), FakeMailbox()
+        self.worker, self.hasher = FakeMailbox(), FakeMailbox()
         self.engine: list[Any] = []
         self.applier = make_applier()
         self.paths: set[str] = set()
@@ -137,13 +137,13 @@ class Listener:
                     apply=self.apply,
                     watch=self.watch,
                     lease=self.lease,
-                    membership=Told(),
-                    peers=Told(),
+                    membership=FakeMailbox(),
+                    peers=FakeMailbox(),
                     space=self.space,
-                    metrics=Told(),
-                    usage=Told(),
+                    metrics=FakeMailbox(),
+                    usage=FakeMailbox(),
                 ),
-                workers=Workers(self.worker, exporter=Told(), profiler=Told(), hashers=[self.hasher]),
+                workers=Workers(self.worker, exporter=FakeMailbox(), profiler=FakeMailbox(), hashers=[self.hasher]),
                 options=ServerOptions(
                     server_version="3.7.4",
                     request_timeout_s=TIMEOUT_S,

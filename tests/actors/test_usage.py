@@ -24,7 +24,7 @@ from actcd.services.interceptors.admission import Admission
 from tests.actors.dispatcher import TestDispatcher
 from tests.entries import Log, make_applier
 from tests.fake_node import FakeNode
-from tests.fakes import FakeCall, Told
+from tests.fakes import FakeCall, FakeMailbox
 from tests.usage_model import counted, random_key, random_txn
 
 
@@ -34,7 +34,7 @@ class Member:
     def __init__(self):
         self.dispatcher = dispatcher = TestDispatcher()
         self.applier, self.log = make_applier(), Log()
-        self.apply, self.watch, self.listeners = Told(), Told(), (Told(), Told())
+        self.apply, self.watch, self.listeners = FakeMailbox(), FakeMailbox(), (FakeMailbox(), FakeMailbox())
         self.actor = dispatcher.spawn(
             UsageActor,
             limits=(),
@@ -91,7 +91,7 @@ def test_changes_are_observed_only_while_a_prefix_is_limited():
 
 
 def test_overlapping_measurements_get_the_load_of_their_own_periods():
-    member, viewer = Member(), Told()
+    member, viewer = Member(), FakeMailbox()
 
     def report(requests):
         member.dispatcher.run()

@@ -23,7 +23,7 @@ from actcd.wal.errors import WalFailed
 from actcd.wal.log import WriteAheadLog, valid_snapshots
 from actcd.wal.snapshots import Snapshotter
 from tests.actors.dispatcher import TestDispatcher
-from tests.fakes import Told
+from tests.fakes import FakeMailbox
 from tests.memory_filesystem import MemoryFile, MemoryFileSystem
 
 if TYPE_CHECKING:
@@ -108,9 +108,9 @@ class Disk:
             max_wals=MAX_WALS,
         )
         self.kernel = Kernel(self.fs)
-        self.syncer, self.janitor = Told(), Told()
+        self.syncer, self.janitor = FakeMailbox(), FakeMailbox()
         self.journal: list[Any] = []
-        self.writer = Told()
+        self.writer = FakeMailbox()
         self.wal = self.dispatcher.spawn(
             WalActor,
             log=log,
@@ -122,12 +122,12 @@ class Disk:
             clock=self.dispatcher.clock,
             logger=self.dispatcher.logger,
         )
-        self.raft = Told()
+        self.raft = FakeMailbox()
         self.dispatcher.tell(self.wal, ObserveStalls(self.raft, alone=True))
 
     def append(self, index: int, *, must_sync: bool = True, data: bytes = b"data") -> None:
         """Append the entry at *index*, then record ``index`` in the journal."""
-        after = (Delivery(Told(self.journal), index),)
+        after = (Delivery(FakeMailbox(self.journal), index),)
         self.wal.actor_ref.tell(Append([entry(index, data)], state(index), after, must_sync))
 
     def pass_time(self, duration_s):
@@ -584,7 +584,7 @@ def test_entries_before_a_leaders_snapshot_are_written_before_it(with_kernel: Di
     )
     with_kernel.dispatcher.tell(with_kernel.wal, Append(of_term(5, 116, 120), None, ()))
     with_kernel.dispatcher.tell(with_kernel.wal, SaveSnapshot(leaders(110, 7), installs=True))
-    installs = Delivery(Told(with_kernel.journal), "replaces the store")
+    installs = Delivery(FakeMailbox(with_kernel.journal), "replaces the store")
     with_kernel.dispatcher.tell(with_kernel.wal, Append((), HardState(Term(7), MemberId(0), Index(110)), (installs,)))
     with_kernel.dispatcher.tell(with_kernel.wal, Append(of_term(7, 111, 111), None, ()))
     with_kernel.kernel.work()

@@ -35,7 +35,7 @@ from actcd.proto.rpc_pb2 import (
 )
 from tests.actors.dispatcher import TestDispatcher
 from tests.entries import CLUSTER, MEMBER
-from tests.fakes import Told
+from tests.fakes import FakeMailbox
 from tests.large_revisions import make_revisions_large
 
 if TYPE_CHECKING:
@@ -52,9 +52,9 @@ class Watching:
     def __init__(self) -> None:
         self.dispatcher = TestDispatcher()
         self.store = Store.open(MemoryBackend())
-        self.apply = Told()
+        self.apply = FakeMailbox()
         self.timers = []
-        self.listener, self.other = Told(), Told()
+        self.listener, self.other = FakeMailbox(), FakeMailbox()
         self.actor = self.dispatcher.spawn(
             WatchActor,
             headers=ResponseHeaders(CLUSTER, MEMBER),
@@ -88,15 +88,15 @@ class Watching:
             revisions.append(revised)
         return RevisionsApplied(revisions, self.view(), Term(3))
 
-    def create(self, stream: StreamId = ONE, to: Told | None = None, **fields: object) -> None:
+    def create(self, stream: StreamId = ONE, to: FakeMailbox | None = None, **fields: object) -> None:
         """Request a watcher of the key ``a``."""
         request = WatchRequest(create_request=WatchCreateRequest(key=b"a", **fields))
         self.request(request, stream, to)
 
-    def request(self, request: WatchRequest, stream: StreamId = ONE, to: Told | None = None) -> None:
+    def request(self, request: WatchRequest, stream: StreamId = ONE, to: FakeMailbox | None = None) -> None:
         self.tell(WatchRequestReceived(to or self.listener, stream, request.SerializeToString()))
 
-    def sent(self, listener: Told | None = None, stream: StreamId = ONE) -> list[WatchResponse]:
+    def sent(self, listener: FakeMailbox | None = None, stream: StreamId = ONE) -> list[WatchResponse]:
         """Return the responses to *stream* since the last call."""
         frames = [frame for message in (listener or self.listener).take() for frame in message.frames]
         return [WatchResponse.FromString(data) for number, data in frames if number == stream]

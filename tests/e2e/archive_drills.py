@@ -20,7 +20,7 @@ from actcd.archive.writer_lock import read_claim
 from tests.e2e import releases
 from tests.e2e.harness import ACTCD, ROOT, Server, actcd, running, wait_for
 from tests.e2e.test_archive_bad_days import copy_of, run
-from tests.e2e.test_archive_run import Shelf, recording
+from tests.e2e.test_archive_run import MemoryBucket, recording
 
 pytestmark = [pytest.mark.e2e, pytest.mark.long]
 
@@ -144,7 +144,7 @@ def test_catching_up_needs_little_memory(maker, make_server, tmp_path):
 
 
 def test_steady_writes_cost_no_uploads_of_the_lock(make_server):
-    class Counting(Shelf):
+    class Counting(MemoryBucket):
         uploads = Counter()  # noqa: RUF012
 
         def _upload(self, path, data, mode):
@@ -160,7 +160,7 @@ def test_steady_writes_cost_no_uploads_of_the_lock(make_server):
 
 def test_a_writer_prunes_on_request(make_server, monkeypatch):
     monkeypatch.setattr(maintain, "ROUND_S", 0.02)
-    objects, server = Shelf(), make_server()
+    objects, server = MemoryBucket(), make_server()
 
     def is_pruned():
         client.put("a", "value")

@@ -36,7 +36,7 @@ class Row(NamedTuple):
     why: str = ""
 
 
-def alike(end: str) -> tuple[str, str, str]:
+def for_each_caller(end: str) -> tuple[str, str, str]:
     """Return *end* as the result of all three callers."""
     return end, end, end
 
@@ -74,9 +74,15 @@ RANGES: Final = (
     Row("from own key on", "kv", "Range", pb.RangeRequest(key=b"k/1", range_end=b"\0")),
     Row("from x on", "kv", "Range", pb.RangeRequest(key=b"x", range_end=b"\0"), user=OK),
     Row("everything", "kv", "Range", pb.RangeRequest(key=b"\0", range_end=b"\0")),
-    Row("without a key", "kv", "Range", pb.RangeRequest(), *alike("INVALID_ARGUMENT: etcdserver: key is not provided")),
+    Row(
+        "without a key",
+        "kv",
+        "Range",
+        pb.RangeRequest(),
+        *for_each_caller("INVALID_ARGUMENT: etcdserver: key is not provided"),
+    ),
 )
-_NO_STREAMS: Final = alike("UNIMPLEMENTED: unknown method RangeStream for service etcdserverpb.KV")
+_NO_STREAMS: Final = for_each_caller("UNIMPLEMENTED: unknown method RangeStream for service etcdserverpb.KV")
 
 
 def streamed(name: str, key: bytes, range_end: bytes = b"", user: str = DENIED) -> Row:
@@ -107,7 +113,7 @@ WRITES: Final = (
     Row("keys only writable", "kv", "DeleteRange", pb.DeleteRangeRequest(key=b"w/", range_end=b"w0"), user=OK),
 )
 TXNS: Final = (
-    Row("nothing", "kv", "Txn", txn(), *alike(OK)),
+    Row("nothing", "kv", "Txn", txn(), *for_each_caller(OK)),
     Row("own keys", "kv", "Txn", txn(put(b"k/1"), get(b"k/2")), user=OK),
     Row("compare of others", "kv", "Txn", txn(compare=(b"other",))),
     Row("branch not taken", "kv", "Txn", txn(put(b"other"), compare=(b"k/1",))),
@@ -364,7 +370,7 @@ CLUSTER: Final = (
         "MoveLeader",
         pb.MoveLeaderRequest(targetID=_STRANGER),
         root=_TRANSFEREE,
-        old=alike(_TRANSFEREE),
+        old=for_each_caller(_TRANSFEREE),
         why="3.5.1 transfers it without authentication",
     ),
     Row(
@@ -373,7 +379,7 @@ CLUSTER: Final = (
         "Downgrade",
         pb.DowngradeRequest(action=pb.DowngradeRequest.VALIDATE, version="3.3.0"),
         root=_TARGET_VERSION,
-        old=alike(_TARGET_VERSION),
+        old=for_each_caller(_TARGET_VERSION),
         why="3.5.1 needs no authentication for it",
     ),
 )
@@ -558,21 +564,21 @@ AUTH: Final = (
         "auth",
         "Authenticate",
         pb.AuthenticateRequest(name="root", password="wrong"),
-        *alike("INVALID_ARGUMENT: etcdserver: authentication failed, invalid user ID or password"),
+        *for_each_caller("INVALID_ARGUMENT: etcdserver: authentication failed, invalid user ID or password"),
     ),
     Row(
         "unknown user",
         "auth",
         "Authenticate",
         pb.AuthenticateRequest(name="none", password="p"),
-        *alike("INVALID_ARGUMENT: etcdserver: authentication failed, invalid user ID or password"),
+        *for_each_caller("INVALID_ARGUMENT: etcdserver: authentication failed, invalid user ID or password"),
     ),
     Row(
         "user without password",
         "auth",
         "Authenticate",
         pb.AuthenticateRequest(name="ghost", password="p"),
-        *alike("UNKNOWN: auth: authentication failed, password was given for no password user"),
+        *for_each_caller("UNKNOWN: auth: authentication failed, password was given for no password user"),
     ),
     Row("right password", "auth", "Authenticate", pb.AuthenticateRequest(name="user", password="secret"), OK, OK, OK),
     Row(

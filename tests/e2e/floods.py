@@ -65,13 +65,13 @@ def _provoked_reset() -> Iterator[bytes]:
         yield frame(frames.HEADERS, END_HEADERS, stream, _RANGE) + frames.window_update_frame(stream, 0)
 
 
-def _endless_block(piece: bytes) -> Iterator[bytes]:
+def _repeat_in_header_block(piece: bytes) -> Iterator[bytes]:
     yield frame(frames.HEADERS, 0, 1, _RANGE)
     while True:
         yield frame(frames.CONTINUATION, 0, 1, piece)
 
 
-def _endless(piece: bytes) -> Iterator[bytes]:
+def _repeat_in_call(piece: bytes) -> Iterator[bytes]:
     yield frame(frames.HEADERS, END_HEADERS, 1, _RANGE)
     while True:
         yield piece
@@ -95,13 +95,13 @@ FLOODS: Final[Mapping[str, Callable[[], Iterator[bytes]]]] = {
     "ranges that are reset": _rapid_reset,
     "calls that are reset before they ask": _early_reset,
     "calls that must be reset": _provoked_reset,
-    "a header block without end": lambda: _endless_block(encode_literal(b"x-a", b"b" * 1000)),
-    "empty continuations": lambda: _endless_block(b""),
-    "settings": lambda: _endless(frames.settings_frame({frames.SETTINGS_INITIAL_WINDOW_SIZE: 65_535})),
-    "pings": lambda: _endless(frame(frames.PING, 0, 0, b"12345678")),
-    "priorities": lambda: _endless(frame(frames.PRIORITY, 0, 1, b"\0\0\0\0\x01")),
-    "empty data": lambda: _endless(frame(frames.DATA, 0, 1, b"")),
-    "unknown frames": lambda: _endless(frame(0x77, 0, 0, b"x" * 100)),
+    "a header block without end": lambda: _repeat_in_header_block(encode_literal(b"x-a", b"b" * 1000)),
+    "empty continuations": lambda: _repeat_in_header_block(b""),
+    "settings": lambda: _repeat_in_call(frames.settings_frame({frames.SETTINGS_INITIAL_WINDOW_SIZE: 65_535})),
+    "pings": lambda: _repeat_in_call(frame(frames.PING, 0, 0, b"12345678")),
+    "priorities": lambda: _repeat_in_call(frame(frames.PRIORITY, 0, 1, b"\0\0\0\0\x01")),
+    "empty data": lambda: _repeat_in_call(frame(frames.DATA, 0, 1, b"")),
+    "unknown frames": lambda: _repeat_in_call(frame(0x77, 0, 0, b"x" * 100)),
     "16,000 header fields": lambda: _blocks(_POST + _INDEXED * 16_000),
     "128,000 header fields": lambda: _blocks(_RANGE + _INDEXED * 16_000, *[_INDEXED * 16_000] * 7),
     "packed headers": lambda: _blocks(_RANGE + _PACKED),

@@ -44,19 +44,19 @@ GROWS: Final = (FULL, CORRUPT, OK)
 WRITES: Final = (OK, CORRUPT, OK)
 
 
-def alike(end: str) -> tuple[str, str, str]:
+def in_each_phase(end: str) -> tuple[str, str, str]:
     """Return *end* as the result of each phase."""
     return end, end, end
 
 
 def auth(method: str, make: Callable[[Setup], Any], end: str = OK) -> Row:
     """Return a row of the Auth service. No alarm blocks it: it must stay possible to take permissions away."""
-    return Row("auth", method, make, alike(end))
+    return Row("auth", method, make, in_each_phase(end))
 
 
 def reads(method: str, request: Any, end: str = OK) -> Row:
     """Return a row of a method that reports or maintains. No alarm blocks these."""
-    return Row("maintenance", method, lambda _: request, alike(end))
+    return Row("maintenance", method, lambda _: request, in_each_phase(end))
 
 
 def read_permission(key: bytes) -> auth_pb2.Permission:
@@ -72,7 +72,7 @@ def leads(setup: Setup) -> election_pb2.LeaderKey:
     return election_pb2.LeaderKey(name=b"e", key=b"e/none", rev=1, lease=setup.lease)
 
 
-_NO_STREAMS: Final = alike("UNIMPLEMENTED: unknown method RangeStream for service etcdserverpb.KV")
+_NO_STREAMS: Final = in_each_phase("UNIMPLEMENTED: unknown method RangeStream for service etcdserverpb.KV")
 _COMPOSED_FULL: Final = "UNKNOWN: etcdserver: mvcc: database space exceeded"
 _COMPOSED_CORRUPT: Final = "UNKNOWN: etcdserver: corrupt cluster"
 COMPOSED_GROWS: Final = (_COMPOSED_FULL, _COMPOSED_CORRUPT, OK)
@@ -91,7 +91,7 @@ TABLE: Final = (
     Row("kv", "Txn", lambda _: txn(delete(b"a")), WRITES),
     Row("kv", "Txn", lambda _: txn(get(b"a"), failure=(put(b"a"),)), GROWS),
     Row("kv", "Compact", lambda setup: pb.CompactionRequest(revision=setup.lease // 1000), WRITES),
-    Row("watch", "Watch", lambda _: pb.WatchCreateRequest(key=b"a"), alike(CREATED)),
+    Row("watch", "Watch", lambda _: pb.WatchCreateRequest(key=b"a"), in_each_phase(CREATED)),
     Row("lease", "LeaseGrant", lambda setup: pb.LeaseGrantRequest(ID=setup.lease + 500, TTL=600), GROWS),
     Row("lease", "LeaseKeepAlive", lambda setup: pb.LeaseKeepAliveRequest(ID=setup.lease)),
     Row("lease", "LeaseTimeToLive", lambda setup: pb.LeaseTimeToLiveRequest(ID=setup.lease, keys=True)),
@@ -115,7 +115,9 @@ TABLE: Final = (
         "cluster",
         "MemberPromote",
         lambda setup: pb.MemberPromoteRequest(ID=setup.other),
-        alike("FAILED_PRECONDITION: etcdserver: can only promote a learner member which is in sync with leader"),
+        in_each_phase(
+            "FAILED_PRECONDITION: etcdserver: can only promote a learner member which is in sync with leader"
+        ),
     ),
     Row("cluster", "MemberUpdate", lambda g: pb.MemberUpdateRequest(ID=g.other, peerURLs=[url(g, 2)])),
     Row("cluster", "MemberRemove", lambda setup: pb.MemberRemoveRequest(ID=setup.other)),
@@ -150,7 +152,12 @@ TABLE: Final = (
         (_COMPOSED_FULL, _COMPOSED_CORRUPT, "UNKNOWN: election: not leader"),
     ),
     Row("election", "Resign", lambda setup: election_pb2.ResignRequest(leader=leads(setup)), COMPOSED_WRITES),
-    Row("election", "Leader", lambda _: election_pb2.LeaderRequest(name=b"f"), alike("UNKNOWN: election: no leader")),
+    Row(
+        "election",
+        "Leader",
+        lambda _: election_pb2.LeaderRequest(name=b"f"),
+        in_each_phase("UNKNOWN: election: no leader"),
+    ),
 )
 
 

@@ -37,7 +37,7 @@ pytestmark = pytest.mark.e2e
 WAIT_S = 20.0
 
 
-class Shelf(Bucket):
+class MemoryBucket(Bucket):
     """A bucket in memory that can be made unavailable."""
 
     def __init__(self):
@@ -120,7 +120,7 @@ def source(request, make_server):
 
 def test_all_changes_reach_the_archive(source):
     """While the bucket, the connection and the recorder come and go; also those of one transaction, in their order."""
-    objects, chance = Shelf(), random.Random(1)
+    objects, chance = MemoryBucket(), random.Random(1)
     with Client(source.endpoint) as client:
         lease = client.lease(60)
         random_change(client, chance, lease)
@@ -152,7 +152,7 @@ def test_all_changes_reach_the_archive(source):
 
 def test_changes_that_were_compacted_leave_a_gap(source):
     """Then the archive continues with a new base."""
-    objects = Shelf()
+    objects = MemoryBucket()
     with Client(source.endpoint) as client:
         with recording(source, objects):
             reaches(objects, client.put("a", 1))
@@ -171,7 +171,7 @@ def test_changes_that_were_compacted_leave_a_gap(source):
 @pytest.mark.extended
 def test_another_store_begins_a_timeline(make_server):
     """Both histories stay in the archive."""
-    objects = Shelf()
+    objects = MemoryBucket()
     before = make_server()
     with Client(before.endpoint) as client:
         client.put("a", "old")
@@ -202,7 +202,7 @@ def test_another_store_begins_a_timeline(make_server):
 
 def test_one_writer_at_a_time(make_server):
     """Another one takes over when the first one is stopped."""
-    objects, server = Shelf(), make_server()
+    objects, server = MemoryBucket(), make_server()
     with Client(server.endpoint) as client, recording(server, objects, "two") as (second, log):
         reaches(objects, client.put("a", 1))
         with recording(server, objects, "three") as (third, waits):
@@ -216,7 +216,7 @@ def test_one_writer_at_a_time(make_server):
 
 def test_users_and_compactions_are_archived_without_a_base(source, tmp_path):
     """No watch reports them. Users change without a new revision, so only the time selects them."""
-    objects = Shelf()
+    objects = MemoryBucket()
 
     def state(at=None):
         archive = Archive(objects)
@@ -246,7 +246,7 @@ def test_users_and_compactions_are_archived_without_a_base(source, tmp_path):
 def test_a_running_writer_notices_damage_and_a_wrong_clock(make_server, monkeypatch):
     """Each time, the archive becomes restorable again."""
     monkeypatch.setattr(maintain, "ROUND_S", 0.02)
-    objects, server, ahead_ms = Shelf(), make_server(), 0
+    objects, server, ahead_ms = MemoryBucket(), make_server(), 0
 
     def clocks():
         """The wall clock stands still, so that no minute ends by itself."""
@@ -275,7 +275,7 @@ def test_a_running_writer_notices_damage_and_a_wrong_clock(make_server, monkeypa
 
 def test_a_writer_without_its_cluster_releases_the_lock(make_server):
     """Another writer may still reach the cluster."""
-    objects, server = Shelf(), make_server()
+    objects, server = MemoryBucket(), make_server()
     with recording(server, objects, timeout_s=1.0) as (made, _):
         reaches(objects, 1)
         server.kill()
@@ -287,7 +287,7 @@ def test_an_outage_of_an_hour_and_a_jump_of_the_clock_lose_nothing(make_server, 
     """The buffer fills up, and the lag keeps growing. Afterwards, the watch continues where it has ended."""
     monkeypatch.setattr(recorder, "BUFFER_SIZE_BYTES_MAX", 20_000)
     monkeypatch.setattr(job, "RETRY_S", 0.01)
-    objects, server, chance, passed_ms, jump_ms = Shelf(), make_server(), random.Random(1), 0, 0
+    objects, server, chance, passed_ms, jump_ms = MemoryBucket(), make_server(), random.Random(1), 0, 0
 
     def clocks():
         monotonic_ms = passed_ms  # read once: the test changes it on another thread

@@ -442,12 +442,12 @@ class Running:
         self._process.communicate()
 
 
-def alike(pair: Pair, told: Callable[[Session], str]) -> str:
+def same_on_both(pair: Pair, observe: Callable[[Session], str]) -> str:
     """Run the same on both servers at once. Returns the result, which must be equal."""
     pair.differ = True
     with ThreadPoolExecutor(1) as beside:
-        expecting = beside.submit(told, pair.reference)
-        got = told(pair.subject)
+        expecting = beside.submit(observe, pair.reference)
+        got = observe(pair.subject)
         assert got == expecting.result()
     pair.differ = False
     return got
@@ -458,7 +458,7 @@ def test_watch_prints_events(pair: Pair, tool: str) -> None:
     since = pair.subject.clear()
     assert since == pair.reference.clear()
 
-    def told(session: Session) -> str:
+    def observe(session: Session) -> str:
         run_etcdctl(session.server, "put", "w/1", "first")
         run_etcdctl(session.server, "put", "w/1", "second")
         shown = ""
@@ -475,7 +475,7 @@ def test_watch_prints_events(pair: Pair, tool: str) -> None:
             shown += plain.lines(5) + as_json.lines(1) + executing.lines(3) + typed.lines(3)
             return shown + f"{plain.end()}"
 
-    shown = alike(pair, told)
+    shown = same_on_both(pair, observe)
     assert shown.count("DELETE") == 3, shown
     assert '"second"' in shown
 
@@ -491,7 +491,7 @@ def test_locks_and_elections_have_one_holder(pair: Pair, tool: str) -> None:
     def key(line: str) -> str:
         return re.sub(r"(mutex|office)/[0-9a-f]+", r"\1/KEY", line)
 
-    def told(session: Session) -> str:
+    def observe(session: Session) -> str:
         with Running(session, tool, "lock", "mutex") as holder:
             shown = key(holder.lines(1))
             with Running(session, tool, "lock", "mutex") as waiter:
@@ -508,7 +508,7 @@ def test_locks_and_elections_have_one_holder(pair: Pair, tool: str) -> None:
         shown += run_etcdctl(session.server, "get", "--prefix", "office/").stdout
         return shown
 
-    shown = alike(pair, told)
+    shown = same_on_both(pair, observe)
     assert shown.startswith("mutex/KEY\n")
     assert shown.count("office/KEY\nsecond\n") == 2
 

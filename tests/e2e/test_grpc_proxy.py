@@ -48,7 +48,7 @@ _HIDDEN: Final = (
 )
 
 
-def alike(outcome: tuple[int, str, str]) -> tuple[int, str, str]:
+def normalized(outcome: tuple[int, str, str]) -> tuple[int, str, str]:
     """Return an outcome without the parts that differ between proxies."""
     code, out, err = outcome
     for pattern, name in _HIDDEN:
@@ -58,7 +58,7 @@ def alike(outcome: tuple[int, str, str]) -> tuple[int, str, str]:
 
 def outcome(step: Step, session: Session) -> tuple[int, str, str]:
     """Run one step with etcdctl, and return its outcome."""
-    return alike(session.run(step, 1))
+    return normalized(session.run(step, 1))
 
 
 @pytest.mark.parametrize("name", SCRIPTS)

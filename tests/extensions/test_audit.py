@@ -21,7 +21,7 @@ from actcd.services.interceptors.audit import AuditEvent
 from actcd.services.routes import client_routes
 from tests.actors.dispatcher import TestDispatcher
 from tests.fake_node import FakeNode
-from tests.fakes import Told
+from tests.fakes import FakeMailbox
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -203,7 +203,7 @@ def make(tmp_path: Path, **options: Any) -> AuditActor:
         dispatcher.clock,
         dispatcher.later,
     )
-    return AuditActor(dispatcher, NodeApi(place, 1, Told()))
+    return AuditActor(dispatcher, NodeApi(place, 1, FakeMailbox()))
 
 
 def test_the_actor_writes_observed_calls_and_the_number_of_lost_ones(tmp_path: Path) -> None:

@@ -21,7 +21,7 @@ from actcd.storage.bbolt.export import export
 from actcd.storage.bbolt.status import read_status
 from tests.actors.dispatcher import TestDispatcher
 from tests.fake_node import FakeNode
-from tests.fakes import Told
+from tests.fakes import FakeMailbox
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -36,7 +36,7 @@ class House:
         self.folder = folder
         self.dispatcher = TestDispatcher()
         self.dispatcher.clock.now_s, self.dispatcher.clock.date_error_s = now_s, date_error_s
-        self.gate = Told()
+        self.gate = FakeMailbox()
         place = ExtensionInfo(
             "backup",
             BackupOptions(folder=str(folder), every_s=600, **options),

@@ -154,7 +154,7 @@ class Carrier:
         self.member = member
         self.faults = faults
         self.paused_until_s = 0.0
-        self._numbers = count(1)
+        self._stream_numbers = count(1)
         self._streams: dict[int, Receiver] = {}
         self._arrives_s: dict[int, float] = {}
 
@@ -202,7 +202,7 @@ class Carrier:
             then()
 
     def open(self, path: str, receiver: Receiver) -> int:
-        number = next(self._numbers)
+        number = next(self._stream_numbers)
         self._streams[number] = receiver
         self._arrives_s[number] = 0.0
         self.in_order(number, receiver.opened)

@@ -14,7 +14,7 @@ from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.core.raft.messages import Message, MessageType
 from actcd.core.types import Index, MemberId, Term
 from actcd.testing.history.revisions import Failure
-from tests.fakes import Told
+from tests.fakes import FakeMailbox
 from tests.sim.host import SimClock, SimHost
 from tests.sim.network import Network
 from tests.sim.schedule import Schedule, Trace
@@ -149,7 +149,7 @@ class Port:
     def __init__(self, member: int) -> None:
         self.name = f"m{member}"
         self.member = MemberId(member)
-        self.told = Told()
+        self.told = FakeMailbox()
         self.raft: Any = self.told
         self.cluster = MembershipUpdate((), (), "")
 

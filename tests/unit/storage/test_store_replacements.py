@@ -37,7 +37,7 @@ from actcd.storage.leveldb import open_leveldb
 from actcd.storage.received_snapshot import SnapshotFile
 from tests.actors.dispatcher import TestDispatcher
 from tests.entries import Log, make_applier
-from tests.fakes import Told
+from tests.fakes import FakeMailbox
 from tests.moments import Moments
 
 if TYPE_CHECKING:
@@ -160,19 +160,19 @@ def receive(folder: Path, index: int, exported: Path) -> None:
 
 def note(node: BootstrappedServer, snapshot: Snapshot) -> None:
     """Record a leader's snapshot in the log, up to the point where the store may be replaced."""
-    dispatcher, syncer, apply = TestDispatcher(), Told(), Told()
+    dispatcher, syncer, apply = TestDispatcher(), FakeMailbox(), FakeMailbox()
     wal = dispatcher.spawn(
         WalActor,
         log=node.wal,
         snapshots=node.snapshots,
         syncer=syncer,
-        janitor=Told(),
+        janitor=FakeMailbox(),
         background=None,
         stall_s=1.0,
         clock=dispatcher.clock,
         logger=dispatcher.logger,
     )
-    installs = Delivery(apply, InstallSnapshot(snapshot, Told()))
+    installs = Delivery(apply, InstallSnapshot(snapshot, FakeMailbox()))
     state = HardState(Term(1), MemberId(0), snapshot.metadata.index)
     dispatcher.tell(wal, SaveSnapshot(snapshot, installs=True), Append((), state, (installs,)))
     while syncer.messages:

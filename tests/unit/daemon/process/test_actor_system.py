@@ -17,7 +17,7 @@ from actcd.actors.runtime.worker import WorkerActor
 from actcd.core.errors import Compacted
 from actcd.daemon.process.actor_system import EXIT_CRASHED, ThreadActorSystem
 from actcd.daemon.process.run import StopSignal
-from tests.fakes import Told
+from tests.fakes import FakeMailbox
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -110,7 +110,7 @@ def test_actors_of_one_loop_share_its_thread(house: House) -> None:
     threads: list[str] = []
     for name in ("a", "b"):
         ref = house.host.spawn(house.host.loop("Core"), WorkerActor)
-        answer = Told()
+        answer = FakeMailbox()
         ref.tell(Work(1, lambda: threads.append(threading.current_thread().name), answer))
         house.spawn(name)
         ref.ask(StartupProbe(), timeout=WAIT_S)
@@ -167,7 +167,7 @@ def test_a_wake_before_the_wait_is_not_lost(house: House) -> None:
 
 def test_a_worker_returns_the_result_or_the_error_of_its_job(house: House) -> None:
     """An error for the client is a result. Any other exception is a crash."""
-    answers = Told()
+    answers = FakeMailbox()
     ref: Any = house.host.spawn(house.host.own_thread(), WorkerActor)
 
     def refuse() -> object:

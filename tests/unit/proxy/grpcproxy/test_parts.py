@@ -34,7 +34,7 @@ from actcd.proxy.grpcproxy.register import decode_endpoint, encode_endpoint
 from actcd.proxy.grpcproxy.streams import OwnStream
 from actcd.proxy.grpcproxy.upstream.actor import address_of
 from actcd.proxy.grpcproxy.upstream.picker import RoundRobinPicker
-from tests.fakes import FakeCall, FakeStream, Told
+from tests.fakes import FakeCall, FakeMailbox, FakeStream
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -47,8 +47,8 @@ def test_a_stream_with_one_request_takes_no_more() -> None:
         def forget(self, number: int) -> None:
             """Do nothing."""
 
-    upstream = Told()
-    stream = OwnStream(Told(), Streams(), 1, FakeStream(), (), None, upstream, None)
+    upstream = FakeMailbox()
+    stream = OwnStream(FakeMailbox(), Streams(), 1, FakeStream(), (), None, upstream, None)
     for number in range(3):
         stream.on_message(b"%d" % number)
     assert [sent.body for sent in upstream.of(SendMessage)] == [b"0"]
