@@ -135,7 +135,7 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         # A member serves reads only after its own entry, which must therefore reach the log even if the store waits.
         is_blocked = self._log_is_full or (self._store.lacks_space and self._is_published())
         entries_bytes = 0 if is_blocked else space.entries_bytes
-        # otherwise the core has subtracted entries from the limit since then
+        # A finite limit is sent again even if it is unchanged, because raft has subtracted its entries from it.
         if entries_bytes != self._log_space_reported or 0 < entries_bytes < BOUNDLESS_BYTES:
             self._log_space_reported = entries_bytes
             self._raft.tell(LogSpaceUpdate(entries_bytes))

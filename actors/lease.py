@@ -143,7 +143,7 @@ class LeaseActor(NodeActor[LeaseMessage]):
         self._late: dict[LeaseId, list[tuple[int, Address[KeepAliveResults]]]] = {}
         self._clearing: dict[LeaseId, list[tuple[int, Address[KeepAliveResults]]]] = {}
         self._checkpoints: dict[RequestId, Sequence[Checkpoint]] = {}
-        """Proposed, but neither applied nor rejected yet."""
+        """Checkpoints that are proposed, but neither applied nor rejected yet."""
         self._peer_client: Address[PeerRequest] | None = None
         self._forward_timeout_s = 0.0
         self._forwarded: dict[int, _Forward] = {}

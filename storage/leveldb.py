@@ -59,7 +59,7 @@ if TYPE_CHECKING:
     from actcd.storage.records.segment import RecordSegment
 
 WRITE_BUFFER_SIZE_BYTES: Final = 16 << 20
-"""Also limits the size of the log that has to be read when the store is opened after a crash."""
+"""Size of LevelDB's table in memory. It also limits the log that is read when the store is opened after a crash."""
 BLOCK_CACHE_SIZE_BYTES: Final = 32 << 20
 BLOOM_FILTER_BITS_PER_KEY: Final = 10
 """One false positive in a hundred, so that most puts of new keys read no table."""

@@ -103,7 +103,8 @@ class StoreMaintenance:
             self._applier.store.key_index.age()
         job = partial(purge_files, self._applier.store.backend, measures=measures)
         self._replies.run_in_worker(self._janitor, job, self._end_purge)
-        if not self._collecting:  # may take seconds, for which new files must not stay without a second name
+        # Collecting garbage may take seconds. It has another worker, so that the janitor goes on linking new files.
+        if not self._collecting:
             self._collecting = True
             collect = partial(finds_space, self._applier.store.backend.collect_garbage)
             self._replies.run_in_worker(self._defragmenter, collect, self._end_collection)

@@ -53,7 +53,7 @@ class InitialCheck:
         *,
         by_majority: bool,
     ) -> None:
-        """With *by_majority*, only those who differ from a majority are corrupt. Clients wait for that verdict."""
+        """With *by_majority*, a member is corrupt only if it differs from a majority. Clients wait for the result."""
         self._by_majority = by_majority
         self._local = local
         self._first_timeout_s = first_timeout_s

@@ -69,7 +69,7 @@ LOG_BYTES_MAX = 128 << 20
 """Maximum size of the log in memory. Beyond it, even recent entries are dropped once they are applied."""
 
 LOG_BYTES_ALONE_MAX = 8 << 20
-"""The same for a single member, as no other member needs them."""
+"""Maximum size of the log in memory in a cluster of one, where no other member needs applied entries."""
 
 CATCH_UP_S_MIN = 30.0
 """After a member has received a snapshot, the leader keeps the log entries that follow it for at least this time. If

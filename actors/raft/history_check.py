@@ -85,7 +85,7 @@ class HistoryCheck:
         is_new: bool,
     ) -> None:
         self.is_new = is_new
-        """Whether this member has nothing but its founding log. It must not propose its publication meanwhile."""
+        """Whether this member has only its founding log. Until that changes, it must not propose its publication."""
         self.is_active = True
         self._node = node
         self._cluster_id = f"{cluster_id:x}"

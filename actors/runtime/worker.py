@@ -13,7 +13,7 @@ from actcd.core.mvcc.backend import JobCancelled
 
 @final
 class WorkerActor(NodeActor[Work]):
-    """Runs long jobs on its own thread, those that block, such as writes of the store and password hashes.
+    """Runs jobs that block on its own thread, such as writes of the store and password hashes.
 
     Owns: nothing. Tells: the senders of jobs. Fails when: a job raises anything but an EtcdError or
     JobCancelled.

@@ -17,11 +17,11 @@ if TYPE_CHECKING:
 
 
 class DataLost(Exception):
-    """Running on could lose acknowledged writes. The text is for the operator."""
+    """A member has lost data, and running on could lose acknowledged writes. The text is for the operator."""
 
 
 class OwnDataLost(DataLost):
-    """It is this member that has lost data."""
+    """This member has lost data, not one of its peers."""
 
 
 def emptied(local: MemberId, peer: MemberId) -> DataLost:

@@ -48,7 +48,7 @@ class Content(Enum):
     MEMBER = "member"
     PROXY = "proxy"
     OTHER = "other"
-    """It contains only unrelated files, which remain unchanged."""
+    """The directory contains only unrelated files, which remain unchanged."""
 
 
 class Identified(NamedTuple):
