@@ -32,6 +32,7 @@ if TYPE_CHECKING:
 
 RANGE: Final = "Range"
 READ_ONLY_TXN: Final = "ReadonlyTxn"
+ALARM: Final = "Alarm"
 OUTCOMES: Final = ("false", "true")
 SHORT_BOUNDS_S: Final[tuple[float, ...]] = (0.0000625, 0.000125, 0.00025, 0.0005)
 """Buckets below etcd's first one of 1 ms, for a metric family of our own: most requests are faster than that.  The type
@@ -105,6 +106,10 @@ class RequestDurations:
         """Wrap *call* so that it is counted as a read-only transaction when it is answered."""
         return _LongRead(call, self._now_s, partial(self._end_txn, call, request), self.since_s)
 
+    def alarm_list(self, call: Call) -> Call:
+        """Wrap *call* so that it is counted with the requests for alarms, which are all writes in etcd."""
+        return _LongRead(call, self._now_s, self._end_alarm_list, None)
+
     def answering(self, since_s: float | None) -> None:
         """Begin a group of reads that arrived at *since_s*; None for reads that are answered on arrival.
 
@@ -144,6 +149,9 @@ class RequestDurations:
     def _end_txn(self, call: Call, request: Message, since_s: float, _began_s: float, size_bytes: int) -> None:
         ended_s = self._now_s()
         self._end_long(READ_ONLY_TXN, call, request, ended_s - since_s, ended_s, size_bytes)
+
+    def _end_alarm_list(self, since_s: float, _began_s: float, size_bytes: int) -> None:
+        self._histogram(ALARM, succeeded=size_bytes > 0).observe(self._now_s() - since_s)
 
     def _end_long(
         self, kind: str, call: Call, request: Message, waited_s: float, ended_s: float, size_bytes: int

@@ -91,12 +91,7 @@ class MaintenanceService:
         node = self._node
         if request.action == AlarmRequest.GET:
             # A read instead of a log entry as in etcd, because alarms must be visible when the disk is full.
-            admit(
-                node,
-                call,
-                is_known,
-                lambda: node.reads.read(call, lambda _view: self._list_alarms(call, request.alarm)),
-            )
+            admit(node, call, is_known, lambda: self._list_alarms(node.reads.times.alarm_list(call), request.alarm))
         else:
             admit(node, call, is_root, lambda: node.writes.propose(call, tags.ENTRY_ALARM, reencode(request)))
 
@@ -108,7 +103,7 @@ class MaintenanceService:
                     listed.alarms.add(memberID=member, alarm=alarm)
             call.reply(self._node.header() + listed.SerializeToString())
 
-        self._node.queries.alarms(answer)
+        self._node.reads.read(call, lambda _view: self._node.queries.alarms(answer))
 
     def defragment(self, call: Call, payload: bytes) -> None:
         """Return unused space to the file system.  Other requests do not wait for it."""

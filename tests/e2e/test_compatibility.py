@@ -51,6 +51,8 @@ def test_durations_of_requests_have_etcds_series_except_for_own_proposals(tmp_pa
         with running(Server(program, tmp_path / program.name)) as server:
             before = request_counts(server)
             use(server)
+            with connect(server.endpoint) as client:
+                client.maintenance.Alarm(pb.AlarmRequest(action=pb.AlarmRequest.GET))
             counts.append(request_counts(server) - before)
     assert counts[1] == {labels: count for labels, count in counts[0].items() if not labels[0].startswith("Cluster")}
     assert counts[1]["LeaseRevoke", "true"] == 2, "the second one was applied, too, but found no lease"
