@@ -6,7 +6,7 @@ from pathlib import Path
 from tempfile import TemporaryFile
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from actcd.cli.client.connection import RANGE, SNAPSHOT, CommandClient, Method
+from actcd.cli.client.connection import RANGE, SNAPSHOT, CommandClient, Method, named
 from actcd.cli.client.errors import CallError, CommandError
 from actcd.cli.tools.output import Progress
 from actcd.core.mvcc.key_encoding import prefix_range
@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from actcd.core.usage.disk_usage import Version
 
 DISK_USAGE: Final = Method("/actcdpb.Usage/DiskUsage", DiskUsageResponse, reads=True)
+RANGE_STREAM: Final = named("RangeStream")
 UNIMPLEMENTED: Final = "rpc error: code = Unimplemented"
 DENIED: Final = "permission denied"
 PAGE_BYTES: Final = 8 << 20
@@ -46,7 +47,12 @@ def count_running(client: CommandClient, request: DiskUsageRequest, progress: Pr
     except CallError as error:
         if DENIED not in str(error):
             raise
-    return Counted(_count(request, _live_versions(client, request.prefix, progress)), has_history=False)
+    try:
+        return Counted(_count(request, _streamed_versions(client, request.prefix, progress)), has_history=False)
+    except CallError as error:
+        if not str(error).startswith(UNIMPLEMENTED):
+            raise
+    return Counted(_count(request, _paged_versions(client, request.prefix, progress)), has_history=False)
 
 
 def count_stopped(path: Path, request: DiskUsageRequest, progress: Progress) -> Counted:
@@ -95,7 +101,15 @@ def _count_download(client: CommandClient, request: DiskUsageRequest) -> DiskUsa
             return count_stopped(Path(f"/dev/fd/{file.fileno()}"), request, progress).usage
 
 
-def _live_versions(client: CommandClient, prefix: bytes, progress: Progress) -> Iterator[list[Version]]:
+def _streamed_versions(client: CommandClient, prefix: bytes, progress: Progress) -> Iterator[list[Version]]:
+    """Return the live versions from etcd 3.7 or later, which visits each key once."""
+    key, range_end = prefix_range(prefix)
+    total = client.call(RANGE, RangeRequest(key=key, range_end=range_end, count_only=True, serializable=True)).count
+    chunks = client.stream(RANGE_STREAM, RangeRequest(key=key, range_end=range_end, serializable=True), last=True)
+    return _shown(([(kv.key, kv.ByteSize()) for kv in each.range_response.kvs] for each in chunks), total, progress)
+
+
+def _paged_versions(client: CommandClient, prefix: bytes, progress: Progress) -> Iterator[list[Version]]:
     key, range_end = prefix_range(prefix)
     limit, count = 16, 0
     while True:

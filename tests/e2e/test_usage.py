@@ -11,6 +11,8 @@ from random import Random
 import pytest
 
 from actcd import Client
+from actcd.cli.client import du_sources
+from actcd.cli.client.connection import CommandClient, Settings
 from actcd.cli.client.program import run
 from actcd.client import errors
 from actcd.proto import rpc_pb2 as pb
@@ -82,6 +84,17 @@ def test_du_equals_the_count_of_a_snapshot_from_every_source(is_etcd, make_serve
         assert by_name(command(server, "du", f"--from={path}", *EVERYTHING)) == counted(records, b"", 3)
     snapshot.write_bytes(snapshot.read_bytes()[:20_000])
     assert "cut off" in command(server, "du", f"--from={snapshot}", code=1)
+
+
+def test_the_stream_that_etcd_3_7_sends_to_other_users_than_root_has_every_live_key(make_server):
+    server, shown = make_server(settings={**FAST, "max-request-bytes": 1000}), []
+    with Client(server.endpoint, timeout=60) as client:
+        for key in ("a/1", "a/2", "a/3", "b"):
+            client.put(key, bytes(600))
+    with CommandClient(Settings((server.endpoint,), dial_timeout_s=60, command_timeout_s=60)) as client:
+        lists = list(du_sources._streamed_versions(client, b"a/", lambda *progress: shown.append(progress[1:])))
+    assert lists == [[(b"a/1", 614), (b"a/2", 614)], [(b"a/3", 614)]]
+    assert shown == [(2, 3), (3, 3)]
 
 
 @contextmanager
