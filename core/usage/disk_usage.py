@@ -189,11 +189,15 @@ def _as_tree(largest_first: list[Usage]) -> list[Usage]:
 
 
 def main_prefixes(usage: DiskUsage) -> list[Usage]:
-    """Return the prefixes of the first level that divides the store: in Kubernetes, those below ``/registry/``."""
-    level = [each for each in usage.prefixes if each.depth == 1]
-    while len(level) == 1:
-        below = [each for each in usage.prefixes if each.depth == level[0].depth + 1]
-        if 2 * sum([each.total_bytes for each in below]) < level[0].total_bytes:
+    """Return the prefixes that divide the store, the largest first: in Kubernetes, those below ``/registry/``.
+
+    A prefix with nine tenths of the store gives way to those below it, if the three largest have a quarter of it.
+    """
+    found = [each for each in usage.prefixes if each.depth == 1]
+    while found and 10 * found[0].total_bytes >= 9 * usage.total.total_bytes:
+        most = found[0]
+        below = [each for each in usage.prefixes if each.depth == most.depth + 1 and each.name.startswith(most.name)]
+        if 4 * sum([each.total_bytes for each in below[:3]]) < most.total_bytes:
             break
-        level = below
-    return level
+        found = sorted(below + found[1:], key=lambda each: -each.total_bytes)
+    return found

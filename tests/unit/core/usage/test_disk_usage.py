@@ -77,9 +77,11 @@ def test_the_largest_of_many_prefixes_are_exact_and_form_a_tree(seed):
 @pytest.mark.parametrize(
     ("keys", "expected"),
     [
-        ([b"/registry/events/a/1", b"/registry/pods/a/1", b"flat"], [b"/registry/events/", b"/registry/pods/"]),
+        ([b"/registry/events/a/1", b"/registry/pods/a/1"], [b"/registry/events/", b"/registry/pods/"]),
+        ([b"/a/1", *(b"/r/%d/%d" % (n // 9, n) for n in range(18)), b"flat"], [b"/r/0/", b"/r/1/", b"/a/"]),
+        ([b"/pods/%02d/1" % n for n in range(20)], [b"/pods/"]),
         ([b"/a/x/1", b"/a/y/1", b"/b/1"], [b"/a/", b"/b/"]),
-        ([b"/a/1", b"/a/2", b"/a/x/1"], [b"/a/"]),
+        ([b"/a/1", b"/a/2", b"/a/3", b"/a/4", b"/a/x/1"], [b"/a/"]),
         ([b"one", b"two"], []),
     ],
 )
