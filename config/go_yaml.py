@@ -74,6 +74,14 @@ def line_of(node: yaml.Node | None, path: tuple[str | int, ...]) -> int:
     return line
 
 
+def lines_within(node: yaml.Node | None, key: str) -> set[int]:
+    """Return the lines of the keys of the objects in the list *key* of *node*."""
+    pairs = node.value if isinstance(node, yaml.MappingNode) else ()
+    lists = [value for name, value in pairs if str(name.value).lower() == key and isinstance(value, yaml.SequenceNode)]
+    objects = [item for each in lists for item in each.value if isinstance(item, yaml.MappingNode)]
+    return {name.start_mark.line + 1 for item in objects for name, _ in item.value}
+
+
 def number(text: str) -> float:
     """Return the number *text*.  A whole one is an int, however it is written, as in Go's JSON."""
     value = float(text.lower().replace(".inf", "inf").replace(".nan", "nan"))

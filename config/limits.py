@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from ipaddress import ip_network
+from ipaddress import IPv4Network, IPv6Network, ip_network
 from typing import Final
 
 from actcd.config.config_warnings import nearest
@@ -15,8 +15,10 @@ REPORT_ONLY: Final = "report-only"
 _RATES: Final = ("requests-per-second", "bytes-per-second")
 AMOUNTS: Final = {PREFIX: ("keys", "bytes"), USER: _RATES, ADDRESS: _RATES}
 """The keys of count_max and bytes_max for each kind of limit."""
+LIMIT_KEYS: Final = frozenset((*AMOUNTS, *AMOUNTS[PREFIX], *_RATES, REPORT_ONLY))
 
 _SIZE: Final = re.compile(r"(\d{1,19}(?:\.\d{1,9})?)\s*(?:([kmgt])(i?))?b?", re.IGNORECASE)
+_CURLY_QUOTES: Final = tuple("\u201c\u201d\u201e\u2018\u2019")
 _RATE_MIN: Final = 0.001
 
 
@@ -52,6 +54,10 @@ def _limit(entry: object) -> Limit:
     if not isinstance(entry, dict):
         raise BadValue("expected keys and values, such as {prefix: /a/, keys: 1000}")
     given = {str(key).lower(): value for key, value in entry.items()}
+    for key, value in given.items():  # within braces, YAML reads both slips as keys without values
+        if value is None and (":" in key or key[:1].isdigit()):
+            advice = f"put a space after the colon of {key}" if ":" in key else "write numbers without commas"
+            raise BadValue(advice, (key,))
     kinds = [kind for kind in AMOUNTS if kind in given]
     if len(kinds) != 1:
         raise BadValue("expected exactly one of prefix, user and address")
@@ -79,9 +85,13 @@ def _subject(kind: str, value: object) -> bytes:
         raise BadValue(f"{kind} must be a text (put it into quotes), not {value!r}", (kind,))
     if kind != ADDRESS and value.endswith("*"):
         raise BadValue(f"{kind} {value} ends with *, but limits have no wildcards", (kind,))
+    if value.startswith(_CURLY_QUOTES):
+        raise BadValue(f"{kind} {value} has curly quotes; replace them by straight ones", (kind,))
+    if value != value.strip("\N{NO-BREAK SPACE}"):
+        raise BadValue(f"{kind} has a no-break space, U+00A0; remove it", (kind,))
     try:
         if kind == ADDRESS:
-            network = ip_network(value.strip(), strict=False)
+            network = _network(value.strip())
             value = str(network.network_address if network.num_addresses == 1 else network)
         return value.encode()
     except ValueError:
@@ -89,10 +99,19 @@ def _subject(kind: str, value: object) -> bytes:
         raise BadValue(f"{kind} must be {expected}, not {value!r}", (kind,)) from None
 
 
+def _network(text: str) -> IPv4Network | IPv6Network:
+    """Return the network *text*; one like ::ffff:10.0.0.1 as IPv4, which is how clients' addresses are matched."""
+    network = ip_network(text, strict=False)
+    if isinstance(network, IPv6Network) and (mapped := network.network_address.ipv4_mapped):
+        return IPv4Network((mapped, network.prefixlen - 96))
+    return network
+
+
 def _amount(key: str, value: object) -> float:
     is_size, is_rate = key.startswith("bytes"), key in _RATES
     amount = value
-    if isinstance(value, str) and (size := _SIZE.fullmatch(value.strip())):
+    size = _SIZE.fullmatch(value.strip()) if isinstance(value, str) else None
+    if size and (is_size or not size[0].lower().endswith("b")):
         number, unit, binary = size.groups()
         amount = float(number) * (1024 if binary else 1000) ** " kmgt".index((unit or " ").lower())
     least = _RATE_MIN if is_rate else 0

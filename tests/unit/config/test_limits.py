@@ -21,6 +21,7 @@ def test_each_kind_of_limit():
         - {user: bätch, requests-per-second: 0.5, bytes-per-second: "10kb"}
         - {address: " 10.1.2.3/16", requests-per-second: "20"}
         - {address: "0::1", bytes-per-second: 1000}
+        - {address: "::ffff:10.0.0.0/104", bytes-per-second: 1}
         """
     )
     assert limits == (
@@ -30,6 +31,7 @@ def test_each_kind_of_limit():
         Limit("user", "bätch".encode(), 0.5, 10_000),
         Limit("address", b"10.1.0.0/16", 20, None),
         Limit("address", b"::1", None, 1000),
+        Limit("address", b"10.0.0.0/8", None, 1),
     )
     assert read_limits(write_limits(limits)) == limits
     assert limits_in("limits:\n") == ()
@@ -49,6 +51,12 @@ def test_each_kind_of_limit():
         ("prefix: /b/\n  keys: -1", "keys must be a number", 4),
         ("prefix: /b/\n  keys: .nan", "keys must be a number", 4),
         ("prefix: /b/\n  keys: yes", "keys must be a number", 4),
+        ("prefix: /b/\n  keys: 5MB", "keys must be a number", 4),
+        ("{prefix: /b/, keys: 100,000}", "without commas", 3),
+        ("{prefix: /b/, bytes: 1,5GB}", "without commas", 3),
+        ("{prefix:/b/, keys:1}", "space after the colon of prefix:/b/", 3),
+        ("prefix: \u201c/b/\u201d\n  keys: 1", "curly quotes", 3),
+        ("prefix: /b/\u00a0\n  keys: 1", "no-break space", 3),
         ("prefix: /b/*\n  keys: 1", "no wildcards", 3),
         ("keys: 1\n  prefix: 2024", "put it into quotes", 4),
         ("user: b\n  keys: 1", "it has requests-per-second", 4),
@@ -64,6 +72,30 @@ def test_a_bad_limit_is_refused_with_its_line(entry, cause, line):
     assert text.startswith("limits, entry 2: ")
     assert cause in text
     assert text.endswith(f"(line {line})")
+
+
+@pytest.mark.parametrize(
+    ("text", "cause", "line"),
+    [
+        (
+            "limits:\n- prefix: /a/\n  keys: 1\n  prefix: /b/\n  bytes: 2",
+            "prefix twice; each limit begins with a dash",
+            4,
+        ),
+        ("limits:\n- {prefix: /a/, keys: 1}\nLimits:\n- {prefix: /b/, keys: 1}", "limits is given twice", 3),
+        ("limits:\n- prefix: /a/\n  keys: 1\nreport-only: true", "report-only belongs to a limit", 4),
+        ("name: a\nlimit:\n- {prefix: /a/, keys: 1}", "did you mean limits?", 2),
+    ],
+)
+def test_a_slip_that_would_drop_a_limit_is_refused_with_its_line(text, cause, line):
+    with pytest.raises(ConfigError) as refused:
+        limits_in(text)
+    assert cause in str(refused.value)
+    assert str(refused.value).endswith(f"(line {line})")
+
+
+def test_other_repeated_and_unknown_keys_are_accepted_beside_limits():
+    assert len(limits_in("name: a\nx-limits: &all [{prefix: a, keys: 1}]\nlimits: *all\nname: b")) == 1
 
 
 def test_too_many_limits_are_refused():
