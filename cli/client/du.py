@@ -66,6 +66,12 @@ def _du(given: Given) -> None:
     except KeyboardInterrupt:
         raise CommandError("interrupted", EXIT_INTERRUPTED) from None
     put_text(json.dumps(_as_json(counted)) if as_json else "\n".join(lines(counted, as_hex=given[HEX])))
+    if not (as_json or given[_FROM] or counted.usage.total.total_bytes) and _is_path(given.word(0)):
+        put_text("\nNo key has this prefix. To count the file or folder of that name, use --from.")
+
+
+def _is_path(text: str) -> bool:
+    return os.path.exists(text)  # noqa: PTH110 - False for the empty text, and for names that are too long
 
 
 def _as_json(counted: Counted) -> dict[str, object]:

@@ -73,6 +73,7 @@ def test_du_equals_the_count_of_a_snapshot_from_every_source(is_etcd, make_serve
             records = list(file.items(b"key"))
         assert by_name(command(server, "du", *EVERYTHING)) == counted(records, b"", 3)
         assert "  /<b>\\x1b[2J\\n\\xff/\n" in command(server, "du")
+        assert "use --from" in command(server, "du", str(snapshot))
         enable_auth(client)
     assert "permission denied" in command(server, "du", "--user=ann:secret", code=1)
     own = {name: (*each[:4], None if is_etcd else each[4]) for name, each in counted(records, b"a", 3).items()}
