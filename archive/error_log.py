@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from actcd.core.errors import NotSupportedForLearner
+
 if TYPE_CHECKING:
     from collections.abc import Callable
 
@@ -42,7 +44,10 @@ class ErrorLog:
         before, logged_ms = self._errors.get(job, ("", 0))
         if text != before or now_ms - logged_ms >= _REPEATED_MS:
             self._errors[job] = text, now_ms
-            self._logger.error("the archive is interrupted", job=job, error=text)
+            if NotSupportedForLearner.text.removeprefix("etcdserver: ") in text:
+                self._logger.info("this member writes the archive only after its promotion", job=job)
+            else:
+                self._logger.error("the archive is interrupted", job=job, error=text)
 
     def keep_only(self, job: str) -> None:
         """Forget the errors of all other jobs, which have ended."""

@@ -416,6 +416,8 @@ def test_an_archive_prevents_an_empty_cluster_or_restores_it(seats, tmp_path):
     seats.launch("a")
     seats.complete()
     assert seats.values("c") == values
+    assert seats["c"].logged("writes the archive only after its promotion")
+    assert not seats["c"].logged("not supported for learner")
 
 
 @pytest.mark.extended
