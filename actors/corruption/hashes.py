@@ -29,6 +29,9 @@ if TYPE_CHECKING:
 HASH_TIMEOUT_S: Final = 300.0
 """Timeout for the hash of one member. Hashing a large store takes long."""
 
+_LATEST: Final = -1
+"""The revision that requests the latest hash from an actcd. Between members, 0 means a compaction at revision 0."""
+
 
 class MemberHashes:
     """Computes this member's hash, and requests those of the others."""
@@ -68,8 +71,14 @@ class MemberHashes:
         revision: int,
         then: Callable[[dict[MemberId, Answer]], None],
         timeout_s: float = HASH_TIMEOUT_S,
+        *,
+        is_latest: bool = False,
     ) -> None:
-        """Request the hashes of *members* at *revision*, and call *then* with all responses."""
+        """Request the hashes of *members* at *revision*, and call *then* with all responses.
+
+        With *is_latest*, they hash their latest revision, and the response is an error if that is another one. None of
+        them may be an etcd then.
+        """
         asked = list(members)
         answers: dict[MemberId, Answer] = {}
         if not asked:
@@ -84,7 +93,7 @@ class MemberHashes:
             if len(answers) == len(asked):
                 then(answers)
 
-        question = encode_hash_request(revision)
+        question = encode_hash_request(_LATEST if is_latest else revision)
         for member in asked:
             token = self._replies.expect(partial(with_answer, member))
             self._peers.tell(

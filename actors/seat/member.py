@@ -159,5 +159,7 @@ class SeatedMember:
 
         # No round runs meanwhile, so the others get only a multiple of the time that this member has taken.
         timeout_s = HASH_TIMEOUT_S_MIN + HASH_TIME_FACTOR * (self._clock.monotonic_s() - began_s)
-        ask = partial(self._hashes.request, others, own.revision, with_answers, timeout_s)
+        # For the revision of a compaction, members return the hash from that compaction, which is not comparable.
+        is_latest = own.revision == own.compact_revision
+        ask = partial(self._hashes.request, others, own.revision, with_answers, timeout_s, is_latest=is_latest)
         self._delayed = (self._clock.monotonic_s() + HASH_LAG_S, ask)

@@ -21,7 +21,7 @@ class Nemesis:
         self.is_reckless = random.random() < RECKLESS_SHARE
         gentle = random.sample([self._kill, self._kill_leader, self._partition, self._pause, self._all_down], 2)
         grave = random.sample([self._wipe, self._wipe, self._damage, self._put_back, self._old_volume, self._edit], 3)
-        self._faults = [*gentle, *grave]
+        self._faults = [*gentle, *grave, world.compact]
         self._pause_s = random.choice((2.0, 5.0))
         self._shelved = {}
         self._is_restoring = False

@@ -39,6 +39,23 @@ def test_the_first_seat_loses_its_disk_and_joins():
     assert [world.ids()[number] == before[number] for number in (1, 2, 3)] == [False, True, True]
 
 
+@pytest.mark.parametrize("is_damaged", [False, pytest.param(True, marks=extended)])
+def test_an_idle_cluster_that_is_compacted_at_its_latest_revision_replaces_a_member(is_damaged):
+    world = founded()
+    world.is_idle, before = True, world.ids()
+    world.run(2.0)
+    world.compact()
+    world.run(2.0)
+    lost = next(disk for disk in world.members if disk is not world.leader)
+    assert lost.booted.applier.store.compact_revision == lost.booted.applier.store.revision
+    if is_damaged:
+        lost.machine.fall(power=False)
+        lost.lose_log()
+    else:
+        world.wipe(lost.number)
+    assert world.run(30.0, lambda: world.is_complete() and world.ids() != before), world.waiting()
+
+
 def test_two_empty_seats_wait_for_the_one_with_data():
     """3, 6, 9 and 12: first it is away, then it has no majority."""
     world = founded()

@@ -14,7 +14,7 @@ from actcd.actors.seat.wire import ASK_TIMEOUT_S
 from actcd.core.raft.role import Role
 from actcd.core.seats.report import NoReport, decode_answer, encode_report
 from actcd.net.rpc import Code
-from actcd.proto.rpc_pb2 import PutRequest
+from actcd.proto.rpc_pb2 import CompactionRequest, PutRequest
 from actcd.testing.history.revisions import Failure
 from tests.sim.checker import Checks
 from tests.sim.connections import Call
@@ -86,7 +86,7 @@ class World:
         self.trace = Trace(lines_max)
         self.schedule = Schedule(Random(f"schedule {seed}"), self.trace)
         self.network = SeatNetwork(self)
-        self.has_faults = False
+        self.has_faults = self.is_idle = False
         self.network.calm = True
         self.machines = {number: Machine(number, self, listed) for number in MACHINES}
         self.places = {}
@@ -146,6 +146,12 @@ class World:
         machine.fall(power=True)
         disk, machine.disk = machine.disk, None
         return disk
+
+    def compact(self):
+        """Compact at the latest revision."""
+        if (leader := self.leader) is not None:
+            request = CompactionRequest(revision=leader.booted.applier.store.revision).SerializeToString()
+            Call(self, leader, "/etcdserverpb.KV/Compact", "client", request, lambda _status, _response: None)
 
     def run(self, length_s, until=lambda: False):
         def done():
@@ -212,7 +218,7 @@ class World:
 
     def _write(self):
         self.schedule.after(self._random.uniform(0.1, 0.5), self._write)
-        if not self.members:
+        if not self.members or self.is_idle:
             return
         disk, key = self._random.choice(self.members), b"%.6f" % self.schedule.now_s
 
