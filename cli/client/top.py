@@ -38,7 +38,8 @@ if TYPE_CHECKING:
     Results = dict[str, TopResponse | str]
     """The latest response of each endpoint, or its error."""
 
-TOP: Final = Method("/actcdpb.Usage/Top", TopResponse, reads=True)
+TOP: Final = Method("/actcdpb.Usage/Top", TopResponse)
+"""Not repeated by the client, because the screen would show old figures for a lost member until the timeout."""
 _INTERVAL = duration_option("interval", "Duration of each measurement", 1.0)
 _SORT = choice_option("sort", "Order of the rows; in a terminal also the keys t, r and b", tuple(top_tables.ORDERS))
 _ROWS = number_option("rows", "Most rows of each table; fewer if the terminal is too small", 10)

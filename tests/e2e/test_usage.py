@@ -1,9 +1,11 @@
 """`actcd du`, `actcd top` and limits, on members that run as processes."""
 
 import json
+import re
 import signal
 import threading
 from base64 import b64decode, b64encode
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from http.client import HTTPConnection
 from random import Random
@@ -136,6 +138,19 @@ def test_top_names_the_writer_its_key_and_the_watchers(engine, make_server, comm
     assert (top["users"][0]["name"], top["addresses"][0]["name"]) == ("ann", "127.0.0.1")
     assert b64decode(top["written_keys"][0]["name_base64"]) == b"a" + HOSTILE
     assert [(row["user"], row["name"], row["watchers"]) for row in top["watchers"]] == [("ann", "a", 1)]
+
+
+def test_top_reports_a_lost_member_without_waiting_for_its_return(make_server, command):
+    server = make_server(settings=FAST)
+
+    def kill_during_the_call():
+        started = re.compile(rb'grpc_server_started_total{grpc_method="Top".* 1')
+        wait_for(lambda: started.search(server.page("/metrics")[1]), 60, "the call")
+        server.kill()
+
+    with ThreadPoolExecutor(1) as pool:
+        pool.submit(kill_during_the_call)
+        assert "code = Unavailable" in command(server, "top", "--interval=60s", code=1)
 
 
 def set_limits(server, *limits):
