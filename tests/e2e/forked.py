@@ -35,7 +35,7 @@ SERVER.set_forkserver_preload(
 
 def loading(environment: Mapping[str, str]) -> dict[str, str]:
     """Return the variables that decide how a program is loaded."""
-    return {name: value for name, value in environment.items() if name.startswith(("PYTHON", "ACTCD"))}
+    return {name: value for name, value in environment.items() if name.startswith(("PYTHON", "ACTCD", "LD_"))}
 
 
 USUAL: Final = loading(os.environ)

@@ -2,10 +2,10 @@
 
 import http.client
 import shutil
-import signal
 import subprocess
-from collections.abc import Iterator, Mapping
-from contextlib import closing, contextmanager
+import sys
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import AbstractContextManager, closing, contextmanager
 from pathlib import Path
 
 import grpc
@@ -179,27 +179,36 @@ def test_hashes_of_actcd_and_etcd_can_be_compared(tmp_path: Path) -> None:
 
 STALL_S = 60
 
-
-@contextmanager
-def stalled_disk(member: Server) -> Iterator[None]:
-    """Delay every fdatasync of *member* by a minute, and nothing else."""
-    delay = f"inject=fdatasync:delay_enter={STALL_S * 1_000_000}"
-    strace = subprocess.Popen(
-        ["strace", "-f", "-qq", "-e", "trace=fdatasync", "-e", delay, "-p", str(member.pid)],
-        stdout=subprocess.DEVNULL,
-        stderr=subprocess.DEVNULL,
-    )
-    status = Path(f"/proc/{member.pid}/status")
-    try:
-        wait_for(lambda: f"TracerPid:\t{strace.pid}" in status.read_text(), 10.0, "strace is attached")
-        yield
-    finally:
-        strace.send_signal(signal.SIGTERM)
-        strace.wait(20.0)
+StalledDisk = Callable[[Server], AbstractContextManager[None]]
 
 
-@pytest.mark.skipif(shutil.which("strace") is None, reason="strace is needed to make a disk hang")
-def test_a_leader_with_a_stalled_disk_is_replaced(tmp_path: Path) -> None:
+@pytest.fixture
+def stalled_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> StalledDisk:
+    """Return a context in which every fdatasync of a member waits, and nothing else does.
+
+    strace would stop the member at each system call, and threads make many when they take turns at the GIL. On a busy
+    machine, the member would then not respond at all.
+    """
+    if sys.platform != "linux" or shutil.which("cc") is None:
+        pytest.skip("Linux and a C compiler are needed to make a disk hang")
+    library = tmp_path / "stalled_disk.so"
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, Path(__file__).with_name("stalled_disk.c")], check=True)
+    monkeypatch.setenv("LD_PRELOAD", str(library))
+    monkeypatch.setenv("STALLED_DISKS", str(tmp_path))
+
+    @contextmanager
+    def stall(member: Server) -> Iterator[None]:
+        mark = tmp_path / str(member.pid)
+        mark.touch()
+        try:
+            yield
+        finally:
+            mark.unlink()
+
+    return stall
+
+
+def test_a_leader_with_a_stalled_disk_is_replaced(tmp_path: Path, stalled_disk: StalledDisk) -> None:
     """When the leader's disk stalls, another member leads and writes go on.
 
     The process still runs, answers, and could go on sending heartbeats.
@@ -214,7 +223,7 @@ def test_a_leader_with_a_stalled_disk_is_replaced(tmp_path: Path) -> None:
         with stalled_disk(old):
             wait_for(lambda: cluster.leader() in others, 20.0, "another leads, and the old leader knows")
             writer.wait_for_more(50)
-            assert "the disk does not respond" in old.log_path.read_text()
+            wait_for(lambda: "the disk does not respond" in old.log_path.read_text(), 20.0, "it notices the stall")
             with connect(old.endpoint) as client:  # the event loop does not wait for the disk
                 request = rpc_pb2.RangeRequest(key=b"w", range_end=b"x", serializable=True)
                 assert client.kv.Range(request, timeout=5.0).count
@@ -224,9 +233,10 @@ def test_a_leader_with_a_stalled_disk_is_replaced(tmp_path: Path) -> None:
         cluster.wait_until_equal()
 
 
-@pytest.mark.skipif(shutil.which("strace") is None, reason="strace is needed to make a disk hang")
 @pytest.mark.parametrize("log_sync", ["kernel", "thread"])
-def test_a_lone_member_with_a_stalled_disk_still_answers(make_server: MakeServer, log_sync: str) -> None:
+def test_a_lone_member_with_a_stalled_disk_still_answers(
+    make_server: MakeServer, stalled_disk: StalledDisk, log_sync: str
+) -> None:
     """As etcd does: otherwise its supervisor takes it for hung, and ends it, which a stalled disk makes no better."""
     server = make_server(actcd(), {"log-sync": log_sync})
     for number in range(50):  # one client alone, whose syncs are short: the case in which it pays to wait for them
