@@ -40,6 +40,7 @@ def test_a_partitioned_candidate_does_not_lead(etcd_cluster, candidates):
     assert old.campaign()
     with etcd_cluster.partition(etcd_cluster.nodes[0]):
         assert not old.leads()
+        assert etcd_cluster.leader  # waits until the majority has a leader
         assert not new.campaign()  # the old leader's lease has some seconds left
         etcd_cluster.leader.expire(old.lease.id)
         assert new.campaign()
