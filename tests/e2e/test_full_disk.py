@@ -406,6 +406,7 @@ def test_a_member_with_a_full_disk_does_not_delay_the_cluster(tmp_path: Path) ->
                 assert full.process.poll() is None, full.log_tail()
                 assert page(other, "/health")[0] == http.HTTPStatus.OK
                 ballast.unlink()
-                wait_for(lambda: stale(near) == revisions(client), 60.0, "it has caught up")
+                # A read may time out, because catching up can cost a busy machine an election.
+                wait_for(lambda: stale(near) == outcome(lambda: revisions(client)), 60.0, "it has caught up")
         finally:
             cluster.close()
