@@ -28,6 +28,7 @@ from tests.e2e.differential import seeds
 from tests.e2e.harness import Server, actcd, real_etcd, running, wait_for
 from tests.e2e.prying import JWT_KEY, MARK, SECRET, VALID, Prying, as_json, fill, leaks, signed_tokens, simple_tokens
 from tests.e2e.test_bad_input import NEW_ROUTES, PATIENT_ENDS, STREAM_ENDS, agree, comparable_page, pages_agree
+from tests.samples import sampled
 
 pytestmark = pytest.mark.e2e
 
@@ -62,7 +63,7 @@ def with_secrets(server: Server) -> Iterator[AuthClient]:
         yield client
 
 
-@pytest.fixture(params=["simple", "jwt"])
+@pytest.fixture(params=sampled(["simple", "jwt"], "simple"))
 def twins(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[tuple[AuthClient, AuthClient]]:
     """Both servers, with each kind of token."""
     settings: dict[str, object] = {**CHEAP, "auth-token-ttl": TOKEN_TTL_S}

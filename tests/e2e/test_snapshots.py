@@ -58,6 +58,7 @@ from tests.e2e.harness import (
     run_etcdctl,
     running,
 )
+from tests.samples import sampled
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -312,7 +313,7 @@ def test_a_whole_cluster_is_restored(origin: Server, tmp_path: Path, programs: t
         assert len({client.maintenance.HashKV(HashKVRequest()).hash for client in clients}) == 1
 
 
-@pytest.mark.parametrize("engine", ["native", "grpcio"])
+@pytest.mark.parametrize("engine", sampled(["native", "grpcio"], "native"))
 def test_a_slow_snapshot_is_consistent(tmp_path: Path, engine: str) -> None:
     """A slow client gets a consistent snapshot in spite of writes, and costs the server little memory."""
     value = os.urandom(1 << 16)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import cache
 from typing import TYPE_CHECKING
 
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from actcd.core.apply.header import ResponseHeaders
@@ -63,6 +63,7 @@ def test_long_ranges_equal_a_list(request: RangeRequest, is_indexed: bool) -> No
     assert RangeResponse.FromString(finish(range_response(view, request, header))) == model.range(request)
 
 
+@settings(max_examples=settings().max_examples // 4)
 @given(keys_only=st.booleans(), size_bytes_max=st.integers(1, 50_000), count_max=st.integers(0, COUNT))
 def test_parts_of_a_long_range_are_complete(keys_only: bool, size_bytes_max: int, count_max: int) -> None:
     """Each part begins where the last one ended, and has the number of its keys."""

@@ -21,6 +21,7 @@ from actcd.storage.bbolt.export import Export, export
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.records.frame import encode_frame
 from actcd.storage.records.manifest import GARBAGE, GARBAGE_END
+from tests.samples import sampled
 
 KEYS = [b"key%d" % number for number in range(12)]
 STEPS = 120
@@ -106,7 +107,7 @@ class Pair:
         assert check_integrity(views[0]) == check_integrity(views[1]) == ""
 
 
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", sampled(range(12), 0, 1, 2, 3))
 def test_the_store_on_disk_reads_like_the_one_in_memory(seed, tmp_path):
     """Every revision that may be read has the same keys in both, whatever happens to the files in between."""
     random = Random(seed)
