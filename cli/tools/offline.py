@@ -64,7 +64,7 @@ def locate_store(path: Path) -> Place:
     if path.is_file():
         return Place(Kind.BBOLT, path, None)
     if not path.is_dir():
-        raise NotUsable(f"{path} does not exist")
+        raise NotUsable(f"{path} is neither a regular file nor a folder" if path.exists() else f"{path} does not exist")
     if (path / "member" / "snap" / "db").is_file():  # checked first; see cli/data/convert.py
         return Place(Kind.BBOLT, path / "member" / "snap" / "db", path)
     if (path / "member" / "db" / "CURRENT").exists():
