@@ -69,7 +69,7 @@ TOPICS: Final = (
         "overwriting very many keys",
         "Each put reads its key's row from LevelDB, and its record from the log.",
     ),
-    Topic("^(put|txn).*, 1 client", "a lone client's writes"),
+    Topic("^(put|txn|linearizable).*, 1 client", "some requests of a lone client"),
     Topic("^load of", "bulk loads"),
     Topic("^mutex", "locks"),
     Topic("^lease grant", "lease grants"),
