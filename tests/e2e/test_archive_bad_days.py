@@ -18,7 +18,7 @@ from actcd.archive.jobs import lock, maintain
 from actcd.archive.objects import Folder
 from actcd.archive.options import Options
 from actcd.archive.reading import Archive
-from actcd.archive.recording import Recording
+from actcd.archive.recording import Recording, read_clocks
 from actcd.archive.source import cluster_and_revision
 from actcd.cli.client import program
 from actcd.proto import rpc_pb2 as rpc
@@ -158,11 +158,16 @@ def test_an_encrypted_archive_is_written_merged_and_continued_without_a_secret(
     assert run("restore", objects.url, identity, f"--data-dir={tmp_path / 'new'}") == 0
 
 
-def test_an_archive_of_the_first_release_is_read_and_continued(tmp_path):
-    """Its file must never be made again. Timeline 2 began with a restore of revision 3."""
+@pytest.mark.parametrize(("age_days", "bases"), [(0, 1), (400, 2)])
+def test_an_archive_of_the_first_release_is_read_and_continued(tmp_path, age_days, bases):
+    """Its file must never be made again. Timeline 2 began with a restore of revision 3.
+
+    The writer's clock is set, because only the age of the last base should cause another.
+    """
     objects = Folder(tmp_path / "archive")
     for path, text in json.loads(Path(__file__).with_name("archive_of_the_first_release.json").read_text()).items():
         objects.put(path, b64decode(text))
+    now_ms = Catalog.of(objects.list()).newest.bases[-1].time_ms + 60_000 + age_days * 86_400_000
     assert [each.text for each in Archive(objects).history("/color")] == ["blue", "green"]
     assert Archive(objects, timeline=1).get("/color").text == "mistake"
     with running(restore(objects.url, (tmp_path / "member", actcd()))) as server, Client(server.endpoint) as client:
@@ -170,8 +175,9 @@ def test_an_archive_of_the_first_release_is_read_and_continued(tmp_path):
             assert stubs.auth.UserList(rpc.AuthUserListRequest()).users == ["ann"]
             identity = {**json.loads(objects.get("archive.json")), "cluster_id": f"{cluster_and_revision(source)[0]:x}"}
         objects.put("archive.json", json.dumps(identity).encode())
-        with recording(server, objects):
+        with recording(server, objects, clocks=lambda: read_clocks()._replace(wall_ms=now_ms)):
             reaches(objects, client.put("/color", "red"), timeline=2)
-        assert len(Catalog.of(objects.list()).newest.bases) == 1
+            wait_for(lambda: len(Catalog.of(objects.list()).newest.bases) >= bases, WAIT_S, "the bases are made")
+        assert len(Catalog.of(objects.list()).newest.bases) == bases
         assert [each.text for each in Archive(objects).history("/color")] == ["blue", "green", "red"]
         assert run("verify", objects.url, f"--endpoints={server.endpoint}") == 0
