@@ -99,7 +99,8 @@ class SeatedMember:
 
         def with_alarms(known: Report, alarms: Sequence[tuple[MemberId, int]]) -> None:
             alarmed = tuple(member for member, alarm in alarms if alarm == AlarmType.CORRUPT)
-            self._replies.query(CurrentRevision(), partial(with_revision, known._replace(alarmed=alarmed)))
+            known = known._replace(alarmed=alarmed, is_full=any(alarm == AlarmType.NOSPACE for _, alarm in alarms))
+            self._replies.query(CurrentRevision(), partial(with_revision, known))
 
         def with_revision(known: Report, revision: int) -> None:
             self._replies.query_raft(self._refs.raft, CurrentPosition(), partial(with_log, known, revision))

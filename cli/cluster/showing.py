@@ -24,6 +24,8 @@ def status_text(found: Status) -> str:
         if found.waiting
         else "The cluster is complete, and waits for nothing.",
     ]
+    if found.leader and found.leader.is_full:
+        lines.append("A NOSPACE alarm blocks writes. `actcd du` shows what fills the store.")
     for each in found.seats:
         report = each.answer
         if isinstance(report, Report) and report.state is State.DAMAGED and report.note not in report.waiting:
@@ -53,6 +55,7 @@ def status_json(found: Status) -> str:
             "leader": found.leader and found.leader.name,
             "failureTolerance": found.tolerance,
             "waitingFor": found.waiting,
+            "noSpace": found.leader and found.leader.is_full,
             "seats": [_fields(each) for each in found.seats],
         }
     )

@@ -72,6 +72,8 @@ class Report(NamedTuple):
     """Of a leader: the members whose hash differs from that of a majority."""
     former_cluster_id: int = 0
     """The cluster from whose data its own was recovered."""
+    is_full: bool = False
+    """Whether its cluster has a NOSPACE alarm. Reports of earlier releases lack the field."""
 
     @property
     def is_leader(self) -> bool:
@@ -141,6 +143,7 @@ def _decode(fields: dict[str, Any]) -> Report:
         alarmed=ids("alarmed"),
         diverged=ids("diverged"),
         former_cluster_id=_number(fields["former_cluster_id"]),
+        is_full=_of(bool, fields.get("is_full", False)),
     )
 
 

@@ -11,6 +11,8 @@ import pytest
 
 from actcd.archive.catalog import Catalog
 from actcd.archive.objects import open_objects
+from actcd.proto import rpc_pb2 as rpc
+from tests.e2e.client import connect
 from tests.e2e.corrupt import change_one_byte
 from tests.e2e.forked import run_command
 from tests.e2e.harness import Server, actcd, real_etcd, reserve_port, wait_for
@@ -433,6 +435,16 @@ def test_a_member_without_a_majority_is_alive_but_not_ready(seats):
         seats.launch("a")
         wait_for(lambda: get(HTTPConnection("127.0.0.1", port), "/livez")[0] == 200, PATIENCE_S, "it is alive")
         assert "does not serve clients yet" in get(HTTPConnection("127.0.0.1", port), "/readyz")[1]
+
+
+@pytest.mark.extended
+def test_the_status_shows_a_full_store(seats):
+    seats.found("a")
+    assert seats.status()["noSpace"] is False
+    with connect(seats["a"].endpoint) as stubs:
+        stubs.maintenance.Alarm(rpc.AlarmRequest(action=rpc.AlarmRequest.ACTIVATE, memberID=1, alarm=rpc.NOSPACE))
+    seats.wait_until(lambda status: status["noSpace"], "the alarm is shown")
+    assert "NOSPACE" in run_command(["cluster", "status", f"--config-file={seats['a'].file}"], {}).stdout
 
 
 def test_a_name_that_is_not_listed_is_refused(seats):

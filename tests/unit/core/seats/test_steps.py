@@ -281,6 +281,7 @@ def test_a_report_with_any_wrong_field_is_no_report():
     report = Scene().answers["a"]._replace(removed=(1,), note="ä\n", cluster_version="3.7.0")
     fields = json.loads(encode_report(report))
     assert decode_answer(200, json.dumps(fields | {"newer": 1}).encode()) == report
+    assert decode_answer(200, json.dumps({k: v for k, v in fields.items() if k != "is_full"}).encode()) == report
     for name in fields:
         for wrong in (None, -1, 1.5, [None], {"x": []}):
             assert isinstance(decode_answer(200, json.dumps(fields | {name: wrong}).encode()), NoReport), (name, wrong)
