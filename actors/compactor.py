@@ -11,14 +11,16 @@ from typing import TYPE_CHECKING, NamedTuple, final
 from actcd.actors.messages.apply import LocalQuery, ObserveOutcomes
 from actcd.actors.messages.common import Reply, SoftState, Tick
 from actcd.actors.messages.compactor import CompactorMessage
-from actcd.actors.messages.raft import ObserveRole, Propose
+from actcd.actors.messages.metrics import Collect, Collected
+from actcd.actors.messages.raft import ObserveRole
 from actcd.actors.messages.serve import Completed, ProposalsDropped
 from actcd.actors.messages.state_questions import CurrentRevision
+from actcd.actors.own_proposals import OwnProposals
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.core.errors import Compacted, EtcdError, RequestTimeout
 from actcd.core.types import MemberId, Term
 from actcd.override import override
-from actcd.proto.raft_internal_pb2 import InternalRaftRequest, RequestHeader
+from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.proto.rpc_pb2 import CompactionRequest
 
 if TYPE_CHECKING:
@@ -63,6 +65,7 @@ class CompactorActor(NodeActor[CompactorMessage]):
         super().__init__(dispatcher)
         self._schedule = schedule
         self._ids = request_ids
+        self._proposals = OwnProposals(request_ids, raft, self.actor_ref, clock)
         self._timeout_s = timeout_s
         self._clock = clock
         self._apply = apply
@@ -90,14 +93,18 @@ class CompactorActor(NodeActor[CompactorMessage]):
                 assert isinstance(message.outcome, int), message
                 self._compact_if_due(message.outcome)
             case Completed():
+                self._proposals.note(message)
                 for request_id, outcome in message.outcomes:
                     if self._attempt is not None and request_id == self._attempt.request_id:
                         self._end(outcome if isinstance(outcome, EtcdError) else None)
             case ProposalsDropped():
+                self._proposals.note(message)
                 if self._attempt is not None and self._attempt.request_id in message.request_ids:
                     self._end(message.error)
             case SoftState():
                 self._role = message
+            case Collect():
+                message.reply_to.tell(Collected(message.round, self._proposals.samples()))
 
     def _compact_if_due(self, revision: int) -> None:
         now_s = self._clock.monotonic_s()
@@ -106,13 +113,10 @@ class CompactorActor(NodeActor[CompactorMessage]):
         if due is None:
             return
         self._logger.info("starting auto compaction", revision=due)
-        request_id = self._ids.make()
-        self._attempt = _Attempt(request_id, due, now_s + self._timeout_s)
-        request = InternalRaftRequest(
-            header=RequestHeader(ID=request_id), compaction=CompactionRequest(revision=due)
-        ).SerializeToString()
+        request = InternalRaftRequest(compaction=CompactionRequest(revision=due))
         # Only for this term, because the next leader has a schedule of its own.
-        self._raft.tell(Propose([(request_id, request)], self.actor_ref, self._role.term))
+        request_id = self._proposals.propose(request, led_term=self._role.term)
+        self._attempt = _Attempt(request_id, due, now_s + self._timeout_s)
 
     def _end(self, error: EtcdError | None) -> None:
         attempt, self._attempt = self._attempt, None

@@ -13,7 +13,7 @@ from actcd.actors.messages.common import Reply, SoftState, Tick
 from actcd.actors.messages.lease import AppliedIndex, KeepAlive, LeaseMessage, ListLeases, TimeToLive
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse, SetPeerClient
-from actcd.actors.messages.raft import ObserveRole, Propose
+from actcd.actors.messages.raft import ObserveRole
 from actcd.actors.messages.serve import (
     AuthUpdate,
     Completed,
@@ -22,6 +22,7 @@ from actcd.actors.messages.serve import (
     ReadIndexResult,
     TokensUsed,
 )
+from actcd.actors.own_proposals import OwnProposals
 from actcd.actors.read_index import ReadIndexQueue
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.core.auth.rules import NO_RULES, ROOT_USER
@@ -135,6 +136,7 @@ class LeaseActor(NodeActor[LeaseMessage]):
         self._apply = apply
         self._raft = raft
         self._ids = request_ids
+        self._proposals = OwnProposals(request_ids, raft, self.actor_ref, clock)
         self._logger = logger
         self._rules = NO_RULES
         self._next_check_s = 0.0
@@ -217,9 +219,11 @@ class LeaseActor(NodeActor[LeaseMessage]):
             case TokensUsed():
                 pass  # for listeners
             case Completed():
+                self._proposals.note(message)
                 for request_id, _ in message.outcomes:
                     self._checkpoints.pop(request_id, None)
             case ProposalsDropped():
+                self._proposals.note(message)
                 # The lessor returns a lease again if its revocation failed.
                 for request_id in message.request_ids:
                     for lease, remaining_s in self._checkpoints.pop(request_id, ()):
@@ -240,6 +244,7 @@ class LeaseActor(NodeActor[LeaseMessage]):
             Sample("etcd_debugging_lease_revoked_total", self._revoked_count),
             Sample("etcd_debugging_lease_ttl_total", self._ttls.distribution()),
             Sample("etcd_debugging_server_lease_expired_total", self._expired_count),
+            *self._proposals.samples(),
         ]
 
     def _update_primary(self) -> None:
@@ -374,15 +379,13 @@ class LeaseActor(NodeActor[LeaseMessage]):
             self._propose_checkpoints(due)
 
     def _propose_checkpoints(self, checkpoints: Sequence[Checkpoint]) -> None:
-        request_id = self._ids.make()
-        self._checkpoints[request_id] = checkpoints
         batch = LeaseCheckpointRequest(
             checkpoints=[LeaseCheckpoint(ID=lease, remaining_TTL=remaining_s) for lease, remaining_s in checkpoints]
         )
-        request = InternalRaftRequest(header=RequestHeader(ID=request_id), lease_checkpoint=batch)
         # Propose it only in this term: after a change of leader, it would shorten a lease that the next leader has
         # renewed.
-        self._raft.tell(Propose([(request_id, request.SerializeToString())], self.actor_ref, self._role.term))
+        request_id = self._proposals.propose(InternalRaftRequest(lease_checkpoint=batch), led_term=self._role.term)
+        self._checkpoints[request_id] = checkpoints
 
     def _revoke_expired(self, now_s: float) -> None:
         expired = self._lessor.expired(now_s, REVOKES_PER_CHECK_MAX)
@@ -390,14 +393,10 @@ class LeaseActor(NodeActor[LeaseMessage]):
             return
         self._logger.info("leases expired", count=len(expired))
         self._expired_count += len(expired)
-        proposals: list[tuple[RequestId, bytes]] = []
-        for lease in expired:
-            request_id = self._ids.make()
-            header = RequestHeader(ID=request_id)
-            if self._rules.enabled:  # the lease may have keys of any user
-                header.username, header.auth_revision = ROOT_USER, self._rules.revision
-            request = InternalRaftRequest(header=header, lease_revoke=LeaseRevokeRequest(ID=lease))
-            proposals.append((request_id, request.SerializeToString()))
+        header = RequestHeader()
+        if self._rules.enabled:  # a lease may have keys of any user
+            header.username, header.auth_revision = ROOT_USER, self._rules.revision
+        requests = [InternalRaftRequest(header=header, lease_revoke=LeaseRevokeRequest(ID=lease)) for lease in expired]
         # Propose it only in this term: after a change of leader, it would revoke leases that the next leader has
         # renewed.
-        self._raft.tell(Propose(proposals, self.actor_ref, self._role.term))
+        self._proposals.propose(*requests, led_term=self._role.term)

@@ -15,10 +15,11 @@ from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, R
 from actcd.actors.messages.membership import ChangeMembers, MembershipMessage, MoveLeader, PromoteMember, StepDown
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.peer_transport import ObserveActivity, PeerRequest, PeerResponse, SetPromotionHandler
-from actcd.actors.messages.raft import AdvanceTicks, ObserveRole, Propose, ProposeConfChange, TransferLeader
+from actcd.actors.messages.raft import AdvanceTicks, ObserveRole, ProposeConfChange, TransferLeader
 from actcd.actors.messages.raft_questions import IsLearnerReady
 from actcd.actors.messages.serve import Completed, ProposalsDropped
 from actcd.actors.messages.state_questions import AppliedTerm, CurrentCluster, EncodedMembers
+from actcd.actors.own_proposals import OwnProposals
 from actcd.actors.pending_replies import PendingReplies
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.core.errors import (
@@ -42,7 +43,7 @@ from actcd.core.types import MemberId, Term
 from actcd.core.version import MIN_CLUSTER_VERSION, release_of
 from actcd.override import override
 from actcd.proto.membership_pb2 import ClusterVersionSetRequest
-from actcd.proto.raft_internal_pb2 import InternalRaftRequest, RequestHeader
+from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.services.http.peer_requests import PROMOTE_PATH, promote_outcome
 from actcd.wal.codec import encode_conf_change
 
@@ -134,6 +135,7 @@ class MembershipActor(NodeActor[MembershipMessage]):
         self._strict = strict
         self._follows_list = follows_list
         self._ids = request_ids
+        self._proposals = OwnProposals(request_ids, raft, self.actor_ref, clock)
         self._timeout_s = timeout_s
         self._ticks_ahead = ticks_ahead
         self._downgrade_check_s = downgrade_check_s
@@ -192,9 +194,11 @@ class MembershipActor(NodeActor[MembershipMessage]):
                 self._versions_due_s = 0.0
                 self._notice_leader()
             case Completed():
+                self._proposals.note(message)
                 for request_id, outcome in message.outcomes:
                     self._complete(request_id, outcome)
             case ProposalsDropped():
+                self._proposals.note(message)
                 for request_id in message.request_ids:
                     self._refused(request_id, message.error)
             case Reply():
@@ -314,6 +318,7 @@ class MembershipActor(NodeActor[MembershipMessage]):
     def _samples(self) -> list[Sample]:
         return [
             Sample("etcd_server_learner_promote_successes", self._promoted_count),
+            *self._proposals.samples(),
             *(
                 Sample("etcd_server_learner_promote_failures", count, (reason,))
                 for reason, count in self._promotions_refused.items()
@@ -426,8 +431,7 @@ class MembershipActor(NodeActor[MembershipMessage]):
         if not self._role.is_leader or self._version_attempt is not None:
             return
         cluster, downgrade = self._cluster, self._cluster.downgrade
-        request_id = self._ids.make()
-        request = InternalRaftRequest(header=RequestHeader(ID=request_id))
+        request = InternalRaftRequest()
         if downgrade.enabled and is_complete(reported, downgrade):
             self._logger.info("the cluster has been downgraded", target_version=downgrade.target)
             request.downgrade_info_set.SetInParent()
@@ -440,9 +444,8 @@ class MembershipActor(NodeActor[MembershipMessage]):
             if version is None:
                 return
             request.cluster_version_set.CopyFrom(ClusterVersionSetRequest(ver=version))
-        self._version_attempt = request_id
         # Propose it only in this term, because the next leader requests the versions itself, and they may have changed.
-        self._raft.tell(Propose([(request_id, request.SerializeToString())], self.actor_ref, self._role.term))
+        self._version_attempt = self._proposals.propose(request, led_term=self._role.term)
 
     # -- time and requests --------------------------------------------------------------------------------------------
 

@@ -10,13 +10,15 @@ from typing import TYPE_CHECKING, final
 
 from actcd.actors.messages.apply import ObserveOutcomes
 from actcd.actors.messages.common import SoftState, Tick
-from actcd.actors.messages.raft import ObserveRole, Propose
+from actcd.actors.messages.metrics import Collect, Collected
+from actcd.actors.messages.raft import ObserveRole
 from actcd.actors.messages.serve import Completed, ProposalsDropped
+from actcd.actors.own_proposals import OwnProposals
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.core.version import release_of
 from actcd.override import override
 from actcd.proto.membership_pb2 import Attributes, ClusterMemberAttrSetRequest, ClusterVersionSetRequest
-from actcd.proto.raft_internal_pb2 import InternalRaftRequest, RequestHeader
+from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 
 if TYPE_CHECKING:
     from concurrent.futures import Future
@@ -26,10 +28,11 @@ if TYPE_CHECKING:
     from actcd.actors.messages.apply import ApplyMessage
     from actcd.actors.messages.raft import RaftMessage
     from actcd.actors.runtime.address import Address
+    from actcd.core.clock import Clock
     from actcd.core.request_id import RequestIds
     from actcd.core.types import MemberId, RequestId
 
-BootMessage = SoftState | Completed | ProposalsDropped | Tick
+BootMessage = SoftState | Completed | ProposalsDropped | Tick | Collect
 
 
 @final
@@ -50,6 +53,7 @@ class PublishActor(NodeActor[BootMessage]):
         is_founder: bool,
         request_ids: RequestIds,
         retry_s: float,
+        clock: Clock,
         apply: Address[ApplyMessage],
         raft: Address[RaftMessage],
         published: Future[None],
@@ -63,13 +67,15 @@ class PublishActor(NodeActor[BootMessage]):
         self._release = release_of(server_version)
         self._version_is_due = is_founder
         self._ids = request_ids
+        self._proposals = OwnProposals(request_ids, raft, self.actor_ref, clock)
         self._retry_s = retry_s
+        self._clock = clock
         self._apply = apply
         self._raft = raft
         self._published = published
         self._logger = logger
         self._attempt: RequestId | None = None
-        self._now_s = self._attempted_s = 0.0
+        self._attempted_s = 0.0
         self._version_attempt: RequestId | None = None
 
     def setup(self) -> None:
@@ -81,12 +87,10 @@ class PublishActor(NodeActor[BootMessage]):
     def handle(self, message: BootMessage) -> None:
         match message:
             case Tick():
-                if not self._now_s:
-                    self._attempted_s = message.now_s  # for an attempt before the first tick
-                self._now_s = message.now_s
-                if self._attempt is not None and self._now_s - self._attempted_s > self._retry_s:
+                if self._attempt is not None and message.now_s - self._attempted_s > self._retry_s:
                     self._publish()
             case Completed():
+                self._proposals.note(message)
                 for request_id, _ in message.outcomes:
                     self._complete(request_id)
             case SoftState():
@@ -96,21 +100,18 @@ class PublishActor(NodeActor[BootMessage]):
                     self._version_attempt = None  # the proposal may have been lost without a notification
                 if message.is_leader and self._version_is_due and self._version_attempt is None:
                     version = ClusterVersionSetRequest(ver=self._release)
-                    self._version_attempt = self._propose(InternalRaftRequest(cluster_version_set=version))
+                    self._version_attempt = self._proposals.propose(InternalRaftRequest(cluster_version_set=version))
             case ProposalsDropped():
+                self._proposals.note(message)
                 if self._version_attempt in message.request_ids:
                     self._version_attempt = None
+            case Collect():
+                message.reply_to.tell(Collected(message.round, self._proposals.samples()))
 
     def _publish(self) -> None:
         if not self._published.done():
-            self._attempted_s = self._now_s
-            self._attempt = self._propose(InternalRaftRequest(cluster_member_attr_set=self._attributes))
-
-    def _propose(self, request: InternalRaftRequest) -> RequestId:
-        request_id = self._ids.make()
-        request.header.CopyFrom(RequestHeader(ID=request_id))
-        self._raft.tell(Propose([(request_id, request.SerializeToString())], self.actor_ref))
-        return request_id
+            self._attempted_s = self._clock.monotonic_s()
+            self._attempt = self._proposals.propose(InternalRaftRequest(cluster_member_attr_set=self._attributes))
 
     def _complete(self, request_id: RequestId) -> None:
         if request_id == self._attempt and not self._published.done():

@@ -44,8 +44,6 @@ _PAGES = {
 }
 _METRICS = {
     "etcd_debugging_mvcc_pending_events_total": f"{ALWAYS} 0; see `etcd_debugging_mvcc_slow_watcher_total`",
-    "etcd_server_request_duration_seconds": "works for clients' requests. Unlike etcd, it has no series for a member's "
-    "own proposals (such as `ClusterVersionSet`, `ClusterMemberAttrSet` and expired leases)",
 }
 """Pages and metrics that differ from etcd's, or need a setting."""
 _PROGRAMS = {

@@ -16,3 +16,8 @@ ENTRY_FIELDS: Final[dict[bytes, str]] = {
 
 METRIC_LABELS: Final = {tag: name.title().replace("_", "") for tag, name in ENTRY_FIELDS.items()}
 """The name of each request in etcd's metrics, such as LeaseGrant."""
+
+
+def metric_label(request: InternalRaftRequest) -> str:
+    tags = (varint(field.number << 3 | 2) for field, _ in request.ListFields())
+    return next(METRIC_LABELS[tag] for tag in tags if tag in METRIC_LABELS)

@@ -244,6 +244,7 @@ def spawn_maintenance(
         is_founder=len(booted.known) == 1,
         request_ids=wiring.request_ids(),
         retry_s=wiring.request_timeout_s,
+        clock=env.clock,
         apply=storage.apply,
         raft=cluster.raft,
         published=published,

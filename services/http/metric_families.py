@@ -75,7 +75,7 @@ FAMILIES: dict[str, Family] = {
     ),
     "actcd_request_duration_seconds": Family(
         "histogram",
-        "Like etcd_server_request_duration_seconds, with additional buckets below a millisecond.",
+        "Like etcd_server_request_duration_seconds, for clients' requests, with buckets below a millisecond.",
         ("type", "success"),
     ),
     "actcd_store_oldest_view_age_seconds": Family(

@@ -38,6 +38,7 @@ class Boot:
             is_founder=is_founder,
             request_ids=RequestIds(MEMBER, 1, 1),
             retry_s=RETRY_S,
+            clock=self.dispatcher.clock,
             apply=FakeMailbox(),
             raft=self.raft,
             published=self.published,
@@ -83,7 +84,8 @@ def test_published_is_resolved_when_it_is_applied() -> None:
 def test_an_unanswered_proposal_is_repeated() -> None:
     """A proposal may be lost with its leader."""
     boot = Boot()
-    boot.tell(FOLLOWS, Tick(100.0), Tick(100.0 + RETRY_S))
+    boot.dispatcher.clock.now_s = 100.0
+    boot.tell(FOLLOWS, Tick(100.0 + RETRY_S))
     assert len(boot.proposed()) == 1
     boot.tell(Tick(100.1 + RETRY_S))
     assert len(boot.proposed()) == 2
@@ -92,7 +94,8 @@ def test_an_unanswered_proposal_is_repeated() -> None:
 def test_only_the_last_proposal_counts() -> None:
     """Earlier proposals may never be answered."""
     boot = Boot()
-    boot.tell(FOLLOWS, Tick(100.0), Tick(200.0))
+    boot.dispatcher.clock.now_s = 100.0
+    boot.tell(FOLLOWS, Tick(200.0))
     boot.tell(Completed([(boot.proposed()[-1][0], b"answer")]))
     assert boot.published.done()
     boot.tell(Tick(300.0))

@@ -246,6 +246,20 @@ def test_counters_grow_as_in_etcd(etcd: Server, subject: Server) -> None:
     assert all(grown[0])
 
 
+def test_own_proposals_are_timed(subject: Server) -> None:
+    """As in etcd 3.7."""
+
+    def counts():
+        samples = samples_of(scrape(subject), "etcd_server_request_duration_seconds_count")
+        return {it.labels["type"]: it.value for it in samples if it.labels["success"] == "true"}
+
+    before = counts()
+    assert before.keys() >= {"ClusterMemberAttrSet", "ClusterVersionSet"}
+    with connect(subject.endpoint) as client:
+        client.lease.LeaseGrant(rpc_pb2.LeaseGrantRequest(TTL=1))
+    wait_for(lambda: counts().get("LeaseRevoke") == before.get("LeaseRevoke", 0) + 1, 30, "the lease has expired")
+
+
 def counted_names(counted: tuple[tuple[str, dict[str, str]], ...]) -> list[str]:
     return [f"{name}{labels}" for name, labels in counted]
 

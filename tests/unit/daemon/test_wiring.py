@@ -22,7 +22,7 @@ from tests.fakes import FakeClock
     ("actor", "expected"),
     [
         (ServeActor, {Tick, Collect}),
-        (PublishActor, {Tick}),
+        (PublishActor, {Tick, Collect}),
         (PeerTransportActor, {Tick, Collect}),
         (WorkerActor, set()),
     ],
