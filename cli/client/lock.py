@@ -12,7 +12,7 @@ import subprocess
 import time
 from contextlib import suppress
 from dataclasses import replace
-from queue import SimpleQueue
+from queue import Empty, SimpleQueue
 from threading import Thread
 from typing import TYPE_CHECKING, Any, Final, Self
 
@@ -40,6 +40,7 @@ from actcd.services.concurrency.steps import (
     UnaryCall,
     Watch,
 )
+from actcd.waiting import wait_in_slices
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterator, Sequence
@@ -95,7 +96,7 @@ class Session:
 
     def wait(self) -> Any:
         """Wait for a result.  Raises Interrupted, or CommandError if the lease was lost."""
-        news = self._news.get()
+        news = wait_in_slices(self._news.get, Empty)
         if isinstance(news, Exception):
             raise news
         return news
@@ -178,10 +179,13 @@ def _lock(given: Given) -> None:
 def _run(program: Sequence[str], told: dict[str, str]) -> None:
     """Run *program* to its end, and forward SIGTERM to it.  Raises CommandError with its exit code if it fails."""
     running: list[subprocess.Popen[bytes]] = []
+    early: list[int] = []  # signals from the time of its start
 
     def pass_on(number: int, _frame: FrameType | None) -> None:
-        for process in running:
-            process.send_signal(number)
+        if running:
+            running[0].send_signal(number)
+        else:
+            early.append(number)
 
     signal.signal(signal.SIGTERM, pass_on)
     signal.signal(signal.SIGINT, lambda *_: None)  # Ctrl-C reaches all processes of the terminal, including the program
@@ -189,7 +193,9 @@ def _run(program: Sequence[str], told: dict[str, str]) -> None:
         running.append(subprocess.Popen(program, env={**told, **os.environ}))  # noqa: S603 - chosen by the user
     except OSError as error:
         raise CommandError(f"exec: {program[0]}: {error.strerror}") from error
-    code = running[0].wait()
+    for number in early:
+        running[0].send_signal(number)
+    code = wait_in_slices(running[0].wait, subprocess.TimeoutExpired)
     if code:
         raise CommandError(f"exit status {code}" if code > 0 else f"signal: {-code}", max(code, -1))
 

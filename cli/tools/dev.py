@@ -7,12 +7,14 @@ import signal
 import subprocess
 import sys
 from contextlib import suppress
+from queue import Empty, SimpleQueue
 from typing import TYPE_CHECKING, Final
 
 from yaml import YAMLError
 
 from actcd.cli.tools.commands import BadArguments, Command, number_option, text_option
 from actcd.cli.tools.offline import NotUsable
+from actcd.waiting import wait_in_slices
 from actcd.cli.tools.output import put_line
 
 if TYPE_CHECKING:
@@ -46,7 +48,7 @@ def _serve(given: Given) -> None:
         put_line("\n".join(f"export {name}={value}" for name, value in variables.items()))
         sys.stdout.flush()
         with suppress(KeyboardInterrupt):
-            signal.pause()
+            wait_in_slices(SimpleQueue[None]().get, Empty)  # until a signal
 
 
 DEV = Command(

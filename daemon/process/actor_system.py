@@ -10,7 +10,7 @@ import os
 import time
 import traceback
 from contextlib import suppress
-from queue import SimpleQueue
+from queue import Empty, SimpleQueue
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar
 
 import pykka
@@ -23,6 +23,7 @@ from actcd.actors.runtime.worker import WorkerActor
 from actcd.core.membership.lost_data import DataLost
 from actcd.core.metrics import Sample
 from actcd.daemon.process.system import SYSTEM_CLOCK
+from actcd.waiting import wait_in_slices
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -149,7 +150,7 @@ class ThreadActorSystem:
 
     def wait(self) -> None:
         """Block until `wake` or a crash."""
-        self._woken.get()
+        wait_in_slices(self._woken.get, Empty)
         self.exit_if_crashed()
 
     def wake(self) -> None:

@@ -15,7 +15,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException
@@ -229,9 +229,13 @@ class Server:
         try:
             return self.process.wait(STOP_TIMEOUT_S)
         except subprocess.TimeoutExpired:
+            self.process.send_signal(signal.SIGABRT)  # which logs the stack of each thread
+            with suppress(subprocess.TimeoutExpired):
+                self.process.wait(STOP_TIMEOUT_S)
             self.kill()
             raise AssertionError(
-                f"{self.program.name} still there {STOP_TIMEOUT_S} s after signal {signal_number}:\n{self.log_tail()}"
+                f"{self.program.name} still there {STOP_TIMEOUT_S} s after signal {signal_number}:\n"
+                f"{self.log_tail(32_000)}"
             ) from None
 
     def close(self) -> None:
