@@ -187,13 +187,13 @@ def found_in_turn(request: Message, one: Failure, other: Failure) -> bool:
     return both_are and _may_have_two_faults(request)
 
 
-def equal(request: Message, one: Outcome, other: Outcome) -> bool:
+def equal(request: Message, one: Outcome, other: Outcome, ttl_tolerance_s: float = TTL_TOLERANCE_S) -> bool:
     """Whether two responses to *request* are equivalent."""
     one, other = normalised(request, one), normalised(request, other)
     if isinstance(one, Failure) and isinstance(other, Failure):
         return one == other or found_in_turn(request, one, other)
     if isinstance(one, rpc_pb2.LeaseTimeToLiveResponse) and isinstance(other, rpc_pb2.LeaseTimeToLiveResponse):
-        if abs(one.TTL - other.TTL) > TTL_TOLERANCE_S:
+        if abs(one.TTL - other.TTL) > ttl_tolerance_s:
             return False
         one.TTL = other.TTL
     return one == other
@@ -213,6 +213,7 @@ class Twins:
         self._reference = reference
         self._label = label
         self.sent_count = 0
+        self.ttl_tolerance_s: float = TTL_TOLERANCE_S
 
     def call(self, method: str, request: Message) -> Outcome:
         """Send *request* to both servers; *method* is like ``kv.Put``.
@@ -262,7 +263,7 @@ class Twins:
     def check(self, method: str, request: Message, *, got: Outcome, expected: Outcome) -> None:
         """Raise an AssertionError with the request and both responses unless these are equivalent."""
         self.sent_count += 1
-        assert equal(request, got, expected), (
+        assert equal(request, got, expected, self.ttl_tolerance_s), (
             f"{self._label}, request {self.sent_count}, {method}: answers differ\n"
             f"--- request {shown(request)}\n--- subject {shown(normalised(request, got))}\n"
             f"--- etcd 3.5.1 {shown(normalised(request, expected))}"

@@ -4,6 +4,7 @@ differential.EXCEPTIONS lists the allowed differences. A failure names its seed:
 `make fuzz` runs many new ones.
 """
 
+import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from random import Random
@@ -166,9 +167,11 @@ def test_the_store_equals_etcds_after_a_kill(pair: tuple[Server, Server], seed: 
         subject.stop()
     else:
         subject.kill()
+    started_s = time.monotonic()
     for server in pair:
         server.start()
     with twins_of(*pair, f"seed {seed}, after the restart") as twins:
+        twins.ttl_tolerance_s += time.monotonic() - started_s  # each has renewed its leases at its own start
         conversation.twins = twins
         conversation.compare_everything()
         conversation.run(REQUEST_COUNT // 3)
