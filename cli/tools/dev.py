@@ -14,8 +14,8 @@ from yaml import YAMLError
 
 from actcd.cli.tools.commands import BadArguments, Command, number_option, text_option
 from actcd.cli.tools.offline import NotUsable
-from actcd.waiting import wait_in_slices
 from actcd.cli.tools.output import put_line
+from actcd.waiting import wait_in_slices
 
 if TYPE_CHECKING:
     from actcd.cli.tools.commands import Given
