@@ -18,6 +18,7 @@ from tests.e2e.client import connect
 from tests.e2e.harness import SHORT_TIMEOUTS, Server, actcd, running, wait_for
 from tests.e2e.test_archive_run import WAIT_S, random_change, recording
 from tests.e2e.test_snapshots import MAKERS, PROGRAMS, fill, restored, state
+from tests.samples import sampled
 
 pytestmark = pytest.mark.e2e
 
@@ -51,7 +52,7 @@ def record(source, folder, seed=1, count=40):
             return hashes, state(stubs)
 
 
-@pytest.mark.parametrize("maker", MAKERS)
+@pytest.mark.parametrize("maker", sampled(MAKERS, "actcd"))
 def test_a_restored_server_answers_as_the_source(maker, make_server, tmp_path):
     """Keys at every revision, leases, users and roles, and hashes; and the keys of an earlier moment."""
     folder = tmp_path / "archive"

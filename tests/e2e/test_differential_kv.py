@@ -18,6 +18,7 @@ from tests.e2e.conftest import MakeServer
 from tests.e2e.differential import Failure, Outcome, Twins, outcome, seeds
 from tests.e2e.harness import SHORT_TIMEOUTS, Server, on_threads, real_etcd
 from tests.e2e.kv_requests import LEASE_IDS, ODD_LEASE_IDS, RequestMaker
+from tests.samples import sampled
 
 pytestmark = pytest.mark.e2e
 
@@ -135,7 +136,7 @@ def pair(make_server: MakeServer) -> tuple[Server, Server]:
     return make_server(settings=SHORT_TIMEOUTS), make_server(real_etcd(), settings=SHORT_TIMEOUTS)
 
 
-@pytest.mark.parametrize("seed", seeds((1, 2)))
+@pytest.mark.parametrize("seed", sampled(seeds((1, 2)), 1))
 def test_random_requests_get_etcds_answers(pair: tuple[Server, Server], seed: int) -> None:
     """A thousand valid and invalid requests get equal responses and leave equal stores."""
     with twins_of(*pair, f"seed {seed}") as twins:

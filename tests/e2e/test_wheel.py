@@ -93,6 +93,7 @@ def test_every_installation_is_compiled(source: Callable[[Path], str], tmp_path:
     assert modules_compiled(tmp_path) == 0
 
 
+@pytest.mark.extended
 def test_a_wheel_is_plain_python_without_a_compiler(tmp_path: Path) -> None:
     """Without a compiler, the wheel is plain Python, which is slower and runs on every machine."""
     assert install(tmp_path, {"CC": "no-such-compiler"}).name.endswith("-py3-none-any.whl")
