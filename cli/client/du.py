@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Final
 from actcd.cli.client.connection import CommandClient
 from actcd.cli.client.du_sources import DENIED, Counted, count_running, count_stopped
 from actcd.cli.client.errors import EXIT_INTERRUPTED, CallError, CommandError
-from actcd.cli.client.options import GLOBAL, HEX, WRITE_OUT, settings_of
-from actcd.cli.client.usage_output import bar, json_wanted, put_text
+from actcd.cli.client.options import HEX, settings_of
+from actcd.cli.client.usage_output import FORMAT, SHARED, bar, put_text
 from actcd.cli.signals import interruptible
 from actcd.cli.tools.commands import BadArguments, Command, Word, number_option, text_option
 from actcd.cli.tools.output import Progress, human_size
@@ -37,7 +37,7 @@ _NAME_LENGTH_MAX: Final = 200
 
 
 def _du(given: Given) -> None:
-    as_json = json_wanted(given[WRITE_OUT])
+    as_json = given[FORMAT] == "json"
     if max(given[_PREFIXES], given[_KEYS]) > LARGEST_MAX:
         raise BadArguments(f"--prefixes and --keys can be at most {LARGEST_MAX}")
     if not given[_SEPARATOR]:
@@ -144,6 +144,6 @@ COMMANDS = (
         (Word("PREFIX", "Count only the keys that begin with it", optional=True),),
         (_DEPTH, _PREFIXES, _KEYS, _SEPARATOR, _FROM),
         examples=("actcd du", "actcd du /registry/pods/ --depth 1", "actcd du --from backup.db -w json"),
-        shared=GLOBAL,
+        shared=SHARED,
     ),
 )

@@ -21,8 +21,7 @@ from actcd.cli.client.connection import CommandClient, Method
 from actcd.cli.client.du_sources import DENIED, UNIMPLEMENTED
 from actcd.cli.client.endpoints import WHOLE_CLUSTER, each_endpoint
 from actcd.cli.client.errors import CommandError
-from actcd.cli.client.options import GLOBAL, WRITE_OUT
-from actcd.cli.client.usage_output import json_wanted, put_text
+from actcd.cli.client.usage_output import FORMAT, SHARED, put_text
 from actcd.cli.signals import interruptible
 from actcd.cli.tools.commands import BadArguments, Command, choice_option, duration_option, number_option
 from actcd.core.printable import printable
@@ -47,7 +46,7 @@ _POLL_S: Final = 0.1
 
 
 def _top(given: Given) -> None:
-    as_json, interval_s, rows_max = json_wanted(given[WRITE_OUT]), given[_INTERVAL], given[_ROWS]
+    as_json, interval_s, rows_max = given[FORMAT] == "json", given[_INTERVAL], given[_ROWS]
     if not DURATION_S_MIN <= interval_s <= DURATION_S_MAX:
         raise BadArguments(f"--interval must be from {DURATION_S_MIN:g}s to {DURATION_S_MAX:g}s")
     if not 1 <= rows_max <= ROWS_MAX:
@@ -168,6 +167,6 @@ COMMANDS = (
         (),
         (_INTERVAL, _SORT, _ROWS, WHOLE_CLUSTER),
         examples=("actcd top", "actcd top --cluster --sort bytes", "actcd top --interval 10s -w json"),
-        shared=GLOBAL,
+        shared=SHARED,
     ),
 )

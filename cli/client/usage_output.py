@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import sys
 
-from actcd.cli.tools.commands import BadChoice
+from actcd.cli.client.options import GLOBAL, WRITE_OUT
+from actcd.cli.tools.commands import write_out
 
-
-def json_wanted(how: str) -> bool:
-    """Return whether the format *how* is JSON, and not a table. Raises BadChoice for all others."""
-    if how not in {"simple", "table", "json"}:
-        raise BadChoice(f'invalid argument "{how}" for "--write-out" flag: expected one of simple, table, json')
-    return how == "json"
+FORMAT = write_out("simple", "table", "json")
+SHARED = tuple(FORMAT if option is WRITE_OUT else option for option in GLOBAL)
+"""The options of all client commands, without the formats that these two lack."""
 
 
 def bar(solid: float, shaded: float, whole: float, width: int) -> str:
