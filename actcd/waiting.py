@@ -15,12 +15,12 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-SLICE_S: Final = 0.5
+SIGNAL_POLL_S: Final = 0.5
 """Longest delay of a signal's handler."""
 
 
-def wait_in_slices(wait: Callable[..., T], expired: type[Exception]) -> T:
-    """Return the result of *wait*, which raises *expired* after its argument `timeout`.  There is no time limit."""
+def wait_interruptibly(wait: Callable[..., T], expired: type[Exception]) -> T:
+    """Call `wait(timeout=SIGNAL_POLL_S)` again whenever it raises *expired*, and return its result."""
     while True:
         with suppress(expired):
-            return wait(timeout=SLICE_S)
+            return wait(timeout=SIGNAL_POLL_S)

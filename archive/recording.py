@@ -16,7 +16,7 @@ from actcd.archive.jobs.writer import WriterActor
 from actcd.archive.layout import codecs
 from actcd.archive.options import Status
 from actcd.archive.recorder import Now
-from actcd.waiting import wait_in_slices
+from actcd.waiting import wait_interruptibly
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -77,7 +77,7 @@ class Recording:
         """
         self._host.start(self._writer)
         try:
-            error = wait_in_slices(self._ended.result, TimeoutError)
+            error = wait_interruptibly(self._ended.result, TimeoutError)
         finally:
             self._source.close()
             self._host.close(_JOIN_S)

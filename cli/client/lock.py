@@ -40,7 +40,7 @@ from actcd.services.concurrency.steps import (
     UnaryCall,
     Watch,
 )
-from actcd.waiting import wait_in_slices
+from actcd.waiting import wait_interruptibly
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterator, Sequence
@@ -96,7 +96,7 @@ class Session:
 
     def wait(self) -> Any:
         """Wait for a result.  Raises Interrupted, or CommandError if the lease was lost."""
-        news = wait_in_slices(self._news.get, Empty)
+        news = wait_interruptibly(self._news.get, Empty)
         if isinstance(news, Exception):
             raise news
         return news
@@ -195,7 +195,7 @@ def _run(program: Sequence[str], told: dict[str, str]) -> None:
         raise CommandError(f"exec: {program[0]}: {error.strerror}") from error
     for number in early:
         running[0].send_signal(number)
-    code = wait_in_slices(running[0].wait, subprocess.TimeoutExpired)
+    code = wait_interruptibly(running[0].wait, subprocess.TimeoutExpired)
     if code:
         raise CommandError(f"exit status {code}" if code > 0 else f"signal: {-code}", max(code, -1))
 

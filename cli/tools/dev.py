@@ -15,7 +15,7 @@ from yaml import YAMLError
 from actcd.cli.tools.commands import BadArguments, Command, number_option, text_option
 from actcd.cli.tools.offline import NotUsable
 from actcd.cli.tools.output import put_line
-from actcd.waiting import wait_in_slices
+from actcd.waiting import wait_interruptibly
 
 if TYPE_CHECKING:
     from actcd.cli.tools.commands import Given
@@ -48,7 +48,7 @@ def _serve(given: Given) -> None:
         put_line("\n".join(f"export {name}={value}" for name, value in variables.items()))
         sys.stdout.flush()
         with suppress(KeyboardInterrupt):
-            wait_in_slices(SimpleQueue[None]().get, Empty)  # until a signal
+            wait_interruptibly(SimpleQueue[None]().get, Empty)  # until a signal
 
 
 DEV = Command(

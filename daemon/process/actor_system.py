@@ -23,7 +23,7 @@ from actcd.actors.runtime.worker import WorkerActor
 from actcd.core.membership.lost_data import DataLost
 from actcd.core.metrics import Sample
 from actcd.daemon.process.system import SYSTEM_CLOCK
-from actcd.waiting import wait_in_slices
+from actcd.waiting import wait_interruptibly
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -150,7 +150,7 @@ class ThreadActorSystem:
 
     def wait(self) -> None:
         """Block until `wake` or a crash."""
-        wait_in_slices(self._woken.get, Empty)
+        wait_interruptibly(self._woken.get, Empty)
         self.exit_if_crashed()
 
     def wake(self) -> None:
