@@ -178,24 +178,17 @@ def _lock(given: Given) -> None:
 
 def _run(program: Sequence[str], told: dict[str, str]) -> None:
     """Run *program* to its end, and forward SIGTERM to it.  Raises CommandError with its exit code if it fails."""
-    running: list[subprocess.Popen[bytes]] = []
-    early: list[int] = []  # signals from the time of its start
-
-    def pass_on(number: int, _frame: FrameType | None) -> None:
-        if running:
-            running[0].send_signal(number)
-        else:
-            early.append(number)
-
-    signal.signal(signal.SIGTERM, pass_on)
+    early: list[int] = []  # signals that arrive while the program is being started
+    signal.signal(signal.SIGTERM, lambda number, _frame: early.append(number))
     signal.signal(signal.SIGINT, lambda *_: None)  # Ctrl-C reaches all processes of the terminal, including the program
     try:
-        running.append(subprocess.Popen(program, env={**told, **os.environ}))  # noqa: S603 - chosen by the user
+        process = subprocess.Popen(program, env={**told, **os.environ})  # noqa: S603 - chosen by the user
     except OSError as error:
         raise CommandError(f"exec: {program[0]}: {error.strerror}") from error
-    for number in early:
-        running[0].send_signal(number)
-    code = wait_interruptibly(running[0].wait, subprocess.TimeoutExpired)
+    signal.signal(signal.SIGTERM, lambda *_: process.terminate())
+    if early:
+        process.terminate()
+    code = wait_interruptibly(process.wait, subprocess.TimeoutExpired)
     if code:
         raise CommandError(f"exit status {code}" if code > 0 else f"signal: {-code}", max(code, -1))
 

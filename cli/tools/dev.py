@@ -6,8 +6,8 @@ import os
 import signal
 import subprocess
 import sys
+import time
 from contextlib import suppress
-from queue import Empty, SimpleQueue
 from typing import TYPE_CHECKING, Final
 
 from yaml import YAMLError
@@ -15,7 +15,7 @@ from yaml import YAMLError
 from actcd.cli.tools.commands import BadArguments, Command, number_option, text_option
 from actcd.cli.tools.offline import NotUsable
 from actcd.cli.tools.output import put_line
-from actcd.waiting import wait_interruptibly
+from actcd.waiting import SIGNAL_POLL_S
 
 if TYPE_CHECKING:
     from actcd.cli.tools.commands import Given
@@ -48,7 +48,8 @@ def _serve(given: Given) -> None:
         put_line("\n".join(f"export {name}={value}" for name, value in variables.items()))
         sys.stdout.flush()
         with suppress(KeyboardInterrupt):
-            wait_interruptibly(SimpleQueue[None]().get, Empty)  # until a signal
+            while True:  # signal.pause() would miss a signal that another thread receives
+                time.sleep(SIGNAL_POLL_S)
 
 
 DEV = Command(
