@@ -129,9 +129,9 @@ def carry_out(
     steps: Generator[Step, Message | None, Message | None],
     tell: Callable[[Any], None] | None = None,
 ) -> Any:
-    """Execute *steps* and return their result.
+    """Run a Lock or Election call, whose generator *steps* yields the requests to send, and return its response.
 
-    *tell* is called with each message of an observer.  Raises CommandError.
+    For Observe, *tell* is called with each LeaderResponse.  Raises CommandError if the call fails.
     """
     outcome: Message | None = None
     watched: Iterator[Message] = iter(())

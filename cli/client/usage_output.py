@@ -9,7 +9,7 @@ from actcd.cli.tools.commands import write_out
 
 FORMAT = write_out("simple", "table", "json")
 SHARED = tuple(FORMAT if option is WRITE_OUT else option for option in GLOBAL)
-"""The options of all client commands, without the formats that these two lack."""
+"""The options of all client commands, with `--write-out` limited to the formats of `du` and `top`."""
 
 
 def bar(solid: float, shaded: float, whole: float, width: int) -> str:

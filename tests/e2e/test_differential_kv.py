@@ -172,7 +172,7 @@ def test_the_store_equals_etcds_after_a_kill(pair: tuple[Server, Server], seed: 
     for server in pair:
         server.start()
     with twins_of(*pair, f"seed {seed}, after the restart") as twins:
-        twins.ttl_tolerance_s += time.monotonic() - started_s  # each has renewed its leases at its own start
+        twins.ttl_tolerance_s += time.monotonic() - started_s  # each server renews its leases when it starts
         conversation.twins = twins
         conversation.compare_everything()
         conversation.run(REQUEST_COUNT // 3)

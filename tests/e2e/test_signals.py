@@ -24,8 +24,8 @@ PROGRAMS = {
 
 
 def terminate_through_another_thread(pid):
-    """Linux prefers the thread whose id is given, so the main thread is not interrupted."""
-    time.sleep(0.3)  # until it is blocked
+    """Send SIGTERM to the id of another thread than the main one. Linux then delivers it to that thread."""
+    time.sleep(0.3)  # the main thread must have begun its wait
     os.kill(min({int(task.name) for task in Path(f"/proc/{pid}/task").iterdir()} - {pid}), signal.SIGTERM)
 
 
