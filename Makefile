@@ -97,7 +97,7 @@ lint: $(VENV)/dev.stamp
 types: $(VENV)/dev.stamp
 	$(BIN)/mypy
 	$(BIN)/mypy --platform darwin --no-warn-unreachable --follow-imports skip --cache-dir .mypy_cache/darwin \
-		actcd/override.py actcd/wal/errors.py $$(grep -Rl 'if .*sys\.platform' actcd --include='*.py')
+		actcd/override.py actcd/files/errors.py actcd/wal/errors.py $$(grep -Rl 'if .*sys\.platform' actcd --include='*.py')
 
 # Builds the manual in build/site, and fails on a broken link. make docs MKDOCS=serve shows it with its search.
 MKDOCS ?= build

@@ -11,10 +11,14 @@ import errno
 import os
 import sys
 from functools import cache
+from tempfile import TemporaryFile
 from typing import TYPE_CHECKING
+
+from actcd.files.errors import finds_space
 
 if TYPE_CHECKING:
     from collections.abc import Callable
+    from pathlib import Path
 
 _UNSUPPORTED = frozenset({errno.EOPNOTSUPP, errno.ENOSYS, errno.EINVAL})
 
@@ -36,6 +40,16 @@ def preallocate(descriptor: int, size: int) -> bool:
             return False
         raise
     return True
+
+
+def can_allocate(folder: Path, size: int) -> bool:
+    """Return False if the disk of *folder*, or a quota, refuses a file of *size* bytes now. Raises other OSErrors."""
+
+    def allocate() -> None:
+        with TemporaryFile(dir=folder) as file:
+            preallocate(file.fileno(), size)
+
+    return finds_space(allocate)
 
 
 @cache

@@ -16,22 +16,26 @@ from __future__ import annotations
 
 from collections import deque
 from contextlib import suppress
+from functools import partial
 from itertools import islice, pairwise, takewhile
 from threading import Lock
 from time import monotonic, sleep
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from actcd.core.mvcc.key_encoding import CURRENT, DEAD, HISTORY, LAYOUT, RECORDS, after, record_start
 from actcd.core.mvcc.record import POINTER_TAG
 from actcd.core.mvcc.upkeep.revived_rows import needs_check
 from actcd.files.datasync import sync_path
+from actcd.files.errors import finds_space
 from actcd.files.filesystem import DISK
+from actcd.files.preallocation import can_allocate
 from actcd.storage import plyvel
+from actcd.storage.cursors import Cursors
 from actcd.storage.force_compaction import compaction_markers
 from actcd.storage.hard_links import HardLinks
 from actcd.storage.leveldb_reader import LevelDbSnapshot
 from actcd.storage.leveldb_repair import repair
-from actcd.storage.leveldb_writer import BEHIND_LAST_KEY, LevelDbWriter
+from actcd.storage.leveldb_writer import BEHIND_LAST_KEY, LevelDbWriter, disk_full, is_disk_full
 from actcd.storage.listing import Listing
 from actcd.storage.original_files import OriginalFiles
 from actcd.storage.pace import Pace
@@ -92,6 +96,7 @@ _SPARE_BYTES_MIN: Final = 1 << 30
 """Free space needed to shorten the log, because LevelDB accepts no writes after it has failed to write a table."""
 _REOPEN_BYTES: Final = 2 << 20
 """Free space needed to open LevelDB again, beside that for turning its logs into a table."""
+_REOPEN_PAUSE_S: Final = 0.5
 _SNAPSHOTS_WAIT_S: Final = 1.0
 """Time that a defragmentation waits for snapshots from before its end. Published views are replaced on each tick."""
 _ROLL_TIMEOUT_S: Final = 2.0
@@ -107,6 +112,7 @@ class LevelDbBackend(LevelDbWriter):
         super().__init__(_open_database(directory, durable=durable), directory, make_room, durable=durable)
         self._original: OriginalFiles | None = original
         self._files = Listing(directory)
+        self._cursors = Cursors(directory, self._gate)
         self._hard_links = HardLinks(directory)
         self._log_sizes: deque[int] = deque(maxlen=_SLOW_GROWTH_CALLS + 1)
         """Sizes of LevelDB's log at the last collections of garbage."""
@@ -138,23 +144,52 @@ class LevelDbBackend(LevelDbWriter):
             self._original = None
             self.log.tidy()
 
+    def prepare_reopen(self) -> None:
+        """See Backend. The copies (storage/cursors.py) leave the space that LevelDB needs to open."""
+        if self.has_failed:
+            self._cursors.copy_older(partial(self._expect_spare, self._reopen_bytes()))
+
+    def _expect_spare(self, size_bytes: int) -> None:
+        self.check_cancelled()
+        if not self._has_room(size_bytes):
+            raise disk_full(self._directory)
+
     def reopen(self) -> None:
-        """Open LevelDB again after a failed write, if there is space and nothing uses it."""
-        needed_bytes = 2 * self._files.size_bytes(".log") + _REOPEN_BYTES
-        if self.has_failed and not self.open_snapshots.count and self._has_room(needed_bytes):
-            self._gate.run_alone(self._reopen)
+        """See Backend. The space is allocated for a test, because the free space does not show every quota."""
+        if self.has_failed and not self._cursors.need_copies:
+            size_bytes = self._reopen_bytes()
+            if self._has_room(size_bytes) and can_allocate(self._directory, size_bytes):
+                self._gate.run_alone(self._reopen)
+
+    def _reopen_bytes(self) -> int:
+        return 2 * self._files.size_bytes(".log") + _REOPEN_BYTES
 
     def _reopen(self) -> None:
+        """Block until LevelDB is open again. Nothing can be read before, even if another program takes the space."""
         self._source.close()
-        self._source = _open_database(self._directory, durable=self._durable)
+        while not finds_space(self._open_again):
+            sleep(_REOPEN_PAUSE_S)
         for batch in self._unwritten:
             batch.move(self._source.write_batch())
+        self._cursors.renew(self._iterator)
         self.has_failed = False
+
+    def _open_again(self) -> None:
+        try:
+            self._source = _open_database(self._directory, durable=self._durable)
+        except plyvel.IOError as error:
+            if not is_disk_full(error):
+                raise
+            raise disk_full(self._directory) from error
 
     def snapshot(self) -> Reader:
         """Return a snapshot of the store. Its contents use disk space until it is dropped."""
-        rows = self._source.iterator(verify_checksums=True)
-        return LevelDbSnapshot(rows, self.log_start, self.log.snapshot(), self.open_snapshots.add(), self._gate)
+        is_current = self.has_failed  # before the iterator, because another thread writes
+        cursor = self._cursors.add(self._iterator(), is_current=is_current)
+        return LevelDbSnapshot(cursor, self.log_start, self.log.snapshot(), self.open_snapshots.add(), self._gate)
+
+    def _iterator(self) -> Any:
+        return self._source.iterator(verify_checksums=True)
 
     def _delete_rows(self, keys: Iterator[bytes], pace: Pace | None = None) -> None:
         while some := list(islice(keys, _REMOVED_PER_BATCH)):
@@ -301,6 +336,8 @@ class LevelDbBackend(LevelDbWriter):
 
     def collect_garbage(self) -> None:
         """Clean a part of the record log, drop deleted history rows, and keep LevelDB's log short."""
+        if self.has_failed:  # the result could not be written, and reopen() would have to wait
+            return
         with self._writing:
             dying, self._dying = self._dying, set()
         with self._gate:
@@ -387,8 +424,12 @@ def _open_database(directory: Path, *, durable: bool) -> plyvel.DB:
     if durable:
         # When LevelDB opens, it writes the contents of its logs to synced tables, but does not sync their names or that
         # of the directory, nor the list of tables of a new database.
-        for path in [*directory.glob("MANIFEST-*"), directory, directory.parent]:
-            sync_path(path)
+        try:
+            for path in [*directory.glob("MANIFEST-*"), directory, directory.parent]:
+                sync_path(path)
+        except OSError:
+            database.close()
+            raise
     return database
 
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from heapq import merge
 from itertools import chain, islice
-from threading import Lock
 from typing import TYPE_CHECKING, Any, Final
 
 from actcd.core.mvcc.key_encoding import DEAD, RECORDS, after
@@ -23,6 +22,7 @@ if TYPE_CHECKING:
     from actcd.core.mvcc.backend import Find
     from actcd.core.mvcc.open_snapshots import SnapshotHandle
     from actcd.storage import plyvel
+    from actcd.storage.cursors import Cursor
     from actcd.storage.gate import Gate
     from actcd.storage.records.log import RecordLog
     from actcd.storage.records.reader import RecordReader
@@ -149,13 +149,13 @@ class LevelDbSnapshot:
     are often in it, too.
     """
 
-    def __init__(self, rows: Any, log_start: int, records: RecordReader, hold: SnapshotHandle, gate: Gate) -> None:
-        self._rows = rows
+    def __init__(self, cursor: Cursor, log_start: int, records: RecordReader, hold: SnapshotHandle, gate: Gate) -> None:
+        self._cursor = cursor
         self._gate = gate
         self.log_start = log_start
         self.records = records
         self._hold = hold
-        self._moving = Lock()
+        self._moving = cursor.moving
         self._gaps: dict[bytes, tuple[bytes, bytes]] = {}
         """For each prefix, the last key that was missing, and the key of the next row."""
         self._before: tuple[bytes, bytes] | None = None
@@ -177,8 +177,9 @@ class LevelDbSnapshot:
         """Return the first row from *key* on. The iterator continues after it."""
         gap = self._gaps.get(key[:1])
         start = gap[1] if gap is not None and gap[0] <= key < gap[1] else key
-        self._rows.seek(start)
-        found: tuple[bytes, bytes] | None = next(self._rows, None)
+        rows = self._cursor.rows
+        rows.seek(start)
+        found: tuple[bytes, bytes] | None = next(rows, None)
         if found is not None and found[0] != start:
             self._gaps[key[:1]] = key, found[0]
         return found
@@ -237,7 +238,7 @@ class LevelDbSnapshot:
             if first is None or first[0] >= stop:
                 return some
             some.append(first)
-            for item in islice(self._rows, _ROWS_AT_A_TIME - 1):
+            for item in islice(self._cursor.rows, _ROWS_AT_A_TIME - 1):
                 key: bytes = item[0]
                 if key >= stop:
                     break
@@ -249,11 +250,12 @@ class LevelDbSnapshot:
             known = self._before
             if stop <= self._gap_end and (known is None or known[0] < stop):
                 return known
-            self._rows.seek(stop)
-            self._before, self._gap_end = next(iter(self._rows.prev, None), None), stop
+            rows = self._cursor.rows
+            rows.seek(stop)
+            self._before, self._gap_end = next(iter(rows.prev, None), None), stop
             if self._before == known:
-                self._rows.seek(stop)
-                self._gap_end = next(self._rows, (stop,))[0]
+                rows.seek(stop)
+                self._gap_end = next(rows, (stop,))[0]
             return self._before
 
     def scan_keys(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[bytes]:

@@ -98,6 +98,7 @@ class LevelDbWriter(LevelDbReader):
     def __init__(self, database: plyvel.DB, directory: Path, make_room: Callable[[], None], *, durable: bool) -> None:
         super().__init__(database)
         self.has_failed = False
+        """Whether a write of LevelDB has found the disk full, so that it has to be opened again."""
         self.open_snapshots = OpenSnapshots()
         self._durable = durable
         self._directory = directory
@@ -190,7 +191,7 @@ class LevelDbWriter(LevelDbReader):
             if logs_bytes and not self._has_room(size_bytes + logs_bytes) and self._has_room(logs_bytes):
                 self._write_tables()
         if self.has_failed or not self._has_room(size_bytes):
-            raise _disk_full(self._directory)
+            raise disk_full(self._directory)
 
     def _has_room(self, size_bytes: int) -> bool:
         return DISK.free_bytes(self._directory) >= size_bytes + _SLACK_BYTES
@@ -206,15 +207,15 @@ class LevelDbWriter(LevelDbReader):
 
     def _write_rows(self, rows: Any) -> None:
         if self.has_failed:  # the log may end with a part of a batch, after which nothing could be read
-            raise _disk_full(self._directory)
+            raise disk_full(self._directory)
         try:
             rows.write()
         except plyvel.IOError as error:
-            if not any(os.strerror(number) in str(error) for number in DISK_FULL_ERRNOS):
+            if not is_disk_full(error):
                 raise
             self.has_failed = True
             self._make_room()
-            raise _disk_full(self._directory) from error
+            raise disk_full(self._directory) from error
 
     def _write_tables(self) -> None:
         """Make LevelDB write its log to a table, and delete replaced files that were still in use before."""
@@ -222,7 +223,12 @@ class LevelDbWriter(LevelDbReader):
             self._source.compact_range(start=BEHIND_LAST_KEY, stop=BEHIND_LAST_KEY)
 
 
-def _disk_full(directory: Path) -> OSError:
+def is_disk_full(error: Exception) -> bool:
+    """Return whether an *error* of LevelDB, which has only a text, is that of a full disk."""
+    return any(os.strerror(number) in str(error) for number in DISK_FULL_ERRNOS)
+
+
+def disk_full(directory: Path) -> OSError:
     return OSError(errno.ENOSPC, os.strerror(errno.ENOSPC), str(directory))
 
 

@@ -10,16 +10,14 @@ transaction, so reads and queries continue.
 
 from __future__ import annotations
 
-import errno
-import os
 from collections import deque
 from functools import partial
-from typing import TYPE_CHECKING, Protocol, final
+from typing import TYPE_CHECKING, Final, Protocol, final
 
 from actcd.actors.apply.background_compaction import BackgroundCompaction, CompactionRate
 from actcd.actors.apply.snapshot_trigger import SnapshotPolicy, SnapshotTrigger
 from actcd.actors.apply.store_maintenance import StoreMaintenance
-from actcd.actors.apply.store_writer import RETRY_S, StoreWriter
+from actcd.actors.apply.store_writer import StoreWriter
 from actcd.actors.apply.subscribers import CaughtUp, Subscribers
 from actcd.actors.messages.apply import (
     ApplyEntries,
@@ -44,10 +42,9 @@ from actcd.core.alarms.alarm_store import ALARM_NAMES
 from actcd.core.apply.metrics import ApplyMetrics
 from actcd.core.auth.tokens import TokensDropped
 from actcd.core.metrics import Sample
-from actcd.core.mvcc.upkeep.rebuild import mark_for_rebuild
+from actcd.core.mvcc.upkeep.rebuild import REBUILD_MARK
 from actcd.core.tuples import make_tuple
 from actcd.core.types import Index, RequestId
-from actcd.files.errors import finds_space
 from actcd.override import override
 from actcd.services.interceptors.request_stringer import entry_to_string
 
@@ -82,13 +79,17 @@ class _WriteDue:
 
 _Message = ApplyMessage | _Step | _WriteDue | CaughtUp
 
+_HANDLED_DURING_INSTALL: Final = (Reply, Tick, _WriteDue, LocalQuery, ReportStoreSize, Collect)
+"""On a full disk, an installation may take hours. Questions are answered from the state before it."""
+
 
 @final
 class ApplyActor(NodeActor[_Message]):
     """Applies committed entries to the store, and sends their results.
 
     Owns: the store, the applier's state, the observers. Tells: RaftActor, ServeActors, WatchActor, LeaseActor, WalActor
-    (snapshots), WorkerActor. Fails when: an entry cannot be applied, or the store cannot be written.
+    (snapshots), WorkerActor. Fails when: an entry cannot be applied, or the store cannot be written for a reason
+    other than a full disk.
     """
 
     def __init__(
@@ -125,7 +126,7 @@ class ApplyActor(NodeActor[_Message]):
         self._slow_s = slow_apply_s
         self._logger = logger
         self._installing = False
-        """Whether the store is being replaced by a snapshot. Incoming messages are queued until then."""
+        """Whether the store is being replaced by a snapshot. Most messages are queued until then."""
         self._entries: deque[Entry] = deque()
         """Committed entries that are not applied yet."""
         self._latest: ApplyEntries
@@ -179,7 +180,7 @@ class ApplyActor(NodeActor[_Message]):
 
     @override
     def handle(self, message: _Message) -> None:
-        if self._installing and not isinstance(message, (Reply, Tick, _WriteDue)):
+        if self._installing and not isinstance(message, _HANDLED_DURING_INSTALL):
             self._held.append(message)
             return
         match message:
@@ -198,8 +199,8 @@ class ApplyActor(NodeActor[_Message]):
             case ReportStoreSize():
                 self._maintenance.report_size(message)
             case MarkForRebuild():
-                mark_for_rebuild(self._applier.store.backend)
-                message.reply_to.tell(Reply(message.token, None))
+                self._applier.store.staging.change(REBUILD_MARK, b"")
+                self._writer.sync(partial(message.reply_to.tell, Reply(message.token, None)))
             case Reply():
                 self._replies.take(message.token, message.outcome)
             case TokensUsed():
@@ -214,7 +215,6 @@ class ApplyActor(NodeActor[_Message]):
             case Tick():
                 self._maintenance.tick(message.now_s)
                 if self._subscribers.pins_views:
-                    self._expect_writable()
                     self._subscribers.renew_views()
             case CaughtUp():
                 self._subscribers.caught_up()
@@ -227,8 +227,6 @@ class ApplyActor(NodeActor[_Message]):
     def _resume(self, *, at_once: bool = True) -> None:
         """Continue with whatever has waited for the end of a job, or of a write."""
         applier, store = self._applier, self._applier.store
-        if self._installing:
-            self._expect_writable()
         if self._is_applying or self._installing:
             return
         if store.frozen is not None:
@@ -346,21 +344,10 @@ class ApplyActor(NodeActor[_Message]):
         self._writer.sync(partial(self._install, message))  # a batch that is being written has to finish first
 
     def _install(self, message: InstallSnapshot) -> None:
-        job = partial(finds_space, partial(self._replace_store, message.snapshot))
-        self._replies.run_in_worker(self._worker, job, partial(self._end_install, message))
+        replace = partial(self._replace_store, message.snapshot)
+        self._writer.persist(self._worker, replace, lambda _: self._end_install(message))
 
-    def _expect_writable(self) -> None:
-        """Fail if the backend has to be opened again, which is impossible while observers keep pinned views."""
-        if self._applier.store.backend.has_failed:
-            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-
-    def _end_install(self, message: InstallSnapshot, has_found_space: bool) -> None:
-        self._writer.report_space(lacks=not has_found_space)
-        if not has_found_space:
-            self._expect_writable()
-            token = self._replies.expect(lambda _: self._install(message))
-            self._later(RETRY_S, Delivery(self.actor_ref, Reply(token, None)))
-            return
+    def _end_install(self, message: InstallSnapshot) -> None:
         applier, subscribers, index = self._applier, self._subscribers, message.snapshot.metadata.index
         leases_before = set(applier.leases.ids)
         applier.store.frozen = None
@@ -376,6 +363,7 @@ class ApplyActor(NodeActor[_Message]):
         subscribers.tell_restored(leases_before)
         message.raft.tell(SnapshotInstalled(index))
         self._compaction.resume()
+        self._writer.write()
         held, self._held = self._held, []
         for each in held:
             self.handle(each)

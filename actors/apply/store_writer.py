@@ -5,13 +5,13 @@ for a tenth of a second, as in etcd, or until there are enough for a batch. A th
 disk or for LevelDB's merges. The size of unwritten changes is limited: beyond UNWRITTEN_BYTES_MAX, no further entries
 are applied, and writing clients are slowed down long before that (actors/serve/proposal_queue.py).
 
-A batch for which the disk has no space stays in memory, and is tried again until it is written.
+A write for which the disk has no space is tried again until it succeeds. Its batch stays in memory.
 """
 
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.actors.runtime.scheduler import UPKEEP
 from actcd.files.errors import finds_space
@@ -38,11 +38,19 @@ GATHER_S: Final = 0.1
 RETRY_S: Final = 0.5
 """Pause after a write that has found the disk full."""
 
+RETRY_FACTOR: Final = 4
+"""That pause is longer by this multiple of the write's duration, because the write of a snapshot starts over."""
+
 BATCH_BYTES: Final = 4 << 20
 """A batch of this size is written immediately."""
 
 UNWRITTEN_BYTES_MAX: Final = 192 << 20
 """Maximum memory for unwritten changes, which a bulk load fills in some seconds."""
+
+
+class _Attempt(NamedTuple):
+    has_found_space: bool
+    took_s: float
 
 
 class StoreWriter:
@@ -71,6 +79,8 @@ class StoreWriter:
         self._clock = clock
         self._logger = logger
         self._scheduled = False
+        self._is_busy = False
+        """Whether a write is running, or waits for space."""
         self._postponed: Callable[[], None] | None = None
         """The write that is tried again next."""
         self._is_overdue = False
@@ -106,7 +116,7 @@ class StoreWriter:
         else:
             if self._applier.unfinished is None:  # otherwise it may be in the middle of a scan
                 self._applier.store.backend.reopen()
-            self._start(postponed)
+            postponed()
 
     def sync(self, then: Callable[[], None]) -> None:
         """Make everything applied so far durable, then call *then*."""
@@ -122,25 +132,33 @@ class StoreWriter:
             then()
 
     def write(self) -> None:
-        """Write all unwritten changes, unless a batch or an entry is in progress, whose end does it."""
+        """Write all unwritten changes, unless a write or an entry is in progress, whose end does it."""
         store = self._applier.store
         self._is_overdue = self._applier.unfinished is not None
-        if (store.unsealed or self._syncs) and not store.staging.writing and not self._is_overdue:
+        if (store.unsealed or self._syncs) and not self._is_busy and not self._is_overdue:
             self._syncing, self._syncs = self._syncs, []
             emptied, store.emptied = store.emptied, []
-            self._start(partial(_write, store.seal(), store.backend, emptied, sync=bool(self._syncing)))
+            write = partial(_write, store.seal(), store.backend, emptied, sync=bool(self._syncing))
+            self.persist(self._worker, write, self._end_batch)
 
-    def _start(self, write: Callable[[], None]) -> None:
-        job = partial(_timed, write, self._clock.monotonic_s)
-        self._replies.run_in_worker(self._worker, job, partial(self._end, write))
+    def persist(self, worker: Address[Work], write: Callable[[], None], then: Callable[[float], None]) -> None:
+        """Call *write* on *worker* until the disk has space for it, and *then* with its duration. One at a time."""
 
-    def _end(self, write: Callable[[], None], took_s: float | None) -> None:
-        self.report_space(lacks=took_s is None)
-        if took_s is None:
-            self._postponed = write
-            self._write_after(RETRY_S)
-            self._written()
-            return
+        def end(attempt: _Attempt) -> None:
+            self.report_space(lacks=not attempt.has_found_space)
+            if attempt.has_found_space:
+                self._is_busy = False
+                then(attempt.took_s)
+            else:
+                self._postponed = partial(self.persist, worker, write, then)
+                self._write_after(RETRY_S + RETRY_FACTOR * attempt.took_s)
+                self._written()
+
+        self._is_busy = True
+        job = partial(_attempt, self._applier.store.backend, write, self._clock.monotonic_s)
+        self._replies.run_in_worker(worker, job, end)
+
+    def _end_batch(self, took_s: float) -> None:
         self._metrics.commit_times.observe(took_s)
         generations = self._applier.store.settle()
         if len(generations) > 1:
@@ -181,7 +199,7 @@ def _free(generations: list[Generation]) -> Steps[None]:
         yield
 
 
-def _timed(write: Callable[[], None], now_s: Callable[[], float]) -> float | None:
-    """Return the duration of *write* in seconds, or None if the disk is full."""
+def _attempt(backend: Backend, write: Callable[[], None], now_s: Callable[[], float]) -> _Attempt:
+    finds_space(backend.prepare_reopen)
     started_s = now_s()
-    return now_s() - started_s if finds_space(write) else None
+    return _Attempt(finds_space(write), now_s() - started_s)

@@ -110,14 +110,19 @@ class Backend(Reader, Protocol):
 
     open_snapshots: OpenSnapshots
     """The snapshots that are still in use."""
-    has_failed: bool
-    """Whether a write has found the disk full in a way that needs reopen()."""
 
     def accept(self) -> None:
         """Confirm the start on this store. Until then, no record may be written, and close() undoes all changes."""
 
+    def prepare_reopen(self) -> None:
+        """If reopen() is needed, let the open snapshots outlast it. Slow; for a worker. Raises OSError."""
+
     def reopen(self) -> None:
-        """Try to clear `has_failed`. This needs free space, and that no snapshot is open and no job is running."""
+        """Try to accept writes again after one has found the disk full.
+
+        This may need free space, prepare_reopen(), and that no job is running. It ends scans, except those of
+        snapshots.
+        """
 
     def cancel_jobs(self) -> None:
         """Make running and later calls of write(), clear(), compact() and collect_garbage() raise JobCancelled soon."""
@@ -272,10 +277,13 @@ class MemoryBackend(MemoryReader, Backend):
         self._durable: SortedDict[bytes, bytes] = SortedDict()
         self._shared = False
         self.open_snapshots = OpenSnapshots()
-        self.has_failed = False
 
     @override
     def accept(self) -> None:
+        pass
+
+    @override
+    def prepare_reopen(self) -> None:
         pass
 
     @override

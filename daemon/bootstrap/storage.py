@@ -36,6 +36,7 @@ from actcd.core.types import Index, MemberId, Term
 from actcd.core.version import RELEASES
 from actcd.daemon.bootstrap.existing_cluster import expect_new, expect_no_majority, match_member_id
 from actcd.daemon.process.system import resolve
+from actcd.files.errors import DISK_FULL_ERRNOS, finds_space
 from actcd.storage.bbolt.pages import BoltError
 from actcd.storage.received_snapshot import discard_received, replace_store, snapshot_path
 from actcd.storage.reserve import ReserveFile
@@ -254,7 +255,7 @@ def defragment(backend: Backend, threshold_megabytes: int, logger: structlog.std
     if unused_bytes < threshold_megabytes << 20:
         logger.info("skipping defragmentation", unused_bytes=unused_bytes, threshold_megabytes=threshold_megabytes)
         return
-    backend.compact()
+    finds_space(backend.compact)
     logger.info("finished defragmenting directory", before_bytes=before_bytes, after_bytes=backend.size_bytes())
 
 
@@ -397,6 +398,11 @@ def _taken_over(
         members = v2store.members_in(recovered.v2_tree)
         replace_store(received, store.backend, encode_conf_state(recovered.conf_state), members, fs)
     except (BoltError, MalformedMember, OSError) as error:
+        if isinstance(error, OSError) and error.errno in DISK_FULL_ERRNOS:
+            raise BootstrapError(
+                f"the disk has no space to install the snapshot {received}, which this member needs: "
+                f"{error.strerror}. Free some space, and start the member again. Do not delete that file"
+            ) from error
         raise (BootstrapError if isinstance(error, OSError) else InconsistentData)(
             f"the snapshot {received}, which this member needs, cannot be read: {error}. Restore the data directory, "
             "or remove the member from the cluster and add it again"

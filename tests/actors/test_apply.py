@@ -433,13 +433,6 @@ def test_pinned_views_are_renewed_on_each_tick(machine: Machine) -> None:
     assert (machine.backend.open_snapshots.all_after(newest), len(remote.handled)) == (True, 2)
 
 
-def test_a_store_that_has_to_be_opened_again_under_pinned_views_ends_the_process(machine: Machine) -> None:
-    machine.tell(ObserveView(Remote().actor_ref))
-    machine.backend.has_failed = True
-    with pytest.raises(OSError, match="No space"):
-        machine.tell(Tick(1.0))
-
-
 def test_an_outcome_waits_until_listeners_on_other_threads_have_the_view(machine: Machine) -> None:
     """The client may read on one of them next."""
     remote = Remote()
@@ -928,6 +921,8 @@ def test_the_files_are_measured_on_request_only_while_space_is_scarce(machine: M
 
 def test_the_store_is_marked_for_a_rebuild_on_request(machine: Machine) -> None:
     machine.tell(MarkForRebuild(7, machine.listener))
+    assert machine.of(Reply) == []
+    machine.work()
     assert (needs_rebuild(machine.backend), machine.journal[-1]) == (True, Reply(7, None))
 
 

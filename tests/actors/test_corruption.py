@@ -22,7 +22,7 @@ from actcd.core.membership.member import Member
 from actcd.core.mvcc.key_encoding import CURRENT
 from actcd.core.mvcc.upkeep.hashing import HashKv, hash_kv
 from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
-from actcd.core.mvcc.upkeep.rebuild import mark_for_rebuild, needs_rebuild
+from actcd.core.mvcc.upkeep.rebuild import REBUILD_MARK, needs_rebuild
 from actcd.core.types import Index, MemberId, Term
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.proto.rpc_pb2 import AlarmRequest, AlarmType
@@ -76,7 +76,7 @@ class Member1:
                 if isinstance(asked, ReportApplied):
                     asked.reply_to.tell(AppliedIndex(Index(self.applier.store.applied_index)))
                 elif isinstance(asked, MarkForRebuild):
-                    mark_for_rebuild(self.applier.store.backend)
+                    self.applier.store.backend.write([(REBUILD_MARK, b"")], sync=True)
                     asked.reply_to.tell(Reply(asked.token, None))
                 else:
                     answer_query(asked, self.applier)

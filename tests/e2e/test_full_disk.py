@@ -8,11 +8,10 @@ import http.client
 import os
 import shutil
 import signal
-import subprocess
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import AbstractContextManager, closing, contextmanager, suppress
+from contextlib import AbstractContextManager, closing
 from functools import partial
 from itertools import count
 from pathlib import Path
@@ -30,71 +29,13 @@ from tests.e2e.client import CALL_TIMEOUT_S, Stubs, connect
 from tests.e2e.cluster import Cluster
 from tests.e2e.differential import Failure, outcome
 from tests.e2e.harness import SHORT_TIMEOUTS, Server, actcd, running, wait_for
+from tests.e2e.small_disks import DISK_BYTES, btrfs_quota, fill, small_disk
 
 pytestmark = pytest.mark.e2e
 
-DISK_BYTES: Final = 160 << 20
 NO_SPACE: Final = Failure("RESOURCE_EXHAUSTED", "etcdserver: mvcc: database space exceeded")
 WRITERS: Final = 6
 EVERYTHING: Final = rpc_pb2.RangeRequest(key=b"full/", range_end=b"full0", keys_only=True)
-
-
-@contextmanager
-def small_disk(directory: Path, size_bytes: int = DISK_BYTES) -> Iterator[Path]:
-    """Mount a file system for the data, and unmount it at the end. Skips the test where that is not permitted."""
-    directory.mkdir(parents=True)
-    mounted = subprocess.run(
-        ["mount", "-t", "tmpfs", "-o", f"size={size_bytes}", "actcd-test", str(directory)],
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    if mounted.returncode != 0:
-        pytest.skip(f"mounting is not permitted here: {mounted.stderr.strip()}")
-    try:
-        yield directory
-    finally:
-        subprocess.run(["umount", "--lazy", str(directory)], check=True)
-
-
-@contextmanager
-def btrfs_quota(directory: Path, size_bytes: int = DISK_BYTES) -> Iterator[Path]:
-    """Mount a btrfs subvolume with a quota on a disk that has much more space.
-
-    Skips the test where that is not permitted.
-    """
-    directory.mkdir(parents=True)
-    image = directory.with_suffix(".image")
-    with image.open("wb") as file:
-        file.truncate(2 << 30)
-    data = directory / "subvolume"
-    commands = (
-        ("mkfs.btrfs", "--quiet", image),
-        ("mount", "-o", "loop", image, directory),
-        ("btrfs", "quota", "enable", directory),
-        ("btrfs", "subvolume", "create", data),
-        ("btrfs", "qgroup", "limit", str(size_bytes), data),
-    )
-    try:
-        for command in commands:
-            if shutil.which(command[0]) is None:
-                pytest.skip(f"there is no {command[0]}: install btrfs-progs")
-            made = subprocess.run(command, capture_output=True, text=True, check=False)
-            if made.returncode != 0:
-                pytest.skip(f"{command[0]} is not permitted here: {made.stderr.strip()}")
-        yield data
-    finally:
-        subprocess.run(["umount", "--lazy", directory], check=False, capture_output=True)
-        image.unlink()
-
-
-def fill(directory: Path, step_bytes: int = 1 << 20) -> Path:
-    """Write to one file until there is no space for the next step."""
-    ballast = directory / "ballast"
-    with ballast.open("ab", buffering=0) as file, suppress(OSError):
-        while True:
-            os.posix_fallocate(file.fileno(), file.seek(0, os.SEEK_END), step_bytes)
-    return ballast
 
 
 def logs_bytes(store: Path) -> int:

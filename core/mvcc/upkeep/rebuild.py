@@ -34,6 +34,7 @@ BATCH_SIZE_BYTES = 1 << 20
 
 ROWS_PER_BATCH = 10_000
 REBUILD_MARK = LAYOUT + b"doubted"
+"""A row with this key marks the derived rows as invalid, so that the next start derives them again."""
 
 
 def rebuild(backend: Backend) -> Iterator[tuple[str, int]]:
@@ -66,13 +67,8 @@ def delete_in_batches(backend: Backend, keys: Iterable[bytes]) -> None:
         backend.write(batch)
 
 
-def mark_for_rebuild(backend: Backend) -> None:
-    """Durably mark the derived rows as invalid, so that the next start derives them again."""
-    backend.write([(REBUILD_MARK, b"")], sync=True)
-
-
 def needs_rebuild(reader: Reader) -> bool:
-    """Return whether mark_for_rebuild() was called, and rebuild_in_place() has not finished since."""
+    """Return whether REBUILD_MARK was set, and rebuild_in_place() has not finished since."""
     return reader.get(REBUILD_MARK) is not None
 
 

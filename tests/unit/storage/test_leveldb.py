@@ -171,7 +171,7 @@ def test_a_view_does_not_search_the_gap_between_two_rows_for_each_key(tmp_path):
     backend = open_leveldb(tmp_path / "db", durable=False)
     backend.write([(b"k10", b"a"), (b"k50", b"b")])
     snapshot = backend.snapshot()
-    snapshot._rows = seeks = NotedSeeks(snapshot._rows)
+    snapshot._cursor.rows = seeks = NotedSeeks(snapshot._cursor.rows)
     finders = snapshot.finder(), backend.finder()
     for numbers in (range(60), range(59, -1, -1)):
         for number in numbers:

@@ -24,7 +24,7 @@ from actcd.config.urls import parse_initial_cluster, parse_urls
 from actcd.core.mvcc.key_encoding import CURRENT, after
 from actcd.core.mvcc.record import decode_kv, untagged
 from actcd.core.mvcc.upkeep.integrity_check import check_integrity
-from actcd.core.mvcc.upkeep.rebuild import mark_for_rebuild
+from actcd.core.mvcc.upkeep.rebuild import REBUILD_MARK
 from actcd.core.raft.messages import HardState
 from actcd.core.types import MemberId, Term
 from actcd.daemon.bootstrap.datadir import take
@@ -246,7 +246,7 @@ def renew_the_derived(member: Path, _scratch: Path) -> Case:
     """A start that rebuilds missing live keys from the records."""
     with closing(open_leveldb(member / "member" / "db")) as backend:
         backend.write([(key, None) for key in backend.scan_keys(CURRENT, after(CURRENT))])
-        mark_for_rebuild(backend)
+        backend.write([(REBUILD_MARK, b"")], sync=True)
     return Case(member, lambda: stop(started(member)), found, OLD, OLD)
 
 

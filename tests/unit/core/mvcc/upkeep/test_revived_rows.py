@@ -7,7 +7,7 @@ from actcd.core.mvcc.key_encoding import CURRENT, HISTORY, RECORDS, TOMBSTONE, a
 from actcd.core.mvcc.record import encode_key_only, encode_kv, tagged
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.integrity_check import check_integrity
-from actcd.core.mvcc.upkeep.rebuild import mark_for_rebuild, needs_rebuild, rebuild_in_place
+from actcd.core.mvcc.upkeep.rebuild import REBUILD_MARK, needs_rebuild, rebuild_in_place
 from actcd.core.mvcc.upkeep.revived_rows import mark_for_check, needs_check, remove_revived
 from actcd.core.wire.varint import varint
 from actcd.storage.bbolt.export import export
@@ -76,7 +76,7 @@ def test_a_revived_attachment_is_removed():
 def test_records_of_an_interrupted_rebuild_are_kept():
     backend = MemoryBackend()
     backend.write([item for item in SOUND.items() if not item[0].startswith(HISTORY)])
-    mark_for_rebuild(backend)
+    backend.write([(REBUILD_MARK, b"")], sync=True)
     assert remove_revived(backend) == 0
     rebuild_in_place(backend)
     assert len(Store.open(backend).view().range(b"\0", b"\0")) == 2

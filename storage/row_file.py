@@ -1,0 +1,84 @@
+"""Sorted rows in a temporary file, which are read like those of an iterator of LevelDB.
+
+The file has no name, so its space is free when the last reference is gone, or the process is killed.
+"""
+
+from __future__ import annotations
+
+import marshal
+import os
+import weakref
+import zlib
+from bisect import bisect_left
+from tempfile import TemporaryFile
+from typing import TYPE_CHECKING, Self
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+Row = tuple[bytes, bytes]
+
+
+class RowFile:
+    """Compressed blocks of rows, and a position between two rows. Used by one thread at a time."""
+
+    def __init__(self, folder: Path) -> None:
+        """Create an empty file on the disk of *folder*. Raises OSError."""
+        self._file = TemporaryFile(dir=folder, buffering=0)  # noqa: SIM115 - open as long as this object exists
+        weakref.finalize(self, self._file.close)
+        self._last_keys: list[bytes] = []
+        self._offsets = [0]
+        self._number = -1
+        self._block: list[Row] = []
+        self._position = 0
+
+    @property
+    def next_key(self) -> bytes:
+        """The lowest key that may be appended."""
+        return self._last_keys[-1] + b"\x00" if self._last_keys else b""
+
+    def append(self, block: list[Row]) -> None:
+        """Append at least one row. After an OSError, it can be called again."""
+        data, end = memoryview(zlib.compress(marshal.dumps(block), 1)), self._offsets[-1]
+        while data:
+            written = os.pwrite(self._file.fileno(), data, end)
+            data, end = data[written:], end + written
+        self._last_keys.append(block[-1][0])
+        self._offsets.append(end)
+
+    def seek(self, key: bytes) -> None:
+        """Move before the first row from *key* on."""
+        self._load(bisect_left(self._last_keys, key))
+        self._position = bisect_left(self._block, (key,))
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Row:
+        if self._position == len(self._block):
+            self._load(min(self._number + 1, len(self._last_keys)))
+            self._position = 0
+            if not self._block:
+                raise StopIteration
+        self._position += 1
+        return self._block[self._position - 1]
+
+    def prev(self) -> Row:
+        """Move before the previous row, and return it. Raises StopIteration if there is none."""
+        if not self._position:
+            if self._number <= 0:
+                raise StopIteration
+            self._load(self._number - 1)
+            self._position = len(self._block)
+        self._position -= 1
+        return self._block[self._position]
+
+    def _load(self, number: int) -> None:
+        """Read a block. The one after the last is empty."""
+        if number == len(self._last_keys):
+            self._block = []
+        elif number != self._number:
+            start, end = self._offsets[number : number + 2]
+            data = zlib.decompress(os.pread(self._file.fileno(), end - start, start))
+            self._block = marshal.loads(data)  # noqa: S302 - only this object can write the file
+        self._number = number

@@ -1,0 +1,118 @@
+"""LevelDB is opened again after a failed write, and the open snapshots keep their contents."""
+
+import errno
+import random
+from contextlib import closing
+
+import pytest
+
+from actcd.core.mvcc.key_encoding import record_key
+from actcd.storage import leveldb, plyvel
+from actcd.storage.leveldb import open_leveldb
+from actcd.storage.row_file import RowFile
+
+
+@pytest.fixture
+def backend(tmp_path, monkeypatch):
+    monkeypatch.setattr("actcd.storage.cursors.BLOCK_BYTES", 300)
+    with closing(open_leveldb(tmp_path / "db", durable=False)) as opened:
+        yield opened
+
+
+def rows(count, value):
+    return [(b"c%04d" % number, value) for number in range(count)]
+
+
+def contents(reader):
+    assert list(reader.scan(b"c", b"d", reverse=True))[::-1] == list(reader.scan(b"c", b"d"))
+    return list(reader.scan(b"c", b"d"))
+
+
+def test_snapshots_from_before_and_after_the_failure_keep_their_rows(backend):
+    backend.write([*rows(1000, b"old"), (record_key(2, 0), b"record")])
+    older = backend.snapshot()
+    scan = older.scan(b"c", b"d")
+    begun = [next(scan)]
+    backend.clear()
+    backend.write(rows(500, b"new"))
+    backend.has_failed = True
+    current = backend.snapshot()
+    backend.reopen()
+    assert backend.has_failed, "the older snapshot has no copy yet"
+    backend.prepare_reopen()
+    backend.reopen()
+    backend.write(rows(700, b"newest"))
+    assert contents(older) == [*begun, *scan] == rows(1000, b"old")
+    assert older.get(record_key(2, 0)) == b"record"
+    assert contents(current) == rows(500, b"new")
+
+    backend.has_failed = True  # the second snapshot is now an older one, too
+    backend.prepare_reopen()
+    backend.reopen()
+    assert not backend.has_failed
+    assert (contents(older), contents(current)) == (rows(1000, b"old"), rows(500, b"new"))
+
+
+def test_a_copy_without_space_is_continued_later(backend, monkeypatch):
+    backend.write(rows(1000, b"old"))
+    older = backend.snapshot()
+    backend.write(rows(1000, b"new"))
+    backend.has_failed = True
+    append, calls = RowFile.append, []
+
+    def append_sometimes(file, block):
+        calls.append(block)
+        if len(calls) % 10 == 0:
+            raise OSError(errno.ENOSPC, "full")
+        append(file, block)
+
+    monkeypatch.setattr(RowFile, "append", append_sometimes)
+    for _ in range(2):
+        with pytest.raises(OSError, match="full"):
+            backend.prepare_reopen()
+        backend.reopen()
+        assert (backend.has_failed, contents(older)) == (True, rows(1000, b"old"))
+    backend.prepare_reopen()
+    backend.reopen()
+    assert (backend.has_failed, contents(older)) == (False, rows(1000, b"old"))
+
+
+def test_an_opening_that_finds_the_disk_full_is_repeated(backend, monkeypatch):
+    """Another program has taken the space after the check."""
+    backend.write(rows(10, b"old"))
+    real, errors = plyvel.DB, [plyvel.IOError(b"IO error: 000007.ldb: No space left on device")] * 2
+
+    def open_later(*arguments, **options):
+        if errors:
+            raise errors.pop()
+        return real(*arguments, **options)
+
+    monkeypatch.setattr(plyvel, "DB", open_later)
+    monkeypatch.setattr(leveldb, "sleep", lambda _: None)
+    backend.has_failed = True
+    backend.reopen()
+    assert (errors, backend.has_failed, contents(backend)) == ([], False, rows(10, b"old"))
+
+
+@pytest.mark.parametrize("count", [0, 1, 200])
+def test_a_row_file_moves_like_an_iterator_of_leveldb(tmp_path, count):
+    chance = random.Random(count)
+    keys = sorted({chance.randbytes(chance.randint(1, 2)) for _ in range(count)})
+    copy = RowFile(tmp_path)
+    with closing(plyvel.DB(str(tmp_path / "db"), create_if_missing=True)) as database:
+        for key in keys:
+            database.put(key, key * 2)
+        left = [(key, key * 2) for key in keys]
+        while left:
+            taken = chance.randint(1, 5)
+            copy.append(left[:taken])
+            del left[:taken]
+        iterator = database.iterator()
+        for _ in range(500):
+            key = chance.choice([b"", b"\xff\xff\xff", chance.randbytes(2), chance.choice(keys or [b"a"])])
+            iterator.seek(key)
+            copy.seek(key)
+            is_forward = chance.random() < 0.5
+            for _ in range(8):
+                moves = [each if is_forward else iter(each.prev, None) for each in (copy, iterator)]
+                assert next(moves[0], None) == next(moves[1], None)
