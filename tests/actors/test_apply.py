@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import tracemalloc
 from typing import TYPE_CHECKING, Any, cast
 
@@ -12,7 +13,7 @@ from actcd.actors.apply.actor import ApplyActor, _WriteDue
 from actcd.actors.apply.background_compaction import HASHES_WAITING_MAX, CompactionRate
 from actcd.actors.apply.snapshot_trigger import SnapshotPolicy
 from actcd.actors.apply.store_maintenance import MEASURE_S, PURGE_S, READERS_WAIT_S, VIEW_HELD_S
-from actcd.actors.apply.store_writer import GATHER_S
+from actcd.actors.apply.store_writer import GATHER_S, RETRY_S
 from actcd.actors.apply.subscribers import BATCHES_PER_BARRIER
 from actcd.actors.messages.apply import (
     ApplyEntries,
@@ -104,6 +105,7 @@ class Machine:
         self.backend = backend or MemoryBackend()
         self.coming: Sequence[tuple[bytes, bytes]] = ()
         """The contents of the store after a snapshot has been installed."""
+        self.is_full = False
         self.applier = make_applier(self.backend, quota_bytes)
         self.log = Log(OWNER)
         self.discarded: list[int] = []
@@ -131,6 +133,8 @@ class Machine:
         )
 
     def _replace_store(self, _snapshot: Snapshot) -> None:
+        if self.is_full:
+            raise OSError(errno.ENOSPC, "full")
         self.backend.write([(key, None) for key, _ in contents(self.backend)])
         self.backend.write(self.coming)
 
@@ -845,6 +849,25 @@ def test_a_snapshot_replaces_the_rules_and_revokes_tokens(machine: Machine) -> N
     assert machine.of(SnapshotInstalled) == [SnapshotInstalled(Index(4))]
     [completed] = machine.of(Completed)
     assert isinstance(completed.outcomes[0][1], UserEmpty)
+
+
+def test_nothing_else_is_written_while_an_installation_waits_for_space(machine):
+    """A batch would give half a store an applied index. Here a second raft snapshot is due, which needs a sync."""
+    for version in ("3.7.0", "3.6.0", "3.5.0"):
+        machine.apply(machine.log.request(cluster_version_set=ClusterVersionSetRequest(ver=version))[0])
+    machine.is_full = True
+    machine.tell(InstallSnapshot(machine.applier.raft_snapshot(), machine.raft))
+    for _ in range(6):
+        machine.work()
+    machine.tell(ReportStoreSize(machine.listener, is_scarce=False))
+    assert (machine.of(StoreSizeUpdate)[-1].lacks_space, len(machine.of(SaveSnapshot))) == (True, 1)
+
+    machine.is_full, machine.coming = False, contents(machine.backend)
+    machine.dispatcher.later.advance(RETRY_S)
+    machine.dispatcher.run()
+    for _ in range(3):
+        machine.work()
+    assert (machine.of(SnapshotInstalled), len(machine.of(SaveSnapshot))) == ([SnapshotInstalled(Index(3))], 2)
 
 
 def test_a_lower_cluster_version_makes_a_snapshot_due() -> None:
