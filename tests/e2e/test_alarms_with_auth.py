@@ -17,6 +17,7 @@ from tests.e2e.auth_table import DENIED, EMPTY, ENDED, OK, TABLE, Row
 from tests.e2e.client import connect
 from tests.e2e.harness import Server, actcd, real_etcd, running
 from tests.e2e.test_alarms import CORRUPT, FULL
+from tests.samples import sampled
 
 pytestmark = pytest.mark.e2e
 
@@ -108,7 +109,7 @@ def ends(client: AuthClient, row: Row, alarm: int, callers: tuple[str, ...], *, 
 ALARMS: Final[Mapping[str, int]] = {"NOSPACE": pb.NOSPACE, "CORRUPT": pb.CORRUPT}
 
 
-@pytest.mark.parametrize("name", ALARMS)
+@pytest.mark.parametrize("name", sampled(ALARMS, "NOSPACE"))
 def test_alarms_do_not_change_permissions(twins: tuple[AuthClient, AuthClient], name: str) -> None:
     """Callers without permission get the same error under an alarm.
 

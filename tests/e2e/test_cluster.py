@@ -279,6 +279,7 @@ def test_a_member_that_has_lost_its_data_does_not_start(cluster: Cluster) -> Non
 
 
 @pytest.mark.long
+@pytest.mark.extended
 @pytest.mark.timeout(300)
 def test_five_members_survive_the_loss_of_two(tmp_path: Path) -> None:
     """The leader and a follower of five members are killed at once, then two others: writes go on, and all return."""

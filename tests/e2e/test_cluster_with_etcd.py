@@ -71,7 +71,13 @@ def test_every_member_accepts_writes_reads_and_leases(mixed: Cluster, leading: i
     mixed.wait_until_equal()
 
 
-@pytest.mark.parametrize(("leading", "lagging"), [(0, 2), (2, 0)], ids=["from actcd to etcd", "from etcd to actcd"])
+@pytest.mark.parametrize(
+    ("leading", "lagging"),
+    [
+        pytest.param(0, 2, id="from actcd to etcd"),
+        pytest.param(2, 0, id="from etcd to actcd", marks=pytest.mark.extended),
+    ],
+)
 def test_actcd_and_etcd_install_each_others_snapshots(mixed: Cluster, leading: int, lagging: int) -> None:
     """A restarted member gets the leader's snapshot if the leader's log no longer reaches back far enough."""
     leader, behind = mixed.members[leading], mixed.members[lagging]

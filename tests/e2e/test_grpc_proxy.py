@@ -35,6 +35,7 @@ from tests.e2e.harness import (
     wait_for,
 )
 from tests.e2e.test_etcdctl import SCRIPTS, Session, Step
+from tests.samples import sampled
 
 pytestmark = pytest.mark.e2e
 
@@ -61,7 +62,7 @@ def outcome(step: Step, session: Session) -> tuple[int, str, str]:
     return normalized(session.run(step, 1))
 
 
-@pytest.mark.parametrize("name", SCRIPTS)
+@pytest.mark.parametrize("name", sampled(SCRIPTS, "key-value", "auth"))
 def test_etcdctl_prints_the_same_as_through_etcds_proxy(tmp_path: Path, name: str) -> None:
     """Every group of commands prints the same through actcd's proxy as through etcd's.
 

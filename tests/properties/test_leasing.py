@@ -42,6 +42,7 @@ from actcd.proxy.grpcproxy.methods import DELETE_RANGE, PUT, RANGE, REVOKE, TXN,
 from actcd.services.errors import status_of
 from tests.entries import Log, make_applier
 from tests.fakes import FakeCall
+from tests.samples import sampled
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -362,7 +363,7 @@ class Run:
         self.proxies[number].pass_on(call, body, end)
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", sampled(range(6), 0, 1))
 def test_no_read_is_stale(seed: int) -> None:
     """Proxies serve most reads, which must still be linearizable, and writers are not starved."""
     run = Run(seed, faults=0.03 if seed % 3 else 0.0)

@@ -107,7 +107,7 @@ class Pair:
         assert check_integrity(views[0]) == check_integrity(views[1]) == ""
 
 
-@pytest.mark.parametrize("seed", sampled(range(12), 0, 1))
+@pytest.mark.parametrize("seed", sampled(range(12), 0))
 def test_the_store_on_disk_reads_like_the_one_in_memory(seed, tmp_path):
     """Every revision that may be read has the same keys in both, whatever happens to the files in between."""
     random = Random(seed)

@@ -7,6 +7,7 @@ import pytest
 
 from actcd.core.mvcc.index.key_block import KEYS_MAX, halves, pack, unpack
 from actcd.core.mvcc.index.sorted_keys import SortedKeys
+from tests.samples import sampled
 
 SHAPES = {
     "short": lambda random: random.randbytes(2),
@@ -50,7 +51,7 @@ def test_halves_are_as_small_as_packed_blocks(shape):
         assert [key for half in halves(block) for key in unpack(half)] == some
 
 
-@pytest.mark.parametrize("order", ["ascending", "descending", "random", "in steps"])
+@pytest.mark.parametrize("order", sampled(["ascending", "descending", "random", "in steps"], "random", "in steps"))
 def test_keys_in_many_block_lists_are_counted_listed_and_removed(order):
     random, keys = Random(1), SortedKeys()
     model = sorted({b"/jobs/%d" % random.getrandbits(random.randrange(12, 40)) for _ in range(60_000)})

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import gc
 from functools import cache
 from graphlib import TopologicalSorter
 from pathlib import Path
@@ -96,8 +97,13 @@ IMPURE = {
 
 @cache
 def parsed(path: Path) -> ast.Module:
-    """Return the syntax tree of the module at *path*."""
-    return ast.parse(path.read_text())
+    """Return the syntax tree of the module at *path*. Garbage collections would visit its nodes again and again."""
+    gc.disable()
+    try:
+        return ast.parse(path.read_text())
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 def imports(path: Path) -> set[str]:

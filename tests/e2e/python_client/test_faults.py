@@ -105,6 +105,7 @@ def test_events_and_writes_survive_killed_members(cluster, make_client):
 
 
 @pytest.mark.long
+@pytest.mark.extended
 def test_events_and_writes_survive_a_paused_leader(cluster, make_client, monkeypatch):
     """Connections to a paused member stay open, so the client detects the pause by PINGs."""
     monkeypatch.setattr("actcd.client.settings.LIMITS", LIMITS._replace(ping_timeout_s=1.0))
