@@ -19,6 +19,10 @@ BOUNDLESS_BYTES: Final = 1 << 60
 """Free space that is reported to listeners in this case. They still subtract from it, which compiled code does faster
 below 2**62."""
 
+DELETION_BYTES_MAX: Final = 6 << 30
+"""The largest deletion_cost() on any disk. The tombstones are at most 0.6 of it, and must fit into one record file,
+whose offsets have 32 bits."""
+
 
 class DiskSpaceLimits(NamedTuple):
     """The space available until the next measurement."""
@@ -92,7 +96,7 @@ def _deletion_size(room_bytes: int) -> int:
     """Return the size of the tombstones that fit into *room_bytes*. A large size is rounded coarsely."""
     if room_bytes > PLENTY_BYTES:
         room_bytes -= room_bytes % (PLENTY_BYTES // 4)
-    return max(1, room_bytes // WRITTEN_PER_BYTE)
+    return max(1, min(room_bytes // WRITTEN_PER_BYTE, DELETION_BYTES_MAX))
 
 
 def _entries_size(room_bytes: int) -> int:

@@ -13,6 +13,11 @@ from actcd.core.alarms.disk_space import (
     DiskSpaceLimits,
     DiskSpaceMonitor,
 )
+from actcd.core.apply.cost import COPIES_OF_A_DELETED_KEY, DELETION_OVERHEAD_BYTES
+from actcd.core.mvcc.key_encoding import record_key
+from actcd.proto.kv_pb2 import KeyValue
+from actcd.storage.records.frame import encode_frame
+from actcd.storage.records.segment import SEGMENT_SIZE_BYTES
 
 MIB = 1 << 20
 DISK_BYTES = 10 << 30
@@ -48,6 +53,14 @@ def test_deletions_are_limited_with_any_free_space() -> None:
     """A request of a few bytes can write gigabytes of tombstones."""
     space = update(DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES), 6 * PLENTY_BYTES)
     assert space.deletion_bytes == 2 * PLENTY_BYTES
+
+
+@pytest.mark.parametrize("key_bytes", [1, 200, 1 << 20])
+def test_the_largest_deletion_fits_into_a_record_file(key_bytes):
+    space = update(DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES), 1 << 50)
+    count = space.deletion_bytes // (COPIES_OF_A_DELETED_KEY * key_bytes + DELETION_OVERHEAD_BYTES)
+    frame = encode_frame(record_key(1, 0) + b"t", KeyValue(key=bytes(key_bytes)).SerializeToString())
+    assert 1 << 31 <= SEGMENT_SIZE_BYTES + count * len(frame) < 1 << 32
 
 
 @pytest.mark.parametrize("alone", [True, False])
