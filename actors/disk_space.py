@@ -24,10 +24,10 @@ from actcd.actors.messages.disk_space import (
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.raft import LogSpaceUpdate, ReportUnapplied
 from actcd.actors.messages.serve import DiskSpaceUpdate
-from actcd.actors.messages.wal import ObserveDiskFull
+from actcd.actors.messages.wal import DropOldSegments, ObserveDiskFull
 from actcd.actors.messages.worker import Work
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
-from actcd.core.alarms.disk_space import BOUNDLESS_BYTES
+from actcd.core.alarms.disk_space import BOUNDLESS_BYTES, SCARCE_GROWTH_BYTES
 from actcd.core.metrics import Sample
 from actcd.override import override
 
@@ -45,8 +45,8 @@ if TYPE_CHECKING:
 class DiskSpaceActor(NodeActor[SpaceMessage]):
     """Monitors the free disk space.
 
-    Owns: the limits and the reserve. Tells: the listeners, RaftActor, the worker. Fails when: the reserve cannot be
-    resized for a reason other than a full disk.
+    Owns: the limits and the reserve. Tells: its observers, RaftActor, WalActor, the worker. Fails when: the reserve
+    cannot be resized for a reason other than a full disk.
     """
 
     def __init__(
@@ -57,7 +57,7 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         reserve: ReserveFile,
         log_free_bytes: Callable[[], int],
         is_published: Callable[[], bool],
-        wal: Address[ObserveDiskFull],
+        wal: Address[ObserveDiskFull | DropOldSegments],
         apply: Address[ReportStoreSize],
         raft: Address[ReportUnapplied | LogSpaceUpdate],
         worker: Address[Work],
@@ -75,6 +75,7 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         self._worker = worker
         self._logger = logger
         self._observers: list[Address[DiskSpaceUpdate]] = []
+        self._writers_count = 0
         self._reported = DiskSpaceUpdate(BOUNDLESS_BYTES, BOUNDLESS_BYTES)
         self._log_space_reported = BOUNDLESS_BYTES
         self._store = StoreSizeUpdate(0, 0)
@@ -109,6 +110,7 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
                 message.reply_to.tell(Collected(message.round, [refuses]))
             case ObserveDiskSpace():
                 self._observers.append(message.observer)
+                self._writers_count += message.writes
                 message.observer.tell(self._reported)
 
     def _measure(self, *, is_scarce: bool) -> None:
@@ -121,6 +123,7 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         if measured is None:
             return  # the reserve is being resized or deleted, so the free space is changing
         held_bytes, free_bytes = measured
+        log_free_bytes = self._log_free_bytes()
         space = self._bounds.update(
             store_bytes=self._store.size_bytes,
             rewriting_bytes=self._store.rewriting_bytes,
@@ -128,9 +131,12 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
             held_bytes=held_bytes,
             unapplied_bytes=unapplied.size_bytes,
             alone=unapplied.alone,
-            log_free_bytes=self._log_free_bytes(),
+            log_free_bytes=log_free_bytes,
         )
+        self._reserve.kept_bytes = space.start_bytes
         self._resize_reserve(held_bytes, space.reserve_bytes)
+        if space.growth_bytes < SCARCE_GROWTH_BYTES:
+            self._wal.tell(DropOldSegments())
         self._measured_after_failure = self._log_failed
         # A member serves reads only after its own entry, which must therefore reach the log even if the store waits.
         is_blocked = self._log_is_full or (self._store.lacks_space and self._is_published())
@@ -141,7 +147,7 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
             self._raft.tell(LogSpaceUpdate(entries_bytes))
         now = DiskSpaceUpdate(space.growth_bytes if entries_bytes else 0, space.deletion_bytes if entries_bytes else 0)
         if now != self._reported or 0 < now.growth_bytes < BOUNDLESS_BYTES:
-            self._report(now, free_bytes)
+            self._report(now, min(free_bytes, log_free_bytes))
 
     def _resize_reserve(self, held_bytes: int, size_bytes: int) -> None:
         is_starting, self._is_starting = self._is_starting, False
@@ -170,6 +176,6 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
                 )
             else:
                 self._logger.info("there is space on the disk again; writes are accepted", free_bytes=free_bytes)
-        share = now._replace(growth_bytes=now.growth_bytes // max(1, len(self._observers)))
+        share = now._replace(growth_bytes=now.growth_bytes // max(1, self._writers_count))
         for observer in self._observers:
             observer.tell(share)

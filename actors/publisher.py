@@ -2,17 +2,19 @@
 
 It proposes this member's name and client URLs until they are applied. The only founder of a cluster also sets the first
 cluster version. MembershipActor sets later ones, for which it requests the versions of all members.
+
+A member whose disk accepts no entries cannot be published. It is stranded, and serves the state that it had before.
 """
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, final
 
-from actcd.actors.messages.apply import ObserveOutcomes
-from actcd.actors.messages.common import SoftState, Tick
+from actcd.actors.messages.apply import LocalQuery, ObserveOutcomes
+from actcd.actors.messages.common import Reply, SoftState, Tick
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.raft import ObserveRole
-from actcd.actors.messages.serve import Completed, ProposalsDropped
+from actcd.actors.messages.serve import Completed, DiskSpaceUpdate, ProposalsDropped
 from actcd.actors.own_proposals import OwnProposals
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.core.version import release_of
@@ -27,19 +29,21 @@ if TYPE_CHECKING:
 
     from actcd.actors.messages.apply import ApplyMessage
     from actcd.actors.messages.raft import RaftMessage
+    from actcd.actors.messages.state_questions import HasEarlierState
     from actcd.actors.runtime.address import Address
     from actcd.core.clock import Clock
     from actcd.core.request_id import RequestIds
     from actcd.core.types import MemberId, RequestId
 
-BootMessage = SoftState | Completed | ProposalsDropped | Tick | Collect
+BootMessage = SoftState | Completed | ProposalsDropped | DiskSpaceUpdate | Reply | Tick | Collect
 
 
 @final
 class PublishActor(NodeActor[BootMessage]):
     """Publishes this member.
 
-    Owns: its pending requests. Tells: RaftActor. Resolves *published* once. Fails when: never by itself.
+    Owns: its pending requests. Tells: RaftActor, ApplyActor. Resolves *published* and *stranded* at most once. Fails
+    when: never by itself.
     """
 
     def __init__(
@@ -57,6 +61,8 @@ class PublishActor(NodeActor[BootMessage]):
         apply: Address[ApplyMessage],
         raft: Address[RaftMessage],
         published: Future[None],
+        stranded: Future[None],
+        earlier_state: HasEarlierState,
         logger: structlog.stdlib.BoundLogger,
     ) -> None:
         """*is_founder*: this member is the only founder of its cluster, whose version follows *server_version*."""
@@ -73,6 +79,9 @@ class PublishActor(NodeActor[BootMessage]):
         self._apply = apply
         self._raft = raft
         self._published = published
+        self._stranded = stranded
+        self._earlier_state = earlier_state
+        self._takes_entries = True
         self._logger = logger
         self._attempt: RequestId | None = None
         self._attempted_s = 0.0
@@ -89,6 +98,13 @@ class PublishActor(NodeActor[BootMessage]):
             case Tick():
                 if self._attempt is not None and message.now_s - self._attempted_s > self._retry_s:
                     self._publish()
+                if not (self._takes_entries or self._stranded.done()):
+                    self._apply.tell(LocalQuery(0, self._earlier_state, self.actor_ref))
+            case DiskSpaceUpdate():
+                self._takes_entries = message.takes_entries
+            case Reply():
+                if message.outcome and not self._stranded.done():
+                    self._stranded.set_result(None)
             case Completed():
                 self._proposals.note(message)
                 for request_id, _ in message.outcomes:

@@ -24,7 +24,7 @@ from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.disk_space import DiskFullUpdate
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.raft import DiskStallUpdate
-from actcd.actors.messages.wal import Append, ObserveDiskFull, ObserveStalls, SaveSnapshot, WalMessage
+from actcd.actors.messages.wal import Append, DropOldSegments, ObserveDiskFull, ObserveStalls, SaveSnapshot, WalMessage
 from actcd.actors.messages.worker import Work
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.core.metrics import SYNC_BOUNDS_S, Histogram, Sample
@@ -130,7 +130,7 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
         self._alone = False
         self._syncs_are_short = True
         """Whether the last sync of a single entry finished while the loop waited for it."""
-        self._full = False
+        self._full = self._has_logged_full = False
         self._written_bytes = 0
         self._write_times = Histogram(SYNC_BOUNDS_S)
         self._sync_times = Histogram(SYNC_BOUNDS_S)
@@ -159,6 +159,9 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
             case SaveSnapshot():
                 self._order.save(message.snapshot, installs=message.installs)
                 self._save_next_file()
+            case DropOldSegments():
+                if segments := self._log.take_needless():
+                    self._janitor.tell(Work(_REMOVED, partial(self._log.remove, segments), self.actor_ref))
             case ObserveDiskFull():
                 self._observers.append(message.observer)
                 message.observer.tell(DiskFullUpdate(self._full))
@@ -337,9 +340,11 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
         self._write()
         if self._full and self._order.idle:
             self._note_full(full=False)
+        self._has_logged_full &= self._full or self._order.has_files
 
     def _notice_full(self, reason: str) -> None:
-        if not self._full:
+        if not self._has_logged_full:
+            self._has_logged_full = True
             self._logger.error("the disk is too full for the log", reason=reason)
         self._note_full(full=True)
 

@@ -7,7 +7,7 @@ whole: see daemon/process/run.py for the daemon, and daemon/embed.py for a membe
 
 from __future__ import annotations
 
-from concurrent.futures import Future
+from concurrent.futures import FIRST_COMPLETED, Future, wait
 from concurrent.futures import TimeoutError as FutureTimeoutError
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
@@ -144,7 +144,7 @@ class RunningMember:
         self.cluster_id = metadata.cluster_id
 
     def open(self, given_up: Callable[[], bool]) -> bool:
-        """Serve peers immediately, and clients once this member is published.
+        """Serve peers immediately, and clients once this member is published, or its disk is too full for that.
 
         Return False if *given_up* returns true before that.  Raises CorruptionError; the caller must then call stop().
         """
@@ -156,14 +156,13 @@ class RunningMember:
             # A seat that waits for a majority is alive, and its metrics say what it waits for.
             if serves is ListenerRole.METRICS and config.seats.members:
                 client.tell(StartServing(is_early=True))
-        for awaited in (self._node.published, self._node.may_serve, self._node.secured):
+        node = self._node
+        for any_of in ((node.published, node.stranded), (node.may_serve,), (node.secured, node.stranded)):
             while not given_up() and not self._host.retired:
                 self._host.exit_if_crashed()
-                try:
-                    awaited.result(timeout=0.1)
-                except FutureTimeoutError:
-                    continue
-                break
+                if done := wait(any_of, 0.1, FIRST_COMPLETED).done:
+                    done.pop().result()
+                    break
             else:
                 return False
         for client in self._node.clients:
@@ -214,6 +213,7 @@ class RunningMember:
         close_listeners([*node.inside, node.peers], drain_s)
         with self._resources:
             self.ticker.stop()
+            node.cancel_store_jobs()
             self._host.stop()
         self._logger.info("stopped")
 

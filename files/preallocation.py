@@ -10,6 +10,7 @@ from __future__ import annotations
 import errno
 import os
 import sys
+from contextlib import ExitStack
 from functools import cache
 from tempfile import TemporaryFile
 from typing import TYPE_CHECKING
@@ -42,12 +43,13 @@ def preallocate(descriptor: int, size: int) -> bool:
     return True
 
 
-def can_allocate(folder: Path, size: int) -> bool:
-    """Return False if the disk of *folder*, or a quota, refuses a file of *size* bytes now. Raises other OSErrors."""
+def can_allocate(folder: Path, size: int, files_count: int) -> bool:
+    """Return False if the disk of *folder*, or a quota, refuses that many files of *size* bytes in total."""
 
     def allocate() -> None:
-        with TemporaryFile(dir=folder) as file:
-            preallocate(file.fileno(), size)
+        with ExitStack() as stack:
+            files = [stack.enter_context(TemporaryFile(dir=folder)) for _ in range(files_count)]
+            preallocate(files[0].fileno(), size)
 
     return finds_space(allocate)
 

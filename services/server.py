@@ -139,6 +139,10 @@ class Writes(Protocol):
         If not, reject *call* and raise the alarm if necessary.
         """
 
+    @property
+    def refuses_growth(self) -> bool:
+        """Whether this member's disk is nearly full."""
+
     def check_deletions(self, call: Call, request: DeleteRangeRequest | TxnRequest) -> bool:
         """Return whether the disk has space for the tombstones of *request*.  If not, reject *call*."""
 

@@ -96,6 +96,8 @@ _SPARE_BYTES_MIN: Final = 1 << 30
 """Free space needed to shorten the log, because LevelDB accepts no writes after it has failed to write a table."""
 _REOPEN_BYTES: Final = 2 << 20
 """Free space needed to open LevelDB again, beside that for turning its logs into a table."""
+_REOPEN_FILES: Final = 8
+"""Files that this may create: a table for each log, a log, the MANIFEST, CURRENT and LOG."""
 _REOPEN_PAUSE_S: Final = 0.5
 _SNAPSHOTS_WAIT_S: Final = 1.0
 """Time that a defragmentation waits for snapshots from before its end. Published views are replaced on each tick."""
@@ -155,10 +157,10 @@ class LevelDbBackend(LevelDbWriter):
             raise disk_full(self._directory)
 
     def reopen(self) -> None:
-        """See Backend. The space is allocated for a test, because the free space does not show every quota."""
+        """See Backend. The space is allocated for a test, because the free space shows no inodes, nor all quotas."""
         if self.has_failed and not self._cursors.need_copies:
             size_bytes = self._reopen_bytes()
-            if self._has_room(size_bytes) and can_allocate(self._directory, size_bytes):
+            if self._has_room(size_bytes) and can_allocate(self._directory, size_bytes, _REOPEN_FILES):
                 self._gate.run_alone(self._reopen)
 
     def _reopen_bytes(self) -> int:
@@ -168,6 +170,8 @@ class LevelDbBackend(LevelDbWriter):
         """Block until LevelDB is open again. Nothing can be read before, even if another program takes the space."""
         self._source.close()
         while not finds_space(self._open_again):
+            if self._is_cancelled:
+                raise disk_full(self._directory)
             sleep(_REOPEN_PAUSE_S)
         for batch in self._unwritten:
             batch.move(self._source.write_batch())

@@ -9,7 +9,7 @@ import threading
 from contextlib import closing, suppress
 from typing import TYPE_CHECKING
 
-from actcd.files.errors import DISK_FULL_ERRNOS
+from actcd.files.errors import DISK_FULL_ERRNOS, finds_space
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -32,6 +32,8 @@ class ReserveFile:
         """Held while the file is open or being deleted. Deleting an open file frees no space."""
         self.can_hold = True
         """Whether the file system can reserve space."""
+        self.kept_bytes = 0
+        """The part that release() keeps."""
         self._size_bytes = 0
         """The size of the file when it was last open."""
         with suppress(FileNotFoundError), closing(fs.open_to_read(path)) as file:
@@ -69,15 +71,20 @@ class ReserveFile:
             if error.errno not in DISK_FULL_ERRNOS:
                 raise
 
-    def shrink(self, size_bytes: int) -> None:
-        """Release all of the reserve that exceeds *size_bytes*."""
-        try:
+    def shrink(self, size_bytes: int) -> bool:
+        """Release all of the reserve that exceeds *size_bytes*. Return False if even that needs more space."""
+
+        def truncate() -> None:
             with self._lock, suppress(FileNotFoundError), closing(self._fs.open(self._path)) as file:
                 file.truncate(min(size_bytes, file.size()))
                 self._size_bytes = file.size()
-        except OSError as error:
-            if error.errno not in DISK_FULL_ERRNOS:  # on a copy-on-write file system, truncation needs space
-                raise
+
+        return finds_space(truncate)
+
+    def release(self) -> None:
+        """Free all but `kept_bytes`, or everything on a copy-on-write file system that is too full to truncate it."""
+        if self.held_bytes > self.kept_bytes and not self.shrink(self.kept_bytes):
+            self.give_up()
 
     def give_up(self) -> None:
         """Delete the reserve, which needs no free space."""

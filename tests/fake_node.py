@@ -221,6 +221,10 @@ class FakeNode(EtcdServer, Writes, Reads, Queries):
     def fits_bytes(self) -> int:
         return sys.maxsize if self.is_roomy else -1
 
+    @property
+    def refuses_growth(self):
+        return False
+
     def check_deletions(self, call, request):
         return True
 

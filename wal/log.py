@@ -124,6 +124,7 @@ class WriteAheadLog:
         self._cut_at = segment_size_bytes
         self._spare_is_ordered = False
         self._max_wals = max_wals
+        self._taken_below = 0
         self._spare = FilePipeline(folder, fs, segment_size_bytes)
         self._failure: WalFailed | None = None
 
@@ -325,10 +326,18 @@ class WriteAheadLog:
         for segment in self._segments[:needed]:
             segment.close()
         del self._segments[:needed]
+        return self._needless(self._max_wals)
+
+    def take_needless(self) -> list[Path]:
+        """Return all closed segments for remove(), unless the last call has, or *max_wals* keeps all."""
+        taken, self._taken_below = self._taken_below, self._segments[0].name.sequence
+        return self._needless(1) if taken != self._taken_below else []
+
+    def _needless(self, kept_count: int) -> list[Path]:
         if not self._max_wals:
             return []
         names = segment_names(self._folder, self._fs)
-        needless = names[: max(0, len(names) - self._max_wals)]
+        needless = names[: max(0, len(names) - kept_count)]
         oldest_held = self._segments[0].name.sequence
         return [self._folder / str(name) for name in needless if name.sequence < oldest_held]
 

@@ -87,6 +87,11 @@ class WriteScheduler:
         return self._writing is None and len(self._staged) == 1 and self._staged[0].empty
 
     @property
+    def has_files(self) -> bool:
+        """Whether the file of a snapshot is not saved yet."""
+        return bool(self._files)
+
+    @property
     def writing(self) -> bool:
         """Whether a write is in progress."""
         return self._writing is not None

@@ -16,6 +16,8 @@ class ObserveDiskSpace(NamedTuple):
     """Send the available disk space to *observer*, now and after each change."""
 
     observer: Address[DiskSpaceUpdate]
+    writes: bool = True
+    """Whether it accepts writes. Such observers share the space."""
 
 
 class DiskFullUpdate(NamedTuple):

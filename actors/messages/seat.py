@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.actors.messages.common import ConfigUpdate, PeerActivityUpdate, Reply, Tick
 from actcd.actors.messages.metrics import Collect
+from actcd.actors.messages.serve import DiskSpaceUpdate
 
 if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address
@@ -49,4 +50,4 @@ class Waiting(NamedTuple):
     reason: str
 
 
-SeatMessage = Describe | ConfigUpdate | PeerActivityUpdate | Reply | Tick | Collect
+SeatMessage = Describe | ConfigUpdate | DiskSpaceUpdate | PeerActivityUpdate | Reply | Tick | Collect

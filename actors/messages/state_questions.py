@@ -32,6 +32,20 @@ class AppliedTerm(NamedTuple):
         return applier.store.applied_term
 
 
+class HasEarlierState(NamedTuple):
+    """Whether *member* has served clients before its start, and has again applied all that they may have seen."""
+
+    member: MemberId
+    last_index: int
+    """Of its log at the start."""
+    needs_auth: bool
+
+    def answer(self, applier: Applier) -> bool:
+        was_published = any(each.id == self.member and each.client_urls for each in applier.cluster.members)
+        is_secured = applier.auth.book.enabled or not self.needs_auth
+        return was_published and is_secured and applier.store.view().applied_index >= self.last_index
+
+
 class PinnedView(NamedTuple):
     """The current view, which stays readable on any thread."""
 

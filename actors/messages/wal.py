@@ -52,4 +52,8 @@ class ObserveDiskFull(NamedTuple):
     observer: Address[DiskFullUpdate]
 
 
-WalMessage = Append | ObserveStalls | SaveSnapshot | ObserveDiskFull | Tick | Collect
+class DropOldSegments(NamedTuple):
+    """The disk is nearly full: delete the segments that are only kept because of `max-wals`."""
+
+
+WalMessage = Append | ObserveStalls | SaveSnapshot | DropOldSegments | ObserveDiskFull | Tick | Collect

@@ -285,7 +285,11 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
 
     @override
     def open_sink(self, message: Message) -> Sink:
-        file = self._incoming.begin(message)
+        try:
+            file = self._incoming.begin(message)
+        except OSError as error:
+            self._log_rejection(message, str(error))
+            raise
         sender, started_s = message.sender, self._clock.monotonic_s()
         self._received.began(sender)
 
@@ -295,7 +299,12 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
             if succeeded:
                 self._save_times.observe(taken_s)
 
-        return Receiving(self._incoming, file, ended)
+        return Receiving(self._incoming, file, ended, partial(self._log_rejection, message))
+
+    def _log_rejection(self, message: Message, reason: str) -> None:
+        assert message.snapshot is not None, "checked where it was read"
+        index = message.snapshot.metadata.index
+        self._logger.error("rejected a snapshot", index=index, peer_id=f"{message.sender:x}", reason=reason)
 
     @override
     def snapshot_arrived(self, message: Message, sink: Sink, upload: SnapshotHandler) -> None:
@@ -307,7 +316,7 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
         def with_verdict(fault: str) -> None:
             sink.ended(not fault)
             if fault:
-                self._logger.error("rejected a snapshot", index=index, peer_id=f"{message.sender:x}", reason=fault)
+                self._log_rejection(message, fault)
                 upload.answer(HTTPStatus.INTERNAL_SERVER_ERROR, fault)
                 return
             self._keep_times.observe(self._clock.monotonic_s() - came_s)

@@ -37,6 +37,9 @@ PIECE_BYTES: Final = 256 * 1024
 SNAPSHOT_RETRY_S: Final = 1.0
 """Delay before a failed snapshot is sent again, because creating one is expensive."""
 
+REJECTED_RETRY_S_MAX: Final = 16.0
+"""That delay doubles up to this while the peer rejects snapshots, as it does on a full disk."""
+
 PIECE_TIMEOUT_S: Final = 60.0
 """Timeout for the peer to accept a piece of a snapshot."""
 
@@ -67,6 +70,8 @@ class OutgoingSnapshots:
         self._identity = identity
         self._clock = clock
         self._logger = logger
+        self._retry_s: dict[int, float] = {}
+        """The delay for each peer that has rejected its last snapshot."""
 
     async def send(self, message: Message) -> None:
         """Send *message* with a snapshot of the current store, which is at its index or later.
@@ -82,8 +87,11 @@ class OutgoingSnapshots:
             self.metrics.ended(message.to, self._clock.monotonic_s() - started_s, succeeded=False)
             log.warning("could not send a snapshot", reason=str(error))
             failed = SnapshotStatus(message.to, ok=False)
-            asyncio.get_running_loop().call_later(SNAPSHOT_RETRY_S, self._raft.tell, failed)
+            asyncio.get_running_loop().call_later(
+                self._retry_s.get(message.to, SNAPSHOT_RETRY_S), self._raft.tell, failed
+            )
         else:
+            self._retry_s.pop(message.to, None)
             taken_s = self._clock.monotonic_s() - started_s
             self.metrics.ended(message.to, taken_s, succeeded=True)
             log.info("sent a snapshot", index=index, size_bytes=size_bytes, took_s=round(taken_s, 3))
@@ -118,6 +126,8 @@ class OutgoingSnapshots:
         finally:
             await self._run_in_worker(export.close)
         if answer.status != HTTPStatus.NO_CONTENT:
+            before_s = self._retry_s.get(message.to, SNAPSHOT_RETRY_S / 2)
+            self._retry_s[message.to] = min(2 * before_s, REJECTED_RETRY_S_MAX)
             raise PeerUnreachable(f"{answer.status} {answer.body[:200].decode(errors='replace').strip()}")
         return snapshot.metadata.index, export.size_bytes
 

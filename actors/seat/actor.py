@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final, final
 from actcd.actors.messages.common import ConfigUpdate, PeerActivityUpdate, Reply, Tick
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.seat import AskSeat, Decided, Describe, FollowSeats, SeatMessage, Waiting
+from actcd.actors.messages.serve import DiskSpaceUpdate
 from actcd.actors.pending_replies import PendingReplies
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.seat.member import NO_APPLY, SeatedMember
@@ -111,6 +112,8 @@ class SeatActor(NodeActor[SeatMessage]):
                 self._describe(lambda own: message.reply_to.tell(Reply(message.token, own)))
             case PeerActivityUpdate():
                 self._connected = frozenset(message.since_s)
+            case DiskSpaceUpdate():
+                self._own = self._own._replace(is_disk_full=message.refuses_growth)
             case ConfigUpdate():
                 seats = message.config.seats
                 self._follow(seats.members, policy_of(seats, was_rebuilt=self._policy.was_rebuilt))

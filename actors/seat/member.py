@@ -6,6 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.actors.corruption.hashes import MemberHashes
+from actcd.actors.messages.disk_space import ObserveDiskSpace
 from actcd.actors.messages.membership import ChangeMembers, MoveLeader, PromoteMember
 from actcd.actors.messages.peer_transport import ObserveActivity
 from actcd.actors.messages.raft_questions import CurrentPosition
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
     from actcd.actors.messages.membership import MembershipMessage
     from actcd.actors.messages.peer_transport import PeerTransportMessage
     from actcd.actors.messages.raft import RaftMessage
+    from actcd.actors.messages.serve import DiskSpaceUpdate
     from actcd.actors.pending_replies import PendingReplies
     from actcd.actors.runtime.address import Address
     from actcd.actors.runtime.scheduler import Scheduler
@@ -50,6 +52,7 @@ class MemberRefs(NamedTuple):
     raft: Address[RaftMessage]
     peers: Address[PeerTransportMessage]
     membership: Address[MembershipMessage]
+    space: Address[ObserveDiskSpace]
 
 
 class _NoApply:
@@ -66,7 +69,7 @@ class SeatedMember:
         local: MemberId,
         refs: MemberRefs,
         replies: PendingReplies,
-        actor: Address[Reply | PeerActivityUpdate],
+        actor: Address[Reply | PeerActivityUpdate | DiskSpaceUpdate],
         scheduler: Scheduler,
         clock: Clock,
         logger: structlog.stdlib.BoundLogger,
@@ -82,6 +85,7 @@ class SeatedMember:
 
     def subscribe(self) -> None:
         self._refs.peers.tell(ObserveActivity(self._actor))
+        self._refs.space.tell(ObserveDiskSpace(self._actor, writes=False))
 
     def tick(self) -> None:
         if self._delayed is not None and self._clock.monotonic_s() >= self._delayed[0]:

@@ -91,6 +91,10 @@ class ServerWrites:
         limit_bytes = self._options.quota.limit_bytes
         return -1 if limit_bytes is None else limit_bytes
 
+    @property
+    def refuses_growth(self) -> bool:
+        return self._disk.refuses_growth
+
     def check_quota(self, call: Call, cost: int) -> bool:
         within_quota = self._budget.within_quota(cost)
         if within_quota and self._budget.within_disk(cost):
@@ -126,11 +130,6 @@ class ServerWrites:
         return LeaseId(self._lease_ids.getrandbits(63) or 1)  # random, because leases outlive their members' processes
 
     # -- for the listener --------------------------------------------------------------------------------------------
-
-    @property
-    def refuses_growth(self) -> bool:
-        """Whether this member's disk is nearly full."""
-        return self._disk.refuses_growth
 
     def set_backlog(self, unapplied_count: int) -> None:
         """Set the number of committed entries that are not applied yet."""

@@ -30,6 +30,8 @@ def status_text(found: Status) -> str:
         report = each.answer
         if isinstance(report, Report) and report.state is State.DAMAGED and report.note not in report.waiting:
             lines.append(f"{report.name} is damaged: {report.note}.")
+        if isinstance(report, Report) and report.is_disk_full:
+            lines.append(f"{report.name} rejects writes, because its disk is full.")
         # An empty seat only repeats what the others wait for.
         is_out = isinstance(report, Report) and report.state not in {State.MEMBER, State.EMPTY}
         if isinstance(report, Report) and is_out and report.waiting not in {"", found.waiting}:
@@ -77,6 +79,7 @@ def _fields(each: SeatStatus) -> dict[str, object]:
         "clusterID": f"{report.cluster_id:x}",
         "revision": report.revision,
         "release": report.release,
+        "diskFull": report.is_disk_full,
         "note": report.note,
         "waitingFor": report.waiting,
     }

@@ -43,7 +43,7 @@ def recover(config: Config, folder: SeatFolder, bump: int, progress: Callable[[s
             (folder.wal, copy.wal),
             *((folder.member / it, copy.member / it) for it in ("snap", "db")),
         ):
-            shutil.copytree(source, target, ignore=shutil.ignore_patterns(*VOLUME_NAMES, "second-names"))
+            _copy(source, target)
         former_id = _save_snapshot(config, copy, work / "snapshot")
         shutil.rmtree(copy.path)
         clustering = config.clustering
@@ -66,6 +66,14 @@ def recover(config: Config, folder: SeatFolder, bump: int, progress: Callable[[s
     finally:
         shutil.rmtree(work, ignore_errors=True)
     return restored
+
+
+def _copy(source: Path, target: Path) -> None:
+    try:
+        shutil.copytree(source, target, ignore=shutil.ignore_patterns(*VOLUME_NAMES, "second-names"))
+    except shutil.Error as error:
+        path, _, reason = error.args[0][0]
+        raise OSError(f"cannot copy {path}, which a recovery needs space for: {reason}") from error
 
 
 def _save_snapshot(config: Config, copy: SeatFolder, path: Path) -> int:

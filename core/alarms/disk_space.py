@@ -19,6 +19,9 @@ BOUNDLESS_BYTES: Final = 1 << 60
 """Free space that is reported to listeners in this case. They still subtract from it, which compiled code does faster
 below 2**62."""
 
+SCARCE_GROWTH_BYTES: Final = 8 << 20
+"""With room for fewer writes than this, the log keeps no segments that it does not need."""
+
 DELETION_BYTES_MAX: Final = 6 << 30
 """The largest deletion_cost() on any disk. The tombstones are at most 0.6 of it, and must fit into one record file,
 whose offsets have 32 bits."""
@@ -35,6 +38,8 @@ class DiskSpaceLimits(NamedTuple):
     """Target size of the reserve."""
     deletion_bytes: int
     """Space for the tombstones of one request, which may be many times larger than its entry."""
+    start_bytes: int
+    """The part of the reserve that is kept for the next start."""
 
 
 class DiskSpaceMonitor:
@@ -89,6 +94,7 @@ class DiskSpaceMonitor:
             _entries_size(entries_bytes) if self._takes_entries else 0,
             reserve_bytes,
             _deletion_size(entries_bytes),
+            quarter_bytes,
         )
 
 

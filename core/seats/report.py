@@ -74,6 +74,8 @@ class Report(NamedTuple):
     """The cluster from whose data its own was recovered."""
     is_full: bool = False
     """Whether its cluster has a NOSPACE alarm. Reports of earlier releases lack the field."""
+    is_disk_full: bool = False
+    """Whether it rejects writes for lack of disk space. Earlier releases lack this, too."""
 
     @property
     def is_leader(self) -> bool:
@@ -144,6 +146,7 @@ def _decode(fields: dict[str, Any]) -> Report:
         diverged=ids("diverged"),
         former_cluster_id=_number(fields["former_cluster_id"]),
         is_full=_of(bool, fields.get("is_full", False)),
+        is_disk_full=_of(bool, fields.get("is_disk_full", False)),
     )
 
 

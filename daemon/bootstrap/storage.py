@@ -155,7 +155,7 @@ def bootstrap_storage(
         recovered = None if restarted else _begin(config, directory.wal, env)
         if recovered is not None:
             opened.callback(recovered.wal.close)
-        backend = env.open_backend(directory.db, reserve.give_up)
+        backend = env.open_backend(directory.db, reserve.release)
         opened.callback(backend.close)
         if recovered is None:
             check = partial(_check_continuity, backend, directory, env.fs)

@@ -47,9 +47,11 @@ class RotatingFile:
     def write(self, line: bytes, /) -> object:
         """Write *line*.  If the file would become too long, start a new one first."""
         if self._size_bytes and self._size_bytes + len(line) > self._size_bytes_max:
-            self._rotate()
-        self._size_bytes += len(line)
-        return self._file.write(line)
+            with contextlib.suppress(OSError):  # on a full disk; the next line tries again
+                self._rotate()
+        written = self._file.write(line)
+        self._size_bytes += written
+        return written
 
     def flush(self) -> object:
         return self._file.flush()
@@ -66,12 +68,14 @@ class RotatingFile:
     def _rotate(self) -> None:
         self._wait_for_cleaner()  # the clean-up would treat a name with a later time as one from a wrong clock
         mode = os.fstat(self._file.fileno()).st_mode & 0o777
-        self._file.close()
         stamp = _stamp(self._clock(), self._rotation)
         # If this fails, the old file continues to grow: too long a log is better than none.
         with contextlib.suppress(OSError):
             self._path.rename(self._path.with_name(f"{self._path.stem}-{stamp}{self._path.suffix}"))
+        old = self._file
         self._file, self._size_bytes = _open(self._path, mode)
+        with contextlib.suppress(OSError):  # its last lines may have no space
+            old.close()
         self._clean_up()
 
     def _clean_up(self) -> None:

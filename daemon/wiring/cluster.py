@@ -12,6 +12,8 @@ from actcd.actors.corruption.actor import CheckSchedule, CorruptionActor
 from actcd.actors.disk_space import DiskSpaceActor
 from actcd.actors.lease import LeaseActor
 from actcd.actors.membership import MembershipActor
+from actcd.actors.messages.disk_space import ObserveDiskSpace
+from actcd.actors.messages.state_questions import HasEarlierState
 from actcd.actors.peer_transport.actor import PeerTransportActor
 from actcd.actors.publisher import PublishActor
 from actcd.actors.raft.actor import RaftActor
@@ -28,7 +30,6 @@ from actcd.daemon.listeners.peer_dialer import peer_client
 from actcd.net.rafthttp.headers import Identity
 
 if TYPE_CHECKING:
-    from actcd.actors.messages.disk_space import ObserveDiskSpace
     from actcd.actors.messages.lease import LeaseMessage
     from actcd.actors.messages.membership import MembershipMessage
     from actcd.actors.messages.peer_transport import PeerTransportMessage
@@ -182,7 +183,9 @@ def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
     return ClusterActors(raft, watch, lease, peers, membership)
 
 
-def spawn_seat(wiring: Wiring, storage: StorageActors, cluster: ClusterActors, seat: SeatEnv) -> None:
+def spawn_seat(
+    wiring: Wiring, storage: StorageActors, cluster: ClusterActors, space: Address[ObserveDiskSpace], seat: SeatEnv
+) -> None:
     """Spawn the actor that follows the list `members`."""
     from actcd.actors.seat.actor import SeatActor  # only needed with the list
     from actcd.actors.seat.member import MemberRefs  # only needed with the list
@@ -195,7 +198,7 @@ def spawn_seat(wiring: Wiring, storage: StorageActors, cluster: ClusterActors, s
             id=wiring.member_id, cluster_id=booted.metadata.cluster_id, is_blank=not booted.snapshot_index
         ),
         policy=seat.policy,
-        member=MemberRefs(storage.apply, cluster.raft, cluster.peers, cluster.membership),
+        member=MemberRefs(storage.apply, cluster.raft, cluster.peers, cluster.membership, space),
         peers=cluster.peers,
         process=seat.process,
         clock=wiring.env.clock,
@@ -230,12 +233,13 @@ def spawn_maintenance(
     storage: StorageActors,
     cluster: ClusterActors,
     published: Future[None],
+    stranded: Future[None],
     may_serve: Future[None],
     secured: Future[None],
 ) -> Address[ObserveDiskSpace]:
     """Spawn the background actors; return DiskSpaceActor, which provides the free space on the disk."""
     config, booted, env = wiring.config, wiring.booted, wiring.env
-    wiring.spawn(
+    publisher = wiring.spawn(
         PublishActor,
         member=wiring.member_id,
         name=config.member.name,
@@ -248,6 +252,8 @@ def spawn_maintenance(
         apply=storage.apply,
         raft=cluster.raft,
         published=published,
+        stranded=stranded,
+        earlier_state=HasEarlierState(wiring.member_id, booted.raft.log.last, bool(env.root_password_hash)),
         logger=env.log_of("boot"),
     )
     schedule = make_schedule(config, env.clock)
@@ -274,7 +280,7 @@ def spawn_maintenance(
         peers=cluster.peers,
         logger=env.log_of("corruption"),
     )
-    return wiring.spawn(
+    space = wiring.spawn(
         DiskSpaceActor,
         bounds=booted.space_guard,
         reserve=booted.reserve,
@@ -286,3 +292,5 @@ def spawn_maintenance(
         worker=storage.exporter,
         logger=env.log_of("space"),
     )
+    space.tell(ObserveDiskSpace(publisher, writes=False))
+    return space

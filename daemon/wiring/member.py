@@ -16,7 +16,7 @@ from actcd.daemon.wiring.storage import spawn_storage
 from actcd.services.extension_routes import NO_ADDITIONS
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
     from actcd.actors.messages.extension import StartExtensions, StopExtensions, SupervisorMessage
     from actcd.actors.messages.membership import MembershipMessage
@@ -40,6 +40,8 @@ class MemberActors(NamedTuple):
     membership: Address[MembershipMessage]
     published: Future[None]
     """Resolved once this member's attributes are applied.  It can then serve clients, if `may_serve` permits it."""
+    stranded: Future[None]
+    """Resolved if its disk accepts no entries, but it has its earlier state.  Replaces `published` and `secured`."""
     may_serve: Future[None]
     """Resolved once its data was compared with the others'.  Raises CorruptionError if it differs."""
     secured: Future[None]
@@ -47,6 +49,8 @@ class MemberActors(NamedTuple):
     extensions: Address[StartExtensions | StopExtensions] | None
     """Supervisor of the extensions; None without any."""
     watch: Address[WatchMessage]
+    cancel_store_jobs: Callable[[], None]
+    """For any thread.  The actors cannot stop while the store waits for space to open again."""
     reloader: Address[ReloadNow] | None = None
 
 
@@ -58,13 +62,14 @@ def assemble(
     storage = spawn_storage(wiring)
     cluster = spawn_cluster(wiring, storage)
     published: Future[None] = Future()
+    stranded: Future[None] = Future()
     may_serve: Future[None] = Future()
-    for outcome in (published, may_serve):
+    for outcome in (published, stranded, may_serve):
         outcome.set_running_or_notify_cancel()
     secured = spawn_initial_root(wiring, storage, cluster)
-    space = spawn_maintenance(wiring, storage, cluster, published, may_serve, secured)
+    space = spawn_maintenance(wiring, storage, cluster, published, stranded, may_serve, secured)
     if env.seat is not None:
-        spawn_seat(wiring, storage, cluster, env.seat)
+        spawn_seat(wiring, storage, cluster, space, env.seat)
     metrics = wiring.spawn(MetricsActor, own=env.samples, clock=env.clock)
     supervisor: Address[SupervisorMessage] | None = None
     additions = NO_ADDITIONS
@@ -102,9 +107,11 @@ def assemble(
         cluster.peers,
         cluster.membership,
         published,
+        stranded,
         may_serve,
         secured,
         supervisor,
         cluster.watch,
+        booted.applier.store.backend.cancel_jobs,
         reloader,
     )

@@ -103,7 +103,10 @@ class MaintenanceService:
                     listed.alarms.add(memberID=member, alarm=alarm)
             call.reply(self._node.header() + listed.SerializeToString())
 
-        self._node.reads.read(call, lambda _view: self._node.queries.alarms(answer))
+        if self._node.writes.refuses_growth:  # this member may be unable to catch up
+            self._node.queries.alarms(answer)
+        else:
+            self._node.reads.read(call, lambda _view: self._node.queries.alarms(answer))
 
     def defragment(self, call: Call, payload: bytes) -> None:
         """Return unused space to the file system.  Other requests do not wait for it."""

@@ -4,16 +4,22 @@ from __future__ import annotations
 
 from concurrent.futures import Future
 
-from actcd.actors.messages.common import SoftState, Tick
+from actcd.actors.messages.apply import LocalQuery
+from actcd.actors.messages.common import Reply, SoftState, Tick
 from actcd.actors.messages.raft import Propose
-from actcd.actors.messages.serve import Completed, ProposalsDropped
+from actcd.actors.messages.serve import Completed, DiskSpaceUpdate, ProposalsDropped
+from actcd.actors.messages.state_questions import HasEarlierState
 from actcd.actors.publisher import PublishActor
 from actcd.core.errors import ProposalDropped
+from actcd.core.membership.change import add_member_change
+from actcd.core.membership.member import Member
+from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.request_id import RequestIds
 from actcd.core.types import MemberId, RequestId, Term
 from actcd.core.version import CLUSTER_VERSION, SERVER_VERSION
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from tests.actors.dispatcher import TestDispatcher
+from tests.entries import Log, make_applier
 from tests.fakes import FakeMailbox
 
 MEMBER = MemberId(1)
@@ -29,6 +35,8 @@ class Boot:
         self.dispatcher = TestDispatcher()
         self.raft = FakeMailbox()
         self.published: Future[None] = Future()
+        self.stranded: Future[None] = Future()
+        self.apply = FakeMailbox()
         self.actor = self.dispatcher.spawn(
             PublishActor,
             member=MEMBER,
@@ -39,9 +47,11 @@ class Boot:
             request_ids=RequestIds(MEMBER, 1, 1),
             retry_s=RETRY_S,
             clock=self.dispatcher.clock,
-            apply=FakeMailbox(),
+            apply=self.apply,
             raft=self.raft,
             published=self.published,
+            stranded=self.stranded,
+            earlier_state=HasEarlierState(MEMBER, 3, needs_auth=False),
             logger=self.dispatcher.logger,
         )
 
@@ -141,3 +151,25 @@ def test_a_lost_version_is_proposed_again() -> None:
     boot = Boot(is_founder=True)
     boot.tell(LEADS, FOLLOWS._replace(term=Term(3)), LEADS._replace(term=Term(4)))
     assert sum(request.HasField("cluster_version_set") for _, request in boot.proposed()) == 2
+
+
+def test_a_member_is_stranded_only_without_space_and_with_its_earlier_state():
+    boot = Boot()
+    boot.tell(DiskSpaceUpdate(0, 1), Tick(0.0))
+    assert boot.apply.of(LocalQuery) == []
+    boot.tell(DiskSpaceUpdate(0, 0), Tick(0.1), Reply(0, False))
+    assert (len(boot.apply.of(LocalQuery)), boot.stranded.done()) == (1, False)
+    boot.tell(Reply(0, True), Reply(0, True), Tick(0.2))
+    assert (len(boot.apply.of(LocalQuery)), boot.stranded.done(), boot.published.done()) == (1, True, False)
+
+
+def test_the_earlier_state_needs_a_publication_the_whole_log_and_authentication():
+    """Otherwise a member would serve an empty store, or one from before authentication was turned on."""
+    applier, log, member = make_applier(MemoryBackend()), Log(1), Member.new("m", ["http://127.0.0.1:1"], "t")
+    applier.apply([log.conf_change(add_member_change(member))], Term(1))
+    assert not HasEarlierState(member.id, 1, needs_auth=False).answer(applier)
+    attributes = {"member_ID": member.id, "member_attributes": {"name": "m", "client_urls": ["http://127.0.0.1:2"]}}
+    applier.apply([log.request(cluster_member_attr_set=attributes)[0]], Term(1))
+    assert HasEarlierState(member.id, 2, needs_auth=False).answer(applier)
+    assert not HasEarlierState(member.id, 3, needs_auth=False).answer(applier)
+    assert not HasEarlierState(member.id, 2, needs_auth=True).answer(applier)

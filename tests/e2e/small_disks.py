@@ -14,11 +14,11 @@ DISK_BYTES: Final = 160 << 20
 
 
 @contextmanager
-def small_disk(directory: Path, size_bytes: int = DISK_BYTES) -> Iterator[Path]:
+def small_disk(directory: Path, size_bytes: int = DISK_BYTES, files_max: int = 100_000) -> Iterator[Path]:
     """Mount a file system for the data, and unmount it at the end. Skips the test where that is not permitted."""
     directory.mkdir(parents=True)
     mounted = subprocess.run(
-        ["mount", "-t", "tmpfs", "-o", f"size={size_bytes}", "actcd-test", str(directory)],
+        ["mount", "-t", "tmpfs", "-o", f"size={size_bytes},nr_inodes={files_max}", "actcd-test", str(directory)],
         capture_output=True,
         text=True,
         check=False,

@@ -5,6 +5,7 @@ and so does a start. Each test has its own small file system, and is skipped whe
 """
 
 import http.client
+import json
 import os
 import shutil
 import signal
@@ -12,21 +13,24 @@ import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, closing
+from datetime import UTC, datetime
 from functools import partial
-from itertools import count
+from itertools import count, takewhile
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Final
 
 import pytest
 
+from actcd.config.rotation import Rotation
 from actcd.core.mvcc.key_encoding import record_key
 from actcd.core.mvcc.record import tagged
+from actcd.daemon.logging.rotation import RotatingFile
 from actcd.files.errors import finds_space
 from actcd.proto import rpc_pb2
 from actcd.storage.leveldb import open_leveldb
 from tests.e2e.client import CALL_TIMEOUT_S, Stubs, connect
-from tests.e2e.cluster import Cluster
+from tests.e2e.cluster import BEHIND_ENTRIES, Cluster, lengthen_log
 from tests.e2e.differential import Failure, outcome
 from tests.e2e.harness import SHORT_TIMEOUTS, Server, actcd, running, wait_for
 from tests.e2e.small_disks import DISK_BYTES, btrfs_quota, fill, small_disk
@@ -232,6 +236,32 @@ def test_a_batch_without_space_is_written_later(tmp_path, monkeypatch, sees_it):
         assert found.resolve([row]) == [tagged(b"record")]
 
 
+def test_leveldb_stays_open_while_there_are_too_few_inodes_to_open_it_again(tmp_path):
+    with small_disk(tmp_path / "disk", files_max=50) as disk, closing(open_leveldb(disk / "db")) as backend:
+        backend.write([(b"c", b"before")])
+        backend.has_failed = True
+        others = list(takewhile(lambda path: finds_space(path.touch), (disk / str(number) for number in count())))
+        while backend.has_failed:
+            others.pop().unlink()
+            backend.reopen()
+            assert backend.get(b"c") == b"before"
+
+
+def test_a_rotated_log_continues_after_a_full_disk(tmp_path):
+    with small_disk(tmp_path / "disk", 8 << 20) as disk:
+        file = RotatingFile(disk / "log", Rotation(size_mb_max=1), lambda: datetime.now(UTC))
+        file.write(bytes((1 << 20) - 5000))
+        file.flush()
+        ballast = fill(disk, 1 << 12)
+        for _ in range(100):
+            finds_space(partial(file.write, bytes(200)))
+            finds_space(file.flush)
+        ballast.unlink()
+        file.write(b"after")
+        file.close()
+        assert (disk / "log").read_bytes().endswith(b"after")
+
+
 def test_batches_leave_the_space_that_a_start_needs(tmp_path):
     """A start turns LevelDB's log into a table before it deletes the log."""
     with small_disk(tmp_path / "disk", 64 << 20) as disk:
@@ -321,7 +351,7 @@ def test_a_deletion_without_space_for_its_tombstones_is_rejected(tmp_path: Path)
 
 
 def test_a_member_with_a_full_disk_does_not_delay_the_cluster(tmp_path: Path) -> None:
-    """A member with a full disk stays in the cluster, rejects growth of its own clients, and catches up later.
+    """A member with a full disk stays in the cluster, also after a restart, rejects growth, and catches up later.
 
     A member of etcd would end.
     """
@@ -346,8 +376,58 @@ def test_a_member_with_a_full_disk_does_not_delay_the_cluster(tmp_path: Path) ->
                 assert full.process is not None
                 assert full.process.poll() is None, full.log_tail()
                 assert page(other, "/health")[0] == http.HTTPStatus.OK
+                full.stop()
+                full.launch()
+                wait_for(lambda: page(full, "/livez")[0] == http.HTTPStatus.OK, 60.0, "it serves without entries")
+                assert page(full, "/health") == (503, '{"health":"false","reason":"ALARM NOSPACE"}\n')
+                assert near.maintenance.Alarm(rpc_pb2.AlarmRequest(), timeout=CALL_TIMEOUT_S).alarms
+                assert 0 < len(stale(near)) < 45
                 ballast.unlink()
                 # A read may time out, because catching up can cost a busy machine an election.
                 wait_for(lambda: stale(near) == outcome(lambda: revisions(client)), 60.0, "it has caught up")
         finally:
             cluster.close()
+
+
+@pytest.mark.extended
+def test_old_segments_of_the_log_do_not_fill_the_disk(tmp_path):
+    """The five that `max-wals` keeps are larger than this disk, so no deletion would free enough."""
+    with small_disk(tmp_path / "disk", 256 << 20) as disk:
+        settings = {"data-dir": str(disk / "data")}
+        with running(Server(actcd(), tmp_path / "server", settings)) as server, connect(server.endpoint) as client:
+            written_count = 0
+            while written_count < 500:
+                written_count += len(put_until_refused(server, 1_000_000, b"full"))
+                deletion = rpc_pb2.DeleteRangeRequest(key=EVERYTHING.key, range_end=EVERYTHING.range_end)
+                revision = client.kv.DeleteRange(deletion, timeout=CALL_TIMEOUT_S).header.revision
+                client.kv.Compact(rpc_pb2.CompactionRequest(revision=revision, physical=True), timeout=CALL_TIMEOUT_S)
+                client.maintenance.Defragment(rpc_pb2.DefragmentRequest(), timeout=CALL_TIMEOUT_S)
+                wait_for(lambda: accepts_a_put(server), CALL_TIMEOUT_S, "writes work again")
+            server.kill()
+            server.start()
+
+
+@pytest.mark.extended
+def test_a_snapshot_without_space_is_logged_and_sent_less_often(tmp_path):
+    settings = {"snapshot-catchup-entries": 5}
+    with (
+        small_disk(tmp_path / "member1" / "data") as disk,
+        closing(Cluster(tmp_path, settings=settings, proxied=False)) as cluster,
+    ):
+        cluster.found(1)
+        [leader] = cluster.members
+        with connect(leader.endpoint) as client:
+            for number in range(50):
+                client.kv.Put(rpc_pb2.PutRequest(key=b"%d" % number, value=bytes(1 << 20)), timeout=CALL_TIMEOUT_S)
+        lengthen_log(leader, BEHIND_ENTRIES)
+        (disk / "ballast").write_bytes(bytes(70 << 20))
+        learner = cluster.join(learner=True)
+
+        def rejections():
+            lines = [line for line in learner.log_path.read_text().splitlines() if "snapshot-rejected" in line]
+            return [datetime.fromisoformat(json.loads(line)["ts"]) for line in lines]
+
+        wait_for(lambda: len(rejections()) >= 4, 60.0, "it rejects the snapshot")
+        assert (rejections()[3] - rejections()[0]).total_seconds() >= 1 + 2 + 4
+        (disk / "ballast").unlink()
+        learner.wait_until_ready()

@@ -12,6 +12,7 @@ import pytest
 from actcd.archive.catalog import Catalog
 from actcd.archive.objects import open_objects
 from actcd.proto import rpc_pb2 as rpc
+from tests.e2e import small_disks
 from tests.e2e.client import connect
 from tests.e2e.corrupt import change_one_byte
 from tests.e2e.forked import run_command
@@ -445,6 +446,17 @@ def test_the_status_shows_a_full_store(seats):
         stubs.maintenance.Alarm(rpc.AlarmRequest(action=rpc.AlarmRequest.ACTIVATE, memberID=1, alarm=rpc.NOSPACE))
     seats.wait_until(lambda status: status["noSpace"], "the alarm is shown")
     assert "NOSPACE" in run_command(["cluster", "status", f"--config-file={seats['a'].file}"], {}).stdout
+
+
+@pytest.mark.extended
+def test_the_status_shows_a_full_disk(seats):
+    with small_disks.small_disk(seats["a"].data_dir) as disk:
+        seats.found("a")
+        assert seats.status()["seats"][0]["diskFull"] is False
+        small_disks.fill(disk)
+        seats.wait_until(lambda status: status["seats"][0]["diskFull"], "the disk is shown")
+        assert "disk is full" in run_command(["cluster", "status", f"--config-file={seats['a'].file}"], {}).stdout
+        seats["a"].stop()
 
 
 def test_a_name_that_is_not_listed_is_refused(seats):

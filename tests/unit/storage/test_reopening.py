@@ -116,3 +116,14 @@ def test_a_row_file_moves_like_an_iterator_of_leveldb(tmp_path, count):
             for _ in range(8):
                 moves = [each if is_forward else iter(each.prev, None) for each in (copy, iterator)]
                 assert next(moves[0], None) == next(moves[1], None)
+
+
+def test_a_stop_ends_the_wait_for_the_opening(backend, monkeypatch):
+    def refuse(*_arguments, **_options):
+        raise plyvel.IOError(b"IO error: 000007.ldb: No space left on device")
+
+    monkeypatch.setattr(plyvel, "DB", refuse)
+    monkeypatch.setattr(leveldb, "sleep", lambda _: backend.cancel_jobs())
+    backend.has_failed = True
+    with pytest.raises(OSError, match="No space"):
+        backend.reopen()

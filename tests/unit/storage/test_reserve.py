@@ -72,3 +72,12 @@ def test_other_failures_are_errors(fs: MemoryFileSystem) -> None:
     with pytest.raises(OSError, match="power failed") as raised:
         reserve.grow(300)
     assert raised.value.errno == errno.EIO
+
+
+def test_the_store_cannot_take_the_part_for_the_next_start(fs):
+    reserve = ReserveFile(PATH, fs)
+    reserve.grow(400)
+    reserve.kept_bytes = 100
+    for _ in range(2):
+        reserve.release()
+        assert reserve.held_bytes == 100
