@@ -29,8 +29,10 @@ pytestmark = pytest.mark.e2e
 
 HIDE_QUOTA = """
 import os
-real = os.statvfs
-os.statvfs = lambda path: os.statvfs_result([1 << 30 if at in (2, 3, 4) else n for at, n in enumerate(real(path))])
+def statvfs(path, real=os.statvfs):
+    found = real(path)
+    return os.statvfs_result((*found[:2], *[1 << 30] * 3, *found[5:]), {"f_fsid": found.f_fsid})
+os.statvfs = statvfs
 from actcd.cli.__main__ import main
 main()
 """
