@@ -13,9 +13,9 @@ import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, closing
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from functools import partial
-from itertools import count, takewhile
+from itertools import count, pairwise, takewhile
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Final
@@ -427,7 +427,7 @@ def test_a_snapshot_without_space_is_logged_and_sent_less_often(tmp_path):
             lines = [line for line in learner.log_path.read_text().splitlines() if "snapshot-rejected" in line]
             return [datetime.fromisoformat(json.loads(line)["ts"]) for line in lines]
 
-        wait_for(lambda: len(rejections()) >= 4, 60.0, "it rejects the snapshot")
-        assert (rejections()[3] - rejections()[0]).total_seconds() >= 1 + 2 + 4
+        pause = timedelta(seconds=4)
+        wait_for(lambda: any(b - a >= pause for a, b in pairwise(rejections())), 60.0, "the pauses grow")
         (disk / "ballast").unlink()
         learner.wait_until_ready()

@@ -255,6 +255,7 @@ def test_two_wiped_members_wait_until_a_person_recovers_the_third(seats):
         seats[name].wipe()
     seats.launch("ab")
     seats.wait_until(lambda status: "a is empty; b is empty" in status["waitingFor"], "it says what it waits for")
+    seats.wait_until(lambda status: status["leader"] is None, "c does not lead")
     assert "c has the most advanced log" in seats["a"].command("recover", "--yes").stderr
     asked = seats["c"].command("recover")
     assert (asked.returncode, "Writes that only a, b had stored are lost" in asked.stdout) == (1, True)
