@@ -25,7 +25,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from actcd.daemon.process.compiled import GROUP, PACKAGES, library_path
-from tools import attribute_stores
+from tools import attribute_stores, weak_references
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -135,7 +135,8 @@ def copy_sources(root: Path, folder: Path) -> Path:
 def cache_folder() -> Path:
     """Return the user's folder for libraries that this compiler makes on this system."""
     maker = f"{version('mypy')} {COMPILER} {platform.libc_ver()} {sources()} ".encode()
-    maker += Path(__file__).read_bytes() + Path(attribute_stores.__file__).read_bytes()
+    for file in (__file__, attribute_stores.__file__, weak_references.__file__):
+        maker += Path(file).read_bytes()
     caches = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
     return caches / "actcd" / blake2b(maker, digest_size=8).hexdigest()
 
@@ -184,7 +185,8 @@ def generate(copy: Path, generated: Path) -> tuple[list[str], list[str]]:
     with chdir(copy), redirect_stdout(sys.stderr):
         extension = mypycify([*options, *sources()], multi_file=True, group_name=GROUP, target_dir=str(generated))[0]
     for file in generated.glob("__native_*.c"):
-        file.write_text(attribute_stores.store_before_release(file.read_text(encoding="utf-8")), encoding="utf-8")
+        code = attribute_stores.store_before_release(file.read_text(encoding="utf-8"))
+        file.write_text(weak_references.clear_instead_of_release(code), encoding="utf-8")
     entries = generated / "entries.c"
     names = (source.removesuffix(".py").replace("/", "___") for source in sources())
     entries.write_text("#include <Python.h>\n" + "".join(map(ENTRY.format, names)), encoding="utf-8")

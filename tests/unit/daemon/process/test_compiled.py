@@ -109,6 +109,16 @@ class Holder:
         self.pair = (1, value)
 """
 
+REFERRED = """
+
+import argparse
+
+
+class Referred(argparse.Namespace):
+    def __init__(self) -> None:
+        self.itself: object = None
+"""
+
 REPLACES = """
 import actcd.daemon
 from actcd.core.tuples import Holder
@@ -125,16 +135,29 @@ holder.value = Old()
 holder.value = b"new"
 holder.replace_pair(Old())
 holder.replace_pair(1.0)
+
+import gc, sys, weakref
+from actcd.core.tuples import Referred
+
+for has_cycle in (False, True):
+    referred = Referred()
+    referred.itself = referred if has_cycle else None
+    reference = weakref.ref(referred)
+    owners = [reference] * 3
+    count, is_owned = sys.getrefcount(reference), reference in gc.get_referents(referred)
+    del referred
+    gc.collect()
+    print(is_owned, sys.getrefcount(reference) - count, reference())
 """
 
 
 @pytest.mark.long
 @pytest.mark.skipif(bool(missing_requirement()), reason=missing_requirement())
-def test_a_replaced_attribute_is_not_visible_while_it_is_freed(tree: Path) -> None:
-    """Another thread may read the attribute at this time, like the finalizer here, and would get freed memory."""
+def test_compiled_objects_expose_no_freed_memory(tree: Path) -> None:
+    """Another thread may read a replaced attribute, like the finalizer here. A weak reference outlives its object."""
     pytest.importorskip("mypyc", reason="the extra 'compile' is not installed")
     with (tree / "core" / "tuples.py").open("a") as edited:
-        edited.write(HOLDER)
+        edited.write(HOLDER + REFERRED)
     run(
         "from pathlib import Path; from tools import compiled; compiled.MODULES.clear();"
         " compiled.MODULES['core'] = 'tuples types'; compiled.build(Path.cwd())",
@@ -145,6 +168,7 @@ def test_a_replaced_attribute_is_not_visible_while_it_is_freed(tree: Path) -> No
         "str NoneType",
         "bytes NoneType",
         "bytes float",
+        *["False 0 None"] * 2,
     ]
 
 
