@@ -121,7 +121,6 @@ class ApplyActor(NodeActor[_Message]):
         self._applier = applier
         self._worker = worker
         self._clock = clock
-        self._later = later
         self._replace_store = replace_store
         self._slow_s = slow_apply_s
         self._logger = logger

@@ -87,9 +87,8 @@ class OutgoingSnapshots:
             self.metrics.ended(message.to, self._clock.monotonic_s() - started_s, succeeded=False)
             log.warning("could not send a snapshot", reason=str(error))
             failed = SnapshotStatus(message.to, ok=False)
-            asyncio.get_running_loop().call_later(
-                self._retry_s.get(message.to, SNAPSHOT_RETRY_S), self._raft.tell, failed
-            )
+            delay_s = self._retry_s.get(message.to, SNAPSHOT_RETRY_S)
+            asyncio.get_running_loop().call_later(delay_s, self._raft.tell, failed)
         else:
             self._retry_s.pop(message.to, None)
             taken_s = self._clock.monotonic_s() - started_s
