@@ -3,7 +3,7 @@
 It proposes this member's name and client URLs until they are applied. The only founder of a cluster also sets the first
 cluster version. MembershipActor sets later ones, for which it requests the versions of all members.
 
-A member whose disk accepts no entries cannot be published. It is stranded, and serves the state that it had before.
+A member whose disk accepts no entries cannot be published. It is called stranded, and serves its earlier state.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ BootMessage = SoftState | Completed | ProposalsDropped | DiskSpaceUpdate | Reply
 
 @final
 class PublishActor(NodeActor[BootMessage]):
-    """Publishes this member.
+    """Proposes this member's name and client URLs to the cluster.
 
     Owns: its pending requests. Tells: RaftActor, ApplyActor. Resolves *published* and *stranded* at most once. Fails
     when: never by itself.

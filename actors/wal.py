@@ -130,7 +130,9 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
         self._alone = False
         self._syncs_are_short = True
         """Whether the last sync of a single entry finished while the loop waited for it."""
-        self._full = self._has_logged_full = False
+        self._full = False
+        self._has_logged_full = False
+        """Stays set while a snapshot file waits for space, which is tried again on each tick."""
         self._written_bytes = 0
         self._write_times = Histogram(SYNC_BOUNDS_S)
         self._sync_times = Histogram(SYNC_BOUNDS_S)

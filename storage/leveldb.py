@@ -157,7 +157,7 @@ class LevelDbBackend(LevelDbWriter):
             raise disk_full(self._directory)
 
     def reopen(self) -> None:
-        """See Backend. The space is allocated for a test, because the free space shows no inodes, nor all quotas."""
+        """See Backend. A trial allocation comes first, because the free space ignores inodes and some quotas."""
         if self.has_failed and not self._cursors.need_copies:
             size_bytes = self._reopen_bytes()
             if self._has_room(size_bytes) and can_allocate(self._directory, size_bytes, _REOPEN_FILES):
@@ -167,7 +167,7 @@ class LevelDbBackend(LevelDbWriter):
         return 2 * self._files.size_bytes(".log") + _REOPEN_BYTES
 
     def _reopen(self) -> None:
-        """Block until LevelDB is open again. Nothing can be read before, even if another program takes the space."""
+        """Close and open LevelDB. If another program has taken the space, block all reads until there is some."""
         self._source.close()
         while not finds_space(self._open_again):
             if self._is_cancelled:

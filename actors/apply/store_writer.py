@@ -39,7 +39,7 @@ RETRY_S: Final = 0.5
 """Pause after a write that has found the disk full."""
 
 RETRY_FACTOR: Final = 4
-"""That pause is longer by this multiple of the write's duration, because the write of a snapshot starts over."""
+"""This multiple of a failed write's duration is added to RETRY_S, because an installation starts over each time."""
 
 BATCH_BYTES: Final = 4 << 20
 """A batch of this size is written immediately."""

@@ -73,7 +73,7 @@ def _copy(source: Path, target: Path) -> None:
         shutil.copytree(source, target, ignore=shutil.ignore_patterns(*VOLUME_NAMES, "second-names"))
     except shutil.Error as error:
         path, _, reason = error.args[0][0]
-        raise OSError(f"cannot copy {path}, which a recovery needs space for: {reason}") from error
+        raise OSError(f"cannot copy {path} for the recovery: {reason}") from error
 
 
 def _save_snapshot(config: Config, copy: SeatFolder, path: Path) -> int:

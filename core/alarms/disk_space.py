@@ -20,7 +20,7 @@ BOUNDLESS_BYTES: Final = 1 << 60
 below 2**62."""
 
 SCARCE_GROWTH_BYTES: Final = 8 << 20
-"""With room for fewer writes than this, the log keeps no segments that it does not need."""
+"""When `growth_bytes` falls below this, the log segments that only `max-wals` keeps are deleted."""
 
 DELETION_BYTES_MAX: Final = 6 << 30
 """The largest deletion_cost() on any disk. The tombstones are at most 0.6 of it, and must fit into one record file,

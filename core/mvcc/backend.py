@@ -115,7 +115,7 @@ class Backend(Reader, Protocol):
         """Confirm the start on this store. Until then, no record may be written, and close() undoes all changes."""
 
     def prepare_reopen(self) -> None:
-        """If reopen() is needed, let the open snapshots outlast it. Slow; for a worker. Raises OSError."""
+        """After a failed write, copy the rows that open snapshots would lose in reopen(). Slow. Raises OSError."""
 
     def reopen(self) -> None:
         """Try to accept writes again after one has found the disk full.

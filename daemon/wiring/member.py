@@ -41,7 +41,7 @@ class MemberActors(NamedTuple):
     published: Future[None]
     """Resolved once this member's attributes are applied.  It can then serve clients, if `may_serve` permits it."""
     stranded: Future[None]
-    """Resolved if its disk accepts no entries, but it has its earlier state.  Replaces `published` and `secured`."""
+    """Resolved if its disk is too full for `published` and `secured`, and it may serve the state before its start."""
     may_serve: Future[None]
     """Resolved once its data was compared with the others'.  Raises CorruptionError if it differs."""
     secured: Future[None]
@@ -50,7 +50,7 @@ class MemberActors(NamedTuple):
     """Supervisor of the extensions; None without any."""
     watch: Address[WatchMessage]
     cancel_store_jobs: Callable[[], None]
-    """For any thread.  The actors cannot stop while the store waits for space to open again."""
+    """Ends the store's wait for space to reopen LevelDB, which blocks the actors.  Any thread may call it."""
     reloader: Address[ReloadNow] | None = None
 
 

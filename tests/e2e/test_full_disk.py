@@ -278,7 +278,7 @@ def test_batches_leave_the_space_that_a_start_needs(tmp_path):
 
 
 def test_an_expiry_without_space_for_its_tombstones_waits(tmp_path: Path) -> None:
-    """Nobody can reject it, like a deletion through another member. The member stays up, also after a kill."""
+    """The end of a lease cannot be rejected, nor a deletion by another member. The member runs, also after a kill."""
     with small_disk(tmp_path / "disk") as disk:
         settings = {**SHORT_TIMEOUTS, "data-dir": str(disk / "data")}
         with running(Server(actcd(), tmp_path / "server", settings)) as server, connect(server.endpoint) as client:
