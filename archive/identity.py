@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from actcd.archive.catalog import IDENTITY, Catalog
 from actcd.archive.errors import ArchiveError, NoSuchObject, ObjectExists
 from actcd.archive.layout import FORMAT
+from actcd.core.membership.succession import are_related
 
 if TYPE_CHECKING:
     from actcd.archive.objects import Objects
@@ -27,13 +28,22 @@ class Identity(NamedTuple):
     created: str
     """In ISO format, in UTC."""
 
+    @property
+    def owner_id(self) -> int:
+        """The id of the cluster. Its successors own the archive, too."""
+        return int(self.cluster_id, 16)
+
+    def encode(self) -> bytes:
+        """Return the content of the object."""
+        return json.dumps(self._asdict(), indent=1).encode()
+
 
 def read_identity(objects: Objects) -> Identity:
     """Return the identity of an archive. Raises NoSuchObject if there is none, and Refused for a newer format."""
     data = objects.get(IDENTITY)
     try:
         found = json.loads(data)
-        identity = Identity(int(found["format"]), str(found["cluster_id"]), str(found["created"]))
+        identity = Identity(int(found["format"]), f"{int(found['cluster_id'], 16):x}", str(found["created"]))
     except (KeyError, TypeError, ValueError) as error:
         raise Refused(f"{objects.url}: {IDENTITY} is damaged or not that of an archive: {error!r}") from error
     if identity.format > FORMAT:
@@ -46,7 +56,7 @@ def read_identity(objects: Objects) -> Identity:
 def claim(objects: Objects, cluster_id: int, created: str, *, may_create: bool = True) -> bool:
     """Create an archive for this cluster unless there is one. Return whether it is new.
 
-    Raises Refused if it belongs to another cluster. Unless it *may_create* one, NoSuchObject is raised.
+    Raises Refused if it belongs to an unrelated cluster. Unless it *may_create* one, NoSuchObject is raised.
     """
     new = Identity(FORMAT, f"{cluster_id:x}", created)
     try:
@@ -55,14 +65,15 @@ def claim(objects: Objects, cluster_id: int, created: str, *, may_create: bool =
         if not may_create:
             raise NoSuchObject(f"{objects.url} has no {IDENTITY}") from None
         try:
-            objects.put_new(IDENTITY, json.dumps(new._asdict(), indent=1).encode())
+            objects.put_new(IDENTITY, new.encode())
         except ObjectExists:  # another writer was faster
             return claim(objects, cluster_id, created)
         return True
-    if found.cluster_id != new.cluster_id:
+    if not are_related(found.owner_id, cluster_id):
         raise Refused(
             f"{objects.url} is the archive of cluster {found.cluster_id}, and this is cluster {new.cluster_id}: choose "
-            "another folder or prefix for it. Nothing was changed"
+            "another folder or prefix for it, or run `actcd archive adopt` if it has taken the place of that cluster. "
+            "Nothing was changed"
         )
     return False
 

@@ -79,23 +79,32 @@ class Line:
             if each.number in ends and each.complete_ms > ends[each.number]:
                 return f"timeline {each.number} went on after timeline {self.number} began, so they are of two stores"
         previous = self.previous
-        if previous is None:
+        if previous is None or (self.origin and self.origin.is_adopted):
             return ""
-        shared = self.shared_revision(previous)
+        if parent := self._parent():
+            return parent.doubt() if self._has_log_of(parent) else ""
+        if self.origin and self.origin.is_restored:  # from a snapshot, or from a state that has left no keys
+            return ""
+        return f"timeline {self.number} does not descend from timeline {previous.number}, as after a lost disk"
+
+    def _parent(self) -> Line | None:
+        """Return the newest earlier timeline from which it descends. A restore may have skipped unwanted ones."""
+        return next((each for each in reversed(self._earlier) if self._descends_from(each)), None)
+
+    def _descends_from(self, earlier: Line) -> bool:
+        shared = self.shared_revision(earlier)
         # An empty store that a script fills repeats the first revisions, and looks like a restore of them.
-        is_repeated = (
-            self.origin and shared <= self.origin.position.log_index and 2 * shared < previous.timeline.latest()
-        )
-        if not shared or is_repeated:
-            return f"timeline {self.number} does not descend from timeline {previous.number}, as after a lost disk"
-        return previous.doubt() if self._has_log_of(previous) else ""
+        longest = max(each.timeline.latest() for each in self._earlier if each.number >= earlier.number)
+        is_repeated = self.origin and shared <= self.origin.position.log_index and 2 * shared < longest
+        return bool(shared) and not is_repeated
 
     def _has_log_of(self, earlier: Line) -> bool:
         """Return whether it may have begun without a restore, so that the *earlier* timeline was never chosen."""
-        recorded = max(
+        then = max(
             (earlier.claim or Claim()).progress.position, earlier.origin.position if earlier.origin else Position()
         )
-        return self.origin is not None and self.origin.position.log_index > recorded.log_index > 0
+        now = self.origin.position if self.origin else Position()
+        return then.log_index > 0 and now.log_index - then.log_index >= max(now.revision - then.revision, 1)
 
     def settle(self, known: Origin | None = None) -> Origin:
         """Store its beginning and descent, before the first segments are pruned or expire. Return the origin.
@@ -103,8 +112,8 @@ class Line:
         A *known* origin replaces a missing one. A bucket that permits no replacement keeps the segments, too.
         """
         origin = self.origin or known or Origin(self.began_ms, Position(), {}, {})
-        previous = self.previous
-        shared = {previous.number: self.shared_revision(previous)} if previous and self.timeline.bases else {}
+        compared = filter(None, (self.previous, self._parent())) if self.timeline.bases else ()
+        shared = {each.number: self.shared_revision(each) for each in compared}
         origin = origin._replace(
             began_ms=min(origin.began_ms, self.began_ms or origin.began_ms),
             shared={number: revision for number, revision in shared.items() if revision} | dict(origin.shared),

@@ -50,15 +50,18 @@ class Status(NamedTuple):
     users_age_s: float = 0.0
     """Time since the archive was last seen to have the current users and roles. Only the process that writes knows
     it."""
+    needs_choice: bool = False
+    """Whether a restore of this store needs --timeline. Only the process that writes knows it."""
 
     def metrics(self) -> list[tuple[str, float]]:
         """Return names and values of metrics."""
-        ages = [
+        of_writer = [
             ("actcd_archive_base_age_seconds", self.base_age_s),
             ("actcd_archive_users_age_seconds", self.users_age_s),
+            ("actcd_archive_needs_choice", self.needs_choice),
         ]
         return [
-            *(ages if self.writing else ()),
+            *(of_writer if self.writing else ()),
             ("actcd_archive_failing_jobs", self.failing_count),
             ("actcd_archive_failures_total", self.failure_count),
             ("actcd_archive_lag_revisions", self.lag_revisions),

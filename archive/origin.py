@@ -24,6 +24,12 @@ class Origin(NamedTuple):
     """Until when each earlier timeline was complete then. One that goes on afterwards belongs to another store."""
     shared: Mapping[int, int]
     """The last revision that it is known to have in common with an earlier timeline, by the number of that one."""
+    cluster_id: int = 0
+    """0 if an earlier release has begun it. Then it is that of `archive.json`."""
+    is_restored: bool = False
+    """Whether its store had more revisions than its raft log can have made, and therefore did not begin empty."""
+    is_adopted: bool = False
+    """Whether a person has declared it the cluster's history."""
 
     def encode(self) -> bytes:
         """Return the content of the object."""
@@ -40,6 +46,14 @@ def read_origin(objects: Objects, timeline: int) -> Origin | None:
     try:
         found = json.loads(objects.get(origin_path(timeline)))
         ends, shared = ({int(key): int(value) for key, value in found[name].items()} for name in ("ends", "shared"))
-        return Origin(int(found["began_ms"]), Position(*map(int, found["position"])), ends, shared)
+        return Origin(
+            int(found["began_ms"]),
+            Position(*map(int, found["position"])),
+            ends,
+            shared,
+            int(found.get("cluster_id", 0)),
+            found.get("is_restored") is True,
+            found.get("is_adopted") is True,
+        )
     except (NoSuchObject, AttributeError, KeyError, OverflowError, TypeError, ValueError):
         return None

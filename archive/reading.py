@@ -183,7 +183,7 @@ class Archive:
                 for row in rows:
                     if row.tombstone:
                         live.pop(row.key, None)
-                    else:
+                    elif row.kv:  # a row without content only marks a raised revision
                         live[row.key] = row
             return live
 

@@ -16,8 +16,9 @@ from actcd.archive.base import auth_version_in
 from actcd.archive.digests import digests_of, first_difference
 from actcd.archive.errors import DamagedSegment, OtherHistory
 from actcd.archive.events import Fragments, rows_of
-from actcd.archive.identity import Refused
+from actcd.archive.identity import Refused, read_identity
 from actcd.archive.layout import Position
+from actcd.archive.origin import Origin
 from actcd.archive.source import cluster_and_revision, log_index, watch
 from actcd.archive.writer_lock import Claim
 from actcd.client.errors import Unavailable
@@ -128,7 +129,8 @@ def confirm(source: Source, tip: Tip) -> Tip:
 
 def find_timeline(source: Source, objects: Objects, lines: Sequence[Line]) -> Tip:
     """Return the end of the timeline that the store continues. Raises OtherHistory if there is none."""
-    tips = [read_tip(objects, line) for line in lines]
+    cluster_id, owner_id = cluster_and_revision(source)[0], read_identity(objects).owner_id
+    tips = [read_tip(objects, it) for it in lines if ((it.origin and it.origin.cluster_id) or owner_id) == cluster_id]
     # Without positions, a restored store would revive an abandoned timeline of the first release.
     tips = [tip for tip in tips if tip.known.position.log_index or tip is tips[-1]]
     possible: Tip | None = None
@@ -145,6 +147,14 @@ def find_timeline(source: Source, objects: Objects, lines: Sequence[Line]) -> Ti
     if possible is None:
         raise fault or OtherHistory("there is no timeline that it may continue")
     return possible
+
+
+def new_origin(source: Source, lines: Sequence[Line], now_ms: int) -> Origin:
+    """Return the origin of a timeline that the store begins after *lines*. Raises EtcdError."""
+    cluster_id, revision = cluster_and_revision(source)  # before the index, which may grow meanwhile
+    position = check_position(source, Known(0, Position(), {}))
+    ends = {each.number: each.complete_ms for each in lines}
+    return Origin(now_ms, position, ends, {}, cluster_id, is_restored=revision > position.log_index)
 
 
 def check_encryption(objects: Objects, tip: Tip, recipients: Recipients | None) -> None:

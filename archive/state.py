@@ -199,7 +199,7 @@ def measure(
         if row.tombstone:
             key_count -= row.revision > finished
         elif row.revision <= finished or not _may_replace(row):
-            key_count += 1
+            key_count += bool(row.kv)
         if not row_count % _ROWS_PER_REPORT:
             progress("revisions read", row_count)
     return Size(key_count, row_count, size_bytes)

@@ -85,7 +85,8 @@ def _wrong_states(timeline: Timeline, base: Entry, copies: Copies) -> Iterator[s
     try:
         segment = segment_of(base)
         before = Timeline(timeline.number, (*timeline.bases[: timeline.bases.index(base)][-1:], *timeline.changes))
-        for checkpoint in segment.checkpoints:
+        # At the revision of a compaction, the source returns the hash from before it, which covers the removed rows.
+        for checkpoint in (it for it in segment.checkpoints if max(it.compact_revision, 0) >= segment.compact_revision):
             yield from _wrong(State(checkpoint.revision, segment), checkpoint, base.path)
             faults: dict[Entry, str] = {}
             try:

@@ -10,9 +10,8 @@ from actcd.archive.errors import ArchiveError, ObjectExists, ObjectsError, Other
 from actcd.archive.identity import keep_claim
 from actcd.archive.jobs.job import RETRY_S, Job
 from actcd.archive.jobs.messages import Acquired, Displaced, Release, Released, StandingBy
-from actcd.archive.layout import Position
 from actcd.archive.lineage import Line, lines_of
-from actcd.archive.origin import Origin, origin_path
+from actcd.archive.origin import origin_path
 from actcd.archive.recognition import (
     Known,
     archived_auth,
@@ -20,6 +19,7 @@ from actcd.archive.recognition import (
     check_position,
     confirm,
     find_timeline,
+    new_origin,
     read_tip,
 )
 from actcd.archive.source import cluster_and_revision
@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 
     from actcd.actors.runtime.actor import Dispatcher
     from actcd.archive.jobs.job import World
+    from actcd.archive.layout import Position
     from actcd.archive.recognition import Tip
 
 _COMPARE_S: Final = 10.0
@@ -41,7 +42,7 @@ _COPY_S: Final = 60.0
 
 
 class AnotherStore(ArchiveError):
-    """The archive is being written for another store with the same cluster id."""
+    """The archive is being written for another store with the same or a related cluster id."""
 
 
 @final
@@ -173,7 +174,8 @@ class LockActor(Job):
         """Raise AnotherStore unless all writers of other stores have ended."""
         if self._has_written or not lines or self._was_displaced():
             return
-        claims = [(line.claim, line.timeline.last_revision) for line in lines]
+        ends = lines[-1].origin.ends if lines[-1].origin else {}  # their writers were waited for then
+        claims = [(it.claim, it.timeline.last_revision) for it in lines if it.complete_ms != ends.get(it.number)]
         claims.append((read_claim(self.world.objects, 0), 0))
         active = [each for each in claims if each[0] is not None and not each[0].is_released]
         now_s = self.world.now_s()
@@ -183,7 +185,7 @@ class LockActor(Job):
             self._activity, self._last_active_s = active, now_s
         if self._is_copy:
             raise AnotherStore(
-                f"this store is not archived, because another one with the same cluster id was archived in "
+                f"this store is not archived, because another one of the same cluster was archived in "
                 f"{self.world.objects.url} while this one ran, as in a drill. If it is to replace that one, stop that "
                 "one, and restart this writer. Otherwise give it another archive"
             )
@@ -205,9 +207,8 @@ class LockActor(Job):
 
     def _begin(self, lines: Sequence[Line], reason: OtherHistory) -> None:
         world = self.world
-        position = check_position(world.source, Known(0, Position(), {}))
         number = lines[-1].number + 1 if lines else 1
-        origin = Origin(world.clocks().wall_ms, position, {each.number: each.complete_ms for each in lines}, {})
+        origin = new_origin(world.source, lines, world.clocks().wall_ms)
         with suppress(ObjectExists):  # another writer was faster, perhaps for the same store
             world.objects.put_new(origin_path(number), origin.encode())
             if lines:

@@ -12,11 +12,12 @@ from actcd.archive.catalog import AUTH, BASE, Catalog, NotCovered, Timeline, cha
 from actcd.archive.errors import BrokenTimeline, DamagedSegment, Denied, OtherHistory
 from actcd.archive.identity import keep_claim
 from actcd.archive.jobs.job import Job
-from actcd.archive.jobs.messages import Check, CheckDue, Checked
+from actcd.archive.jobs.messages import Check, CheckDue, Checked, Doubted
 from actcd.archive.joins import agree, check, sound_cover
 from actcd.archive.lineage import Line, lines_of
 from actcd.archive.origin import read_origin
 from actcd.archive.recognition import confirm, read_tip
+from actcd.archive.writer_lock import read_claim
 from actcd.override import override
 
 if TYPE_CHECKING:
@@ -54,6 +55,9 @@ class UpkeepActor(Job):
         self._order: Check | None = None
         self._has_worked = False
         self._origin: Origin | None = None
+        self._doubt = ""
+        self._others: object = None
+        """What the timelines before and after this one showed in the last round."""
         self._first_revision = 0
         """Changes before this revision are no longer listed: they are merged, and the last state does not need them."""
         self._read: dict[Entry, Segment] = {}
@@ -164,12 +168,22 @@ class UpkeepActor(Job):
         self._reread_bytes = 0
 
     def _settle(self) -> None:
-        """Store the timeline's descent once in each session, and its origin again if that has expired."""
-        objects = self.world.objects
-        if self._origin is None or read_origin(objects, self._timeline) is None:
-            for line in lines_of(objects, Catalog.of(objects.list())):
-                if line.number == self._timeline and line.timeline.bases:
-                    self._origin = line.settle(self._origin)
+        """Store the timeline's descent, or an origin that has expired, and report whether it is the default.
+
+        That lists the whole archive, so it is repeated only while there is a doubt, or a neighbour has changed.
+        """
+        objects, number = self.world.objects, self._timeline
+        others = read_claim(objects, number - 1), read_origin(objects, number + 1)
+        if self._origin and not self._doubt and others == self._others and read_origin(objects, number):
+            return
+        lines = lines_of(objects, Catalog.of(objects.list()))
+        for line in lines:
+            if line.number == number and line.timeline.bases:
+                self._origin, self._others = line.settle(self._origin), others
+                doubt = line.doubt() if line is lines[-1] else f"another store has begun timeline {lines[-1].number}"
+                if doubt != self._doubt:
+                    self._doubt = doubt
+                    self.tell(Doubted(doubt))
 
     def _merge(self, group: list[Entry]) -> None:
         """Merge each run of segments in *group* that belong together."""

@@ -227,3 +227,9 @@ class Checked(NamedTuple):
     base_ms: int
     """Time of the newest base."""
     is_auth_missing: bool
+
+
+class Doubted(NamedTuple):
+    """Why a restore without --timeline does not take this timeline; empty if it does again."""
+
+    reason: str

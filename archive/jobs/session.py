@@ -76,7 +76,7 @@ class Session:
         self._fault_ms: int | None = None
         """The time since which the timeline cannot be restored."""
         self._is_base_ordered = self._is_uploader_ready = self._is_watch_waiting = self._is_checking = False
-        self.is_ending = self._was_full = False
+        self.is_ending = self._was_full = self._needs_choice = False
         spawn, maker = world.host.spawn, Maker(self._source, self.timeline, world.options.folder, world.recipients)
         self._watch = spawn(WatchActor, world, tell)
         self._upload = spawn(UploadActor, world, tell, self.timeline)
@@ -118,6 +118,7 @@ class Session:
             timeline=self.timeline,
             base_age_s=max(now.wall_ms - self._base_ms, 0) / 1000,
             users_age_s=users_age_s,
+            needs_choice=self._needs_choice,
         )
 
     def end(self) -> None:
@@ -179,6 +180,10 @@ class Session:
                 self._order_check()
             case m.Checked():
                 self._take_check(message)
+            case m.Doubted(reason=reason):
+                self._needs_choice = bool(reason)
+                if reason:
+                    self._world.logger.warning("a restore of this store needs --timeline", reason=reason)
         self._advance()
 
     def _advance(self) -> None:

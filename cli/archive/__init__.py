@@ -7,13 +7,13 @@ from typing import Final
 from actcd.cli.archive.browse import DIFF, GET, HISTORY, LIST
 from actcd.cli.archive.restore import RESTORE
 from actcd.cli.archive.restore_keys import RESTORE_KEYS
-from actcd.cli.archive.run import ADD_BASE, RUN
+from actcd.cli.archive.run import ADD_BASE, ADOPT, RUN
 from actcd.cli.archive.upkeep import PRUNE, VERIFY
 from actcd.cli.tools.commands import Command
 
 ARCHIVE = Command(
     "archive",
     "Write, restore, search and check the archive of a cluster, which contains every change.",
-    commands=(RUN, ADD_BASE, LIST, GET, HISTORY, DIFF, RESTORE, RESTORE_KEYS, PRUNE, VERIFY),
+    commands=(RUN, ADD_BASE, ADOPT, LIST, GET, HISTORY, DIFF, RESTORE, RESTORE_KEYS, PRUNE, VERIFY),
 )
 COMMANDS: Final = (ARCHIVE,)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from typing import TYPE_CHECKING
 
 from actcd.archive.moments import milliseconds, show_moment
@@ -16,6 +17,7 @@ from actcd.cli.archive.common import (
     filled_option,
     moment,
     opened,
+    other_timelines,
     place,
     reported,
     time_in,
@@ -129,7 +131,10 @@ def _wire(item: Item) -> KeyValue:
 def _history(given: Given) -> None:
     url, (key,) = place(given, 1)
     with reported():
-        changes = list(opened(url, given).history(key))
+        archive = opened(url, given)
+        changes = list(archive.history(key))
+    if others := other_timelines(archive):
+        sys.stderr.write(f"note: {others}\n")
     if given[_TEXT_OR_JSON] == "json":
         put_json([change_fields(change) for change in changes])
         return

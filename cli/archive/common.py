@@ -98,12 +98,20 @@ def chosen_point(archive: Archive, given: Given) -> Point:
     if key:
         deleted = next((change.revision for change in archive.history_before(key) if change.is_delete), 0)
         if not deleted:
-            raise CommandError(f"the archive contains no deletion of {key!r}")
+            others = other_timelines(archive)
+            raise CommandError(f"the archive contains no deletion of {key!r}{others and f': {others}'}")
         point = archive.point(deleted - 1)
     else:
         point = archive.point(moment(given))
     warn(point)
     return point
+
+
+def other_timelines(archive: Archive) -> str:
+    """Return a note on the timelines that the history of a key leaves out; empty if there are none."""
+    *earlier, newest = (str(each.number) for each in archive.timelines)
+    flags = " or ".join(f"--timeline {number}" for number in earlier)
+    return flags and f"only timeline {newest} was read. For changes before it began, use {flags}"
 
 
 def objects_at(url: str) -> Objects:

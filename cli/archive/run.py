@@ -1,4 +1,4 @@
-"""`actcd archive run` and `base`: record a cluster into an archive, beside any etcd."""
+"""`actcd archive run`, `base` and `adopt`: record a cluster into an archive, beside any etcd."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from actcd.archive.options import BASE_EVERY_S, EVERY_S, Options
 from actcd.archive.recording import Recording, read_clocks
 from actcd.archive.retention import Policy
 from actcd.archive.source import ClientSource
+from actcd.archive.takeover import adopt
 from actcd.cli.archive.common import KEEP_FLAGS, filled_option, objects_at, place, reported
 from actcd.cli.client.connection import client_settings
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
@@ -78,6 +79,16 @@ def _base(given: Given) -> None:
     put_line(f"archived revision {entry.last_revision} in timeline {entry.timeline}: {human_size(entry.size_bytes)}")
 
 
+def _adopt(given: Given) -> None:
+    url, _ = place(given)
+    with reported(EtcdError), closing(ClientSource(client_settings(settings_of(given)))) as source:
+        number = adopt(source, objects_at(url), read_clocks().wall_ms)
+    put_line(
+        f"this cluster continues the archive with timeline {number}, which restores take by default. Members notice "
+        "that within a minute; start `actcd archive run` again if it has ended"
+    )
+
+
 def _run(given: Given) -> None:
     url, options = given[TO] or place(given)[0], _options(given)
     settings = client_settings(settings_of(given))
@@ -118,4 +129,14 @@ ADD_BASE: Final = Command(
     (_URL,),
     (TO, WORK_DIR, ENCRYPT_TO, *_CONNECTION),
     examples=("actcd archive base s3://backups/etcd --endpoints 10.0.0.1:2379",),
+)
+ADOPT: Final = Command(
+    "adopt",
+    "Declare a running cluster the one whose history an archive continues.\n\nUse it if the archive refuses a cluster "
+    "that has replaced its own, or if restores ask for --timeline although the cluster has the wanted data. Earlier "
+    "timelines remain. It is refused while another cluster is being archived there.",
+    _adopt,
+    (_URL,),
+    _CONNECTION,
+    examples=("actcd archive adopt s3://backups/etcd --endpoints 10.0.0.1:2379",),
 )

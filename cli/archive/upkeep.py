@@ -95,6 +95,10 @@ def _compared(plan: Plan, given: Given) -> str:
     try:
         with client_of(given) as client:
             live = client.call(_HASH_KV, HashKVRequest(revision=point.revision))
+            if max(live.compact_revision, 0) < plan.state.compact_revision:  # the stored hash of that compaction
+                live = client.call(_HASH_KV, HashKVRequest())
+                if live.header.revision != point.revision:
+                    raise CommandError(f"the cluster has compacted {described(point)}: try again")
     except CallError as error:
         raise CommandError(f"the cluster cannot be compared at {described(point)}: {error}") from error
     computed = plan.state.hash(live.compact_revision or NEVER)

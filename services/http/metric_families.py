@@ -32,6 +32,7 @@ FAMILIES: dict[str, Family] = {
     "actcd_archive_lag_seconds": Family(
         "gauge", "Age of the newest state that is in the archive completely.", ("archive",)
     ),
+    "actcd_archive_needs_choice": Family("gauge", "Whether a restore of this store needs --timeline.", ("archive",)),
     "actcd_archive_timeline": Family("gauge", "The timeline of this store; 0 if it has none.", ("archive",)),
     "actcd_archive_users_age_seconds": Family(
         "gauge", "Time since the archive was last seen to have the current users and roles.", ("archive",)

@@ -406,4 +406,6 @@ class Simulation:
         restored = self._try(timeline=timeline)
         assert restored, "the last state cannot be restored"
         assert (restored.point.revision, restored.live, restored.auth) == (store.revision, store.live, store.auth)
+        if not any(each.status().needs_choice for each in self.writers) and self.bucket.harmed_s is None:
+            assert self._try() == restored, "no alert fires, but a restore needs --timeline"
         assert min(each.status().base_age_s for each in self.writers if each.status().writing) < BASE_EVERY_S + 130

@@ -23,6 +23,12 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: The archive may lack the current users and roles.
+  - alert: ActcdArchiveNeedsChoice
+    expr: max by (namespace, job, archive) (actcd_archive_needs_choice{job="actcd"}) > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: The cluster does not continue the history in its archive. Restore it, or accept its data with `actcd archive adopt`.
   - alert: ActcdArchiveWithoutWriter
     expr: max by (namespace, job, archive) (actcd_archive_writer{job="actcd"}) == 0 or absent(actcd_archive_writer{job="actcd"})
     for: 5m
