@@ -69,8 +69,8 @@ class Session:
         self._unreached: list[tuple[int, int, int]] = []
         """The first and the last probe whose revisions are not archived yet: revision, monotonic and wall time."""
         self._received_ms = self._users_ms = now.monotonic_ms
-        self._checked_base_ms = 0
-        """The time of the newest base when the last check was ordered."""
+        self._is_check_outdated = False
+        """Whether a base was written since the last check was ordered, whose listing may therefore lack it."""
         self._base_ms = max((each.time_ms for each in timeline.bases), default=now.wall_ms)
         self._auth = tip.auth
         self._fault_ms: int | None = None
@@ -230,8 +230,7 @@ class Session:
             self._bases.tell(m.MakeBase(reason, self._known, self._stamp, self._time_ms()))
 
     def _order_check(self) -> None:
-        self._is_checking = True
-        self._checked_base_ms = self._base_ms
+        self._is_checking, self._is_check_outdated = True, False
         self._upkeep.tell(m.Check(self._uploaded_revision, self._time_ms()))
 
     def _note_archived(self, revision: int) -> None:
@@ -257,6 +256,7 @@ class Session:
 
     def _take_base(self, base: m.BaseArchived) -> None:
         self._is_base_ordered, self._base_ms, self._fault_ms = False, base.entry.time_ms, None
+        self._is_check_outdated = True
         self._errors.clear(_CHECK)
         self._recorder.archived_base(base.entry.last_revision)
         self._note_archived(base.entry.last_revision)
@@ -271,7 +271,7 @@ class Session:
             self._auth = AuthMark(seen.revision or self._recorder.received_revision, self._time_ms(), seen.version)
 
     def _take_check(self, checked: m.Checked) -> None:
-        if self._checked_base_ms != self._base_ms:  # the listing may lack a base that was written meanwhile
+        if self._is_check_outdated:
             return
         if checked.fault:
             if self._fault_ms is None:

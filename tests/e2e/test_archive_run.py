@@ -12,7 +12,7 @@ from obstore.store import MemoryStore
 
 from actcd import Client
 from actcd.archive import recorder
-from actcd.archive.catalog import Catalog, Gap
+from actcd.archive.catalog import BASE, Catalog, Gap
 from actcd.archive.errors import ObjectsError
 from actcd.archive.identity import Refused
 from actcd.archive.jobs import job, maintain
@@ -271,6 +271,36 @@ def test_a_running_writer_notices_damage_and_a_wrong_clock(make_server, monkeypa
         objects.delete(["archive.json"])
         wait_for(lambda: "archive.json" in dict(objects.list()), WAIT_S, "the first file is written again")
         wait_for(lambda: not made.status().failing_count, WAIT_S, "the writer has no fault")
+
+
+def test_a_listing_from_before_a_base_orders_no_further_one(make_server, monkeypatch):
+    """Also while the archive's time stands still, as after the clock was set back, so that bases have equal times."""
+    monkeypatch.setattr(maintain, "ROUND_S", 0.02)
+    listings = []
+
+    def base_count():
+        return sum(event["event"] == "archived the whole state" for _, event in log)
+
+    class Overtaken(MemoryBucket):
+        """The second listing without a base is returned only when the new base is written."""
+
+        def list(self, folder="", after=""):
+            found = super().list(folder, after)
+            if folder.endswith(BASE) and (listings or not found):
+                listings.append(found)
+                wait_for(lambda: len(listings) != 2 or base_count() == 2, WAIT_S, "the new base")
+            return found
+
+        def put_segment(self, path, data):
+            wait_for(lambda: len(listings) != 1, WAIT_S, "the second listing")
+            super().put_segment(path, data)
+
+    objects = Overtaken()
+    with recording(make_server(), objects, clocks=lambda: read_clocks()._replace(wall_ms=BEGAN_MS)) as (_, log):
+        wait_for(base_count, WAIT_S, "the first base")
+        objects.delete(each.path for each in objects.catalog.newest.bases)
+        wait_for(lambda: len(listings) > 12, WAIT_S, "further checks")
+    assert base_count() == 2
 
 
 def test_a_writer_without_its_cluster_releases_the_lock(make_server):
