@@ -15,6 +15,7 @@ import threading
 import time
 from collections import deque
 from contextlib import suppress
+from functools import partial
 from itertools import count
 from multiprocessing.connection import Connection
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
@@ -31,7 +32,7 @@ from actcd.client.settings import TIMEOUT_S
 from actcd.net.rpc import Code
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, MutableMapping
+    from collections.abc import Callable, Iterator, MutableMapping, Sequence
 
     from google.protobuf.message import Message
 
@@ -138,15 +139,24 @@ class MemberSource:
 
     def call(self, method: Method, request: Message, timeout_s: float | None = None) -> Any:
         """Return the response to *request*."""
-        payload = request.SerializeToString()
-        token, waiting = self.begin(lambda token: Call(token, method.path, payload))
-        answer = waiting.get(timeout_s or TIMEOUT_S)
-        self.forget(token)
-        if answer is None:
-            raise Unavailable(f"{method.verb}: the member does not respond")
-        if isinstance(answer, Ended):
-            raise error_of(Outcome(answer.code, answer.text), method.verb, repeatable=True)
-        return method.response.FromString(answer.response)
+        (response,) = self.call_all(method, [request], timeout_s or TIMEOUT_S)
+        return response
+
+    def call_all(self, method: Method, requests: Sequence[Message], timeout_s: float) -> Iterator[Any]:
+        """Send all *requests* at once, and yield their responses in order."""
+        calls = [self.begin(partial(Call, method=method.path, request=each.SerializeToString())) for each in requests]
+        try:
+            for token, waiting in calls:
+                answer = waiting.get(timeout_s)
+                self.forget(token)
+                if answer is None:
+                    raise Unavailable(f"{method.verb}: the member does not respond")
+                if isinstance(answer, Ended):
+                    raise error_of(Outcome(answer.code, answer.text), method.verb, repeatable=True)
+                yield method.response.FromString(answer.response)
+        finally:
+            for token, _ in calls:
+                self.forget(token)
 
     def stream(self, method: Method, request: Message, *, last: bool) -> Stream:
         """Begin a call with several responses."""

@@ -129,6 +129,8 @@ class Stamp(NamedTuple):
     begins another chain, whose number is the time."""
     position: Position = Position()
     auth: tuple[AuthMark, ...] = ()
+    lacks_ttls_until: int = 0
+    """The TTLs of some leases of keys up to this revision could not be read, so a base is due; 0 if all were."""
 
 
 class Block(NamedTuple):

@@ -164,6 +164,9 @@ class Recorder:
         self._baseless_ms = None if has_base else clock.last_ms
         """The time since which the archive needs a base at `_gap_revision` or later."""
         self._gap_revision = archived_revision
+        self._base_revision = 0
+        self._without_ttls: _Segment | None = None
+        """The changes that lack TTLs. They count as lag, until a later segment or a base has these."""
 
     # -- the watch ---------------------------------------------------------------------------------------------------
 
@@ -307,11 +310,14 @@ class Recorder:
             stamp,
         )
 
-    def packed(self, last_revision: int, size_bytes: int) -> None:
-        """Note that the segment up to *last_revision* was compressed to this size."""
+    def packed(self, last_revision: int, size_bytes: int, lacks_ttls: bool = False) -> None:
+        """Note that the segment up to *last_revision* was compressed to this size, and whether TTLs are missing."""
         number = next(number for number, each in enumerate(self._segments) if each.last_revision == last_revision)
         self._buffered_bytes += size_bytes - self._segments[number].size_bytes
         self._segments[number] = self._segments[number]._replace(size_bytes=size_bytes)
+        since_ms = (self._without_ttls or self._segments[number]).since_ms
+        is_lacking = lacks_ttls and last_revision > self._base_revision
+        self._without_ttls = _Segment(last_revision, since_ms, 0) if is_lacking else None
 
     def archived(self) -> None:
         """Note that the oldest segment is in the archive."""
@@ -322,6 +328,9 @@ class Recorder:
     def archived_base(self, revision: int) -> None:
         """Note that a base with the state at *revision* is in the archive."""
         self.archived_revision = max(self.archived_revision, revision)
+        self._base_revision = revision
+        if self._without_ttls is not None and revision >= self._without_ttls.last_revision:
+            self._without_ttls = None
         if revision >= self._gap_revision:
             self._baseless_ms = None
 
@@ -335,6 +344,8 @@ class Recorder:
         since_ms = [time_ms if self._is_complete else self._complete_ms]
         if self._baseless_ms is not None:
             since_ms.append(self._baseless_ms)
+        if self._without_ttls is not None:
+            since_ms.append(self._without_ttls.since_ms)
         if self._segments:
             since_ms.append(self._segments[0].since_ms)
         elif self._responses:

@@ -18,8 +18,9 @@ from actcd.archive.joins import sound_cover
 from actcd.archive.layout import AUTH_BUCKETS, UNREADABLE_AUTH
 from actcd.archive.moments import show_moment
 from actcd.archive.points import auth_mark
-from actcd.archive.state import Size, State, measure
+from actcd.archive.state import ALARM, Size, State, measure
 from actcd.files.datasync import full_sync
+from actcd.proto.rpc_pb2 import CORRUPT, AlarmMember
 from actcd.storage.bbolt.writer import write_buckets
 
 if TYPE_CHECKING:
@@ -93,6 +94,8 @@ def _prepare(archive: Archive, point: Point, copies: Copies, progress: Progress)
     else:
         auth, old_users = _auth(archive, timeline, point, copies)
     segments = [copies.segment(each) for each in (cover.base, *cover.changes)]
+    if any(AlarmMember.FromString(key).alarm == CORRUPT for key, _ in segments[0].bucket(ALARM)):
+        warnings.append(f"the source had the alarm CORRUPT at revision {cover.base.last_revision}: check the data")
     size, after = Size(0, 0, 0), 0
     for segment in segments:
         size, after = measure(segment, after + 1, point.revision, size, progress), segment.last_revision

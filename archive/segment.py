@@ -99,6 +99,7 @@ class Segment:
                 directory.get("chain", 0),
                 Position(*directory.get("position", ())),
                 tuple(map(AuthMark.of, directory.get("auth", ()))),
+                directory.get("lacks_ttls_until", 0),
             )
             self._digest_blocks = _blocks(directory["digests"]) if "digests" in directory else None
             self._row_blocks = _blocks(directory["rows"])

@@ -180,6 +180,7 @@ class SegmentWriter:
             "chain": self.stamp.chain,
             "position": self.stamp.position,
             "auth": self.stamp.auth,
+            "lacks_ttls_until": self.stamp.lacks_ttls_until,
             "first_revision": first,
             "last_revision": last,
             "compact_revision": self._compact_revision,

@@ -6,6 +6,7 @@ The API is called over a connection (`ClientSource`), or by an extension inside 
 from __future__ import annotations
 
 import threading
+from contextlib import ExitStack, suppress
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from actcd.archive.layout import AuthVersion, Checkpoint, Lease
@@ -15,7 +16,7 @@ from actcd.client.methods import RANGE, TIME_TO_LIVE, WATCH, Method
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Iterator, Mapping, Sequence
     from typing import BinaryIO
 
     from google.protobuf.message import Message
@@ -60,6 +61,9 @@ class Source(Protocol):
     def call(self, method: Method, request: Message, timeout_s: float | None = None) -> Any:
         """Return the response to *request*."""
 
+    def call_all(self, method: Method, requests: Sequence[Message], timeout_s: float) -> Iterator[Any]:
+        """Send all *requests* at once, and yield their responses in order."""
+
     def stream(self, method: Method, request: Message, *, last: bool) -> Stream:
         """Begin a call with several responses. *last*: no further requests will follow."""
 
@@ -77,6 +81,22 @@ class ClientSource:
     def call(self, method: Method, request: Message, timeout_s: float | None = None) -> Any:
         """Return the response to *request*."""
         return self._calls.call(method, request, timeout_s=timeout_s)
+
+    def call_all(self, method: Method, requests: Sequence[Message], timeout_s: float) -> Iterator[Any]:
+        """Send all *requests* at once, and yield their responses in order."""
+        caller, deadline_s = self._calls, self._calls.deadline(timeout_s)
+        with ExitStack() as cleanup:
+            exchanges = []
+            for request in requests:
+                exchanges.append(caller.open(method, request, deadline_s, method.verb, last=True)[1])
+                cleanup.callback(exchanges[-1].cancel)
+            for request, exchange in zip(requests, exchanges, strict=True):
+                answer = None
+                with suppress(TimeoutError):
+                    answer = exchange.receive(deadline_s)
+                    exchange.receive(deadline_s)  # its end, because a cancelled call counts as failed
+                # a single call finds another member, or logs in again
+                yield self.call(method, request, timeout_s) if answer is None else method.response.FromString(answer)
 
     def stream(self, method: Method, request: Message, *, last: bool) -> Stream:
         """Begin a call with several responses."""
@@ -124,6 +144,10 @@ class Borrowed:
     def call(self, method: Method, request: Message, timeout_s: float | None = None) -> Any:
         """Return the response to *request*."""
         return self._source.call(method, request, timeout_s)
+
+    def call_all(self, method: Method, requests: Sequence[Message], timeout_s: float) -> Iterator[Any]:
+        """Send all *requests* at once, and yield their responses in order."""
+        return self._source.call_all(method, requests, timeout_s)
 
     def stream(self, method: Method, request: Message, *, last: bool) -> Stream:
         """Begin a call with several responses. Its reader gets Unavailable after `close`."""
@@ -197,13 +221,14 @@ def checkpoint(source: Source, revision: int) -> Checkpoint | None:
     return Checkpoint(revision, found.compact_revision, found.hash)
 
 
-def granted(source: Source, lease: int) -> Lease | None:
-    """Return a lease with the TTL that it was granted; None if it has ended."""
+def granted(source: Source, leases: Sequence[int]) -> Iterator[Lease | None]:
+    """Yield the first of *leases*, usually all, with the TTLs that they were granted; None for one that has ended."""
+    requests = [rpc.LeaseTimeToLiveRequest(ID=lease) for lease in leases]
     try:
-        found = source.call(TIME_TO_LIVE, rpc.LeaseTimeToLiveRequest(ID=lease), _LEASE_TIMEOUT_S)
+        for found in source.call_all(TIME_TO_LIVE, requests, _LEASE_TIMEOUT_S):
+            yield Lease(found.ID, found.grantedTTL) if found.grantedTTL > 0 else None
     except LeaseNotFound:
-        return None
-    return Lease(lease, found.grantedTTL) if found.grantedTTL > 0 else None
+        yield None
 
 
 def revision_unless_compacted(source: Source, revision: int) -> int:

@@ -33,6 +33,7 @@ SCHEDULED: Final = b"scheduledCompactRev"
 FINISHED: Final = b"finishedCompactRev"
 """etcd's marks of a compaction in the bucket `meta`, before and after the removal."""
 KEY: Final = "key"
+ALARM: Final = "alarm"
 _LEASE: Final = "lease"
 _META: Final = "meta"
 _REVISION: Final = Struct(">QcQ")
@@ -102,6 +103,8 @@ class State:
             elif name == _LEASE:
                 leases |= {each: _lease(each, UNKNOWN_TTL_S) for each in self.unknown_leases.values()}
                 yield name, sorted((each.to_bytes(8, signed=True), value) for each, value in leases.items())
+            elif name == ALARM:  # they may have been disarmed since the base, and return if their cause does
+                yield name, ()
             elif name == _META:
                 yield name, sorted(self._marked(is_complete=is_complete).items())
             else:

@@ -77,7 +77,10 @@ def merge(segments: Iterable[Segment], write: Callable[[bytes], object]) -> Fini
             writer.add_digests(segment.digests(segment.first_revision, segment.last_revision))
         else:
             writer.extend(segment.rows())
-        writer.stamp = segment.stamp._replace(auth=tuple(dict.fromkeys((*writer.stamp.auth, *segment.stamp.auth))))
+        writer.stamp = segment.stamp._replace(
+            auth=tuple(dict.fromkeys((*writer.stamp.auth, *segment.stamp.auth))),
+            lacks_ttls_until=max(writer.stamp.lacks_ttls_until, segment.stamp.lacks_ttls_until),
+        )
         for revision, time_ms in segment.times:
             last_ms = max(last_ms, time_ms)  # the clocks of two writers may differ
             writer.add_time(revision, last_ms)

@@ -146,6 +146,8 @@ class UpkeepActor(Job):
         reason = upkeep.base_reason(timeline.without(faults), order.time_ms, world.options.base_every_s)
         if self._segment(cover.base).encrypted != (world.recipients.fingerprint if world.recipients else ""):
             reason = "the keys for encryption have changed"
+        if any(self._segment(each).stamp.lacks_ttls_until > cover.base.last_revision for each in cover.changes):
+            reason = "the TTLs of some leases are missing"
         auth = timeline.auth_at(revision)
         with suppress(DamagedSegment):
             self._segment(auth or cover.base)

@@ -141,6 +141,8 @@ class Packed(NamedTuple):
 
     last_revision: int
     size_bytes: int
+    lacks_ttls: bool
+    """Whether the TTLs of some leases up to this segment could not be read."""
 
 
 class Uploaded(NamedTuple):

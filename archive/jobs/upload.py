@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections import deque
+from contextlib import suppress
+from itertools import islice
 from typing import TYPE_CHECKING, Final, final
 
 from actcd.archive.catalog import CHANGES, Entry
@@ -22,7 +24,10 @@ if TYPE_CHECKING:
 _PACE: Final = 0.7
 """Fraction of the interval after which the next segment begins. The rest is for its upload."""
 _LEASES_S: Final = 5.0
-"""Longest delay of a segment by requests for the TTLs of its leases. The remaining TTLs go into the next segment."""
+"""Longest delay of a segment by requests for the TTLs of its leases. The remaining TTLs go into the next segment,
+and the next check of the timeline orders a base, in case there is none."""
+_LEASES_AT_ONCE: Final = 500
+"""Requests for TTLs in flight: half of the calls that an extension may have."""
 
 
 @final
@@ -61,18 +66,19 @@ class UploadActor(Job):
     def _pack(self, upload: Upload) -> None:
         cut = upload.cut
         self._leases += upload.leases
-        data = cut.encode(self._with_ttls(), self.world.recipients)
+        leases = list(self._with_ttls())
+        if self._leases:
+            cut = cut._replace(stamp=cut.stamp._replace(lacks_ttls_until=cut.last_revision))
+        data = cut.encode(leases, self.world.recipients)
         self._packed.append((Entry(cut.first_revision, cut.last_revision, cut.time_ms, self._timeline, CHANGES), data))
-        self.tell(Packed(cut.last_revision, len(data)))
+        self.tell(Packed(cut.last_revision, len(data), lacks_ttls=bool(self._leases)))
 
     def _with_ttls(self) -> Iterator[Lease]:
         """Yield the waiting leases that still exist, until a request fails or _LEASES_S have passed."""
         until_s = self.world.now_s() + _LEASES_S
-        while self._leases and self.world.now_s() <= until_s:
-            try:
-                found = granted(self.world.source, self._leases[0])
-            except EtcdError:
-                return
-            self._leases.popleft()
-            if found is not None:
-                yield found
+        with suppress(EtcdError):
+            while self._leases and self.world.now_s() <= until_s:
+                for found in granted(self.world.source, list(islice(self._leases, _LEASES_AT_ONCE))):
+                    self._leases.popleft()
+                    if found is not None:
+                        yield found

@@ -15,7 +15,7 @@ from actcd.archive import recorder
 from actcd.archive.catalog import BASE, Catalog, Gap
 from actcd.archive.errors import ObjectsError
 from actcd.archive.identity import Refused
-from actcd.archive.jobs import job, maintain
+from actcd.archive.jobs import job, maintain, upload
 from actcd.archive.lineage import ChoiceNeeded
 from actcd.archive.objects import Bucket
 from actcd.archive.options import Options
@@ -301,6 +301,53 @@ def test_a_listing_from_before_a_base_orders_no_further_one(make_server, monkeyp
         objects.delete(each.path for each in objects.catalog.newest.bases)
         wait_for(lambda: len(listings) > 12, WAIT_S, "further checks")
     assert base_count() == 2
+
+
+def restored_buckets(objects):
+    archive = Archive(objects)
+    state = archive.state(archive.point())
+    return {name: list(items) for name, items in state.buckets()}, state.unknown_leases
+
+
+def test_keys_reach_the_archive_together_with_their_ttls(source, monkeypatch):
+    """In several batches, among leases that have ended."""
+    monkeypatch.setattr(upload, "_LEASES_AT_ONCE", 30)
+    objects = MemoryBucket()
+    with Client(source.endpoint) as client:
+        with recording(source, objects):
+            reaches(objects, 1)
+        leases = [client.grant_lease(86_400) for _ in range(100)]
+        client.txn(then=[Put(f"key/{lease}", "", lease) for lease in leases])
+        client.revoke_lease(leases[40])
+        with recording(source, objects):
+            reaches(objects, client.revision())
+    buckets, unknown = restored_buckets(objects)
+    assert (len(buckets["lease"]), unknown, len(objects.catalog.newest.bases)) == (99, {}, 1)
+
+
+def test_missing_ttls_are_lag_and_are_added_by_the_next_writer(make_server, monkeypatch):
+    """Although no further change follows."""
+    objects, server = MemoryBucket(), make_server()
+    with monkeypatch.context() as patch, Client(server.endpoint) as client, recording(server, objects) as (made, _):
+        patch.setattr(upload, "_LEASES_S", -1)
+        wait_for(lambda: objects.holds(1) and not made.status().lag_s, WAIT_S, "the first base")
+        reaches(objects, client.put("session", "open", ttl=86_400))
+        wait_for(lambda: made.status().lag_s > 0.3 or not restored_buckets(objects)[1], WAIT_S, "the lag grows")
+    with recording(server, objects) as (made, _):
+        wait_for(lambda: not (restored_buckets(objects)[1] or made.status().lag_s), WAIT_S, "the TTL is archived")
+
+
+def test_alarms_are_not_restored(make_server, tmp_path):
+    """They may have been disarmed since the base."""
+    objects, server = MemoryBucket(), make_server()
+    with Client(server.endpoint) as client:
+        client.call("Alarm", rpc.AlarmRequest(action="ACTIVATE", memberID=1, alarm="NOSPACE"))
+        with recording(server, objects):
+            reaches(objects, 1)
+    archive = Archive(objects)
+    assert list(objects.segment(objects.catalog.newest.bases[0].path).bucket("alarm"))
+    assert not restored_buckets(objects)[0]["alarm"]
+    assert not prepare(archive, archive.point(), tmp_path, lambda *_: None).warnings
 
 
 def test_a_writer_without_its_cluster_releases_the_lock(make_server):
