@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 
 UNKNOWN: Final = 2
 RESOURCE_EXHAUSTED: Final = 8
+DEADLINE_EXCEEDED: Final = 4
 UNAVAILABLE: Final = 14
 INTERNAL: Final = 13
 

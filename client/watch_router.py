@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 from google.protobuf.message import DecodeError
 
 from actcd.client.call import CALL_WINDOW_BYTES
-from actcd.client.outcome import UNAVAILABLE, Outcome, WireError
+from actcd.client.outcome import DEADLINE_EXCEEDED, UNAVAILABLE, Outcome, WireError
 from actcd.core.watch_position import ALL_WATCHERS
 from actcd.core.wire import tags
 from actcd.core.wire.varint import read_varint
@@ -28,7 +28,7 @@ BUFFER_BYTES_MAX: Final = CALL_WINDOW_BYTES * 3 // 2
 
 RESUME: Final = Outcome(1, "the watcher was removed from its stream")
 """Ends a watcher without any failure.  Its watch creates another one."""
-_UNANSWERED: Final = Outcome(UNAVAILABLE, "no answer to the creation of a watch", lost=True)
+_UNANSWERED: Final = Outcome(DEADLINE_EXCEEDED, "no answer to the creation of a watch", lost=True)
 
 _PROGRESS_REQUEST: Final = rpc.WatchRequest(progress_request=rpc.WatchProgressRequest()).SerializeToString()
 _HEADER, _WATCH_ID, _EVENT = tags.RESPONSE_HEADER + tags.WATCH_RESPONSE_WATCH_ID + tags.WATCH_RESPONSE_EVENTS

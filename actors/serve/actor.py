@@ -172,11 +172,16 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         # Requests of the services, and the clients that wait for them.
         self._replies = PendingReplies(me, refs.apply)
         self._slow = SlowRequests(logger, clock.wall_s, options.slow_request_s, additions.note_slow)
-        self._authenticator = Authenticator(
-            tokens, refs.apply, self._now_s, options.request_timeout_s, client_cert_auth=options.client_cert_auth
-        )
         self.reads = ServerReads(
             refs.raft, me, dispatcher.scheduler, workers, self._replies, self._slow, self._now_s, self._schedule_flush
+        )
+        self._authenticator = Authenticator(
+            tokens,
+            refs.apply,
+            self.reads,
+            self._now_s,
+            options.request_timeout_s,
+            client_cert_auth=options.client_cert_auth,
         )
         self._proposals = ProposalQueue(refs.raft, me, self._leadership, self.reads.times, self._slow, self.call_later)
         self.admission = Admission(self, self._now_s, logger, thread_s)

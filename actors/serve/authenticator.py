@@ -14,7 +14,8 @@ if TYPE_CHECKING:
 
     from actcd.actors.messages.apply import ApplyMessage
     from actcd.actors.runtime.address import Address
-    from actcd.net.rpc import Context
+    from actcd.actors.serve.reads import ServerReads
+    from actcd.net.rpc import Context, Status
     from actcd.services.tokens.provider import TokenProvider
 
 TOKENS_WAITING_MAX: Final = 1000
@@ -24,6 +25,22 @@ TOKENS_TICK_S: Final = 1.0
 """Interval in which expired tokens are removed and other listeners are notified of those in use (etcd's interval)."""
 
 
+class _Waiting:
+    """A call whose token names an entry that is not applied yet. Implements services.server.ReadWaiter."""
+
+    def __init__(
+        self, token: str, end_s: float, then: Callable[[AuthInfo], None], refuse: Callable[[EtcdError], None]
+    ) -> None:
+        self.token = token
+        self.end_s = end_s
+        self.then = then
+        self.refuse = refuse
+        self.done = False
+
+    def fail(self, status: Status) -> None:
+        """Keep waiting after a failed read, because the entry may still arrive."""
+
+
 class Authenticator:
     """Belongs to the listener's thread. *now_s* returns monotonic seconds."""
 
@@ -31,6 +48,7 @@ class Authenticator:
         self,
         tokens: TokenProvider,
         apply: Address[ApplyMessage],
+        reads: ServerReads,
         now_s: Callable[[], float],
         timeout_s: float,
         *,
@@ -40,29 +58,42 @@ class Authenticator:
         """As of the entries that this member has applied."""
         self.tokens = tokens
         self._apply = apply
+        self._reads = reads
         self._now_s = now_s
         self._timeout_s = timeout_s
         self._client_cert_auth = client_cert_auth
         self._applied_index = 0
-        self._waiting: list[tuple[float, Context, Callable[[AuthInfo], None], Callable[[EtcdError], None]]] = []
-        """Calls whose token is assigned by an entry that is not applied yet, with the time until which they wait."""
+        self._waiting: dict[_Waiting, None] = {}
+        """In the order of their arrival."""
         self._tick_due_s = 0.0
 
     def identify(self, context: Context, then: Callable[[AuthInfo], None], refuse: Callable[[EtcdError], None]) -> None:
         """Call *then* with the client's identity: from its token, or from its certificate if it has none.
 
-        If the entry that assigns the token is not applied yet, the call waits for it.
+        If the entry that assigns the token is not applied yet, the call waits for it, but only until all
+        committed entries are applied: the token may be from before a restore, which begins a new log.
         """
         token = token_in(context.metadata)
         if token is None:
             name = certified_name(context) if self._client_cert_auth else None
             then(ANONYMOUS if name is None else AuthInfo(name, self.rules.revision))
             return
-        now_s = self._now_s()
         if self.tokens.ready_at(token) > self._applied_index and len(self._waiting) < TOKENS_WAITING_MAX:
-            self._waiting.append((now_s + self._timeout_s, context, then, refuse))
-            return
-        identity = self.tokens.identify(token, self.rules, now_s)
+            self._wait(_Waiting(token, self._now_s() + self._timeout_s, then, refuse))
+        else:
+            self._check(token, then, refuse)
+
+    def _wait(self, call: _Waiting) -> None:
+        self._waiting[call] = None
+        self._reads.read(call, lambda _: self._end_wait(call))
+
+    def _end_wait(self, call: _Waiting) -> None:
+        call.done = True
+        del self._waiting[call]
+        self._check(call.token, call.then, call.refuse)
+
+    def _check(self, token: str, then: Callable[[AuthInfo], None], refuse: Callable[[EtcdError], None]) -> None:
+        identity = self.tokens.identify(token, self.rules, self._now_s())
         if identity is None:
             refuse(InvalidAuthToken())
         else:
@@ -78,20 +109,14 @@ class Authenticator:
     def set_applied(self, index: int) -> None:
         """Identify the waiting calls whose entry is applied now."""
         self._applied_index = index
-        if not self._waiting:
-            return
-        waiting, self._waiting = self._waiting, []
-        for end_s, context, then, refuse in waiting:
-            token = token_in(context.metadata)
-            if token is not None and self.tokens.ready_at(token) > index:
-                self._waiting.append((end_s, context, then, refuse))  # with the same deadline as before
-            else:
-                self.identify(context, then, refuse)
+        if self._waiting:
+            for call in [each for each in self._waiting if self.tokens.ready_at(each.token) <= index]:
+                self._end_wait(call)
 
     def tick(self, now_s: float) -> None:
         """Reject tokens whose entry was not applied in time, and notify the other listeners of tokens in use."""
-        while self._waiting and self._waiting[0][0] <= now_s:
-            self._waiting.pop(0)[3](InvalidAuthToken())
+        for call in [each for each in self._waiting if each.end_s <= now_s]:
+            self._end_wait(call)
         if now_s >= self._tick_due_s:
             self._tick_due_s = now_s + TOKENS_TICK_S
             self.tokens.tick(now_s)

@@ -140,16 +140,29 @@ class Login:
     def __init__(self) -> None:
         self.token: str | None = None
         """None before the login; empty if none is needed."""
+        self._doubted: str | None = None
+
+    def doubt(self, line: Line) -> None:
+        """Log in again after a timeout on *line*: etcd never answers a token from before a restore.
+
+        If that login gets no answer, the old token is used again, because local reads need no quorum.
+        """
+        if self.token and self.token == line.token and line.settings.logs_in:
+            self._doubted, self.token = self.token, None
 
     async def current(self, line: Line, deadline_s: float) -> str:
         """Return the token, after a login if need be.  Raises WireError if another member may serve, or EtcdError."""
         token, settings = self.token, line.settings
         if token is None:
             if settings.user:
-                token = await _log_in(Line(line.channel, settings, None), deadline_s)
+                try:
+                    token = await _log_in(Line(line.channel, settings, None), deadline_s)
+                except WireError:
+                    self.token, self._doubted = self.token or self._doubted, None
+                    raise
             else:
                 token = checked_token(await _revealed(settings.token, "token"))
-            self.token = token
+            self.token, self._doubted = token, None
         return token
 
 

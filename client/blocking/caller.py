@@ -26,7 +26,7 @@ from actcd.client.errors import (
 from actcd.client.forks import note_fork
 from actcd.client.items import name_of
 from actcd.client.log import report
-from actcd.client.outcome import MismatchError, Outcome, WireError
+from actcd.client.outcome import DEADLINE_EXCEEDED, MismatchError, Outcome, WireError
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -131,15 +131,20 @@ class Caller:
             if self.login.token == line.token:
                 self.login.token = None
         elif step is Next.ASK_ANOTHER or is_interrupted(outcome):
-            self.avoid(line, f"{about}: {outcome.message}")
+            self.avoid(line, f"{about}: {outcome.message}", is_silent=outcome.code == DEADLINE_EXCEEDED)
         rounds_count = (failures_count - 1) // len(self.candidates.all)
         if step is Next.PAUSE or (rounds_count and step is not Next.FAIL):
             self.pause(pause_after(rounds_count), deadline_s)
         if step is Next.FAIL or now() >= deadline_s:
             raise error_of(outcome, f"{about} at {line.channel.endpoint}", repeatable=repeatable)
 
-    def avoid(self, line: Line, reason: str) -> None:
-        """Retire the connection of *line*, and send the next call to the next endpoint."""
+    def avoid(self, line: Line, reason: str, *, is_silent: bool = False) -> None:
+        """Retire the connection of *line*, and send the next call to the next endpoint.
+
+        *is_silent*: a call has got no answer in time.
+        """
+        if is_silent:
+            self.login.doubt(line)
         present = self._present
         if present is not None and present.channel is line.channel:
             self._present = None

@@ -81,7 +81,7 @@ class Watch(Startable, Generic[E]):
                     answer = line.channel.receive(watcher, deadline_s)
                 except TimeoutError:
                     outcome = Outcome(14, "no answer within the time for the call")
-                    self._caller.avoid(line, f"{self._about}: {outcome.message}")
+                    self._caller.avoid(line, f"{self._about}: {outcome.message}", is_silent=True)
                     raise error_of(outcome, f"{self._about} at {line.channel.endpoint}", repeatable=True) from None
                 if answer is None:
                     self._recover(subscription, watcher.outcome or RESUME, deadline_s)

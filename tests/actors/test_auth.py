@@ -145,6 +145,18 @@ def test_a_token_from_a_later_entry_is_waited_for(listener: Guarded) -> None:
     assert listener.headers() == [("joe", 5)]
 
 
+def test_a_token_beyond_the_committed_log_is_rejected_when_that_is_applied(listener: Guarded) -> None:
+    """As after a restore. A token within the committed log is still waited for."""
+    stale, early = call("old.900"), call("new.6")
+    listener.propose(stale, early)
+    listener.tell(ReadIndexResult(listener.rounds()[-1], Index(7)))
+    assert not stale.done
+    listener.tell(AuthUpdate(rules(), [TokenAssigned("new.6", "joe")]))
+    listener.publish(applied=7, commit=7)
+    assert failure(stale) == INVALID_TOKEN
+    assert listener.headers() == [("joe", 5)]
+
+
 def test_a_token_with_an_invented_index_times_out(listener: Guarded) -> None:
     """Anyone can invent an index, so the wait has a deadline, and the number of waiting calls is limited."""
     made_up = call("new.99999999")

@@ -116,3 +116,15 @@ def test_a_key_with_a_ttl_expires_while_its_client_is_open(node):
         client.put("expiring", "", ttl=600)
         node.advance(601)
         wait_for(lambda: client.get("expiring") is None, 40, "the key expires")
+
+
+def test_a_token_from_before_a_restore_is_replaced(make_client, member, make_server):
+    """Its index is beyond the new log. actcd rejects it, and etcd never answers it."""
+    server = make_server(member.program, {"bcrypt-cost": 4})
+    client = make_client(server.endpoint, user="root:secret", timeout=40)
+    client.admin.add_user("root", "secret")
+    client.admin.enable_auth()
+    client._caller.login.token = "before.900000"
+    with suppress(TimedOut):
+        client.get("a", timeout=0.2)
+    assert client.put("a", "b")
