@@ -35,9 +35,9 @@ from actcd.core.auth.permissions import READ
 from actcd.core.auth.rules import NO_RULES, AuthInfo, AuthRules
 from actcd.core.errors import EtcdError
 from actcd.core.metrics import SYNC_BOUNDS_S, Histogram, Sample
+from actcd.core.mvcc.watch.frames import join_events
 from actcd.core.mvcc.watch.history import History
 from actcd.core.mvcc.watch.hub import WatchHub
-from actcd.core.mvcc.watch.messages import join_events
 from actcd.core.mvcc.watch.replay import MESSAGE_BYTES_MAX
 from actcd.core.mvcc.watch.streams import StreamId, WatchCreate
 from actcd.core.types import Term
@@ -55,13 +55,13 @@ if TYPE_CHECKING:
     from actcd.core.clock import Clock
     from actcd.core.mvcc.view import View
     from actcd.core.mvcc.watch.event import RevisionEvents
-    from actcd.core.mvcc.watch.hub import Frame
+    from actcd.core.mvcc.watch.frames import Frame
     from actcd.core.mvcc.watch.streams import Watcher
     from actcd.core.steps import Steps
     from actcd.proto.rpc_pb2 import WatchCreateRequest
 
 WATCHERS_PER_ROUND_MAX = 512
-"""Maximum number of watchers in one catch-up round (etcd's limit)."""
+"""Maximum number of watchers that one catch-up round makes synced (etcd's limit)."""
 
 BATCH_S: Final = 0.05
 """Longest delay of the frames of a batched stream."""
@@ -101,7 +101,7 @@ class WatchActor(NodeActor[WatchMessage | _BatchDue]):
         self._apply = apply
         self._hub: WatchHub  # created when the start revision is known
         self._listeners: dict[StreamId, Address[WatchFrames]] = {}
-        self._batches: dict[StreamId, list[bytes]] = {}
+        self._batches: dict[StreamId, list[Frame]] = {}
         """The unsent frames of each batched stream."""
         self._is_batching = False
         """Whether a _BatchDue is scheduled."""
@@ -152,7 +152,7 @@ class WatchActor(NodeActor[WatchMessage | _BatchDue]):
             case StreamBlocked():
                 hub.blocked(message.stream)
             case StreamDrained():
-                hub.drained(message.stream)
+                self._send(hub.drained(message.stream))
             case StreamClosed():
                 self._listeners.pop(message.stream, None)
                 self._batches.pop(message.stream, None)
@@ -256,13 +256,14 @@ class WatchActor(NodeActor[WatchMessage | _BatchDue]):
 
     def _send(self, frames: list[Frame]) -> bool:
         """Send *frames* to their listeners. Return False if there are none."""
-        by_listener: dict[Address[WatchFrames], list[tuple[StreamId, bytes]]] = {}
+        by_listener: dict[Address[WatchFrames], list[Frame]] = {}
         batches = self._batches
-        for stream, encoded in frames:
+        for frame in frames:
+            stream = frame.stream
             if batches and stream in batches:
-                batches[stream].append(encoded)
+                batches[stream].append(frame)
             else:
-                by_listener.setdefault(self._listeners[stream], []).append((stream, encoded))
+                by_listener.setdefault(self._listeners[stream], []).append(frame)
         for listener, listed in by_listener.items():
             listener.tell(WatchFrames(listed))
         if batches and not self._is_batching:
@@ -280,9 +281,7 @@ class WatchActor(NodeActor[WatchMessage | _BatchDue]):
         size_bytes_max = min(self._fragment_size_bytes, MESSAGE_BYTES_MAX)
         for stream, batch in self._batches.items():
             if batch:
-                self._listeners[stream].tell(
-                    WatchFrames([(stream, each) for each in join_events(batch, size_bytes_max)])
-                )
+                self._listeners[stream].tell(WatchFrames(join_events(batch, size_bytes_max)))
                 batch.clear()
 
 

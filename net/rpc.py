@@ -134,6 +134,14 @@ class Stream(Context, Protocol):
         """Undo pause_reading."""
 
 
+def piece_sender(stream: Stream) -> Callable[[list[bytes]], None] | None:
+    """Return the stream's `send_pieces`, which queues a message without joining its pieces; None if it has none.
+
+    Only the class counts, because a wrapper that passes on unknown attributes may have to see each message.
+    """
+    return getattr(stream, "send_pieces", None) if hasattr(type(stream), "send_pieces") else None
+
+
 class StreamHandler(Protocol):
     """The service's half of a streaming call.  The engine calls it, on the event loop's thread."""
 

@@ -7,12 +7,16 @@ from itertools import takewhile
 
 from actcd.core.mvcc.view import covers
 from actcd.core.mvcc.watch.event import Event, EventType, ManyEvents, RevisionEvents
-from actcd.proto import kv_pb2
+from actcd.proto import kv_pb2, rpc_pb2
 
 
 def put_kv(key: bytes, value: bytes, *, create: int, mod: int, version: int) -> bytes:
     kv = kv_pb2.KeyValue(key=key, value=value, create_revision=create, mod_revision=mod, version=version)
     return bytes(kv.SerializeToString())
+
+
+def response_of(frame) -> rpc_pb2.WatchResponse:
+    return rpc_pb2.WatchResponse.FromString(frame.head + b"".join(frame.body))
 
 
 class SinglePieces(ManyEvents):
@@ -42,7 +46,9 @@ class FakeHistory:
     reads: list[tuple[int, int, bool]] = field(default_factory=list)
     large: frozenset[int] = frozenset()
 
-    def revised(self, start_revision: int, revisions_max: int, want_prev: bool, watchers=None) -> list[RevisionEvents]:
+    def revised(
+        self, start_revision: int, revisions_max: int, want_prev: bool, watchers=None, size_bytes_max=0
+    ) -> list[RevisionEvents]:
         assert start_revision >= self.compact_revision
         self.reads.append((start_revision, revisions_max, want_prev))
         first = max(start_revision, 2)

@@ -13,4 +13,4 @@ def make_revisions_large(monkeypatch, events_count):
     make_steps_small(monkeypatch, events_count)
     monkeypatch.setattr("actcd.core.mvcc.watch.event.EVENTS_AT_A_TIME", events_count)
     monkeypatch.setattr("actcd.core.mvcc.write_txn.KEYS_PER_GENERATION", events_count)
-    monkeypatch.setattr("actcd.core.mvcc.watch.hub.COPIED_BYTES_MAX", 0)
+    monkeypatch.setattr("actcd.core.mvcc.watch.budget.HELD_PER_WATCHER_MAX", 2)

@@ -44,7 +44,7 @@ MODULES: Final = {
     "core/mvcc": "key_encoding range_reader record record_parts staged_rows store view write_buffer write_txn",
     "core/mvcc/index": "block_list churn key_block key_index past_keys predecessors sorted_keys",
     "core/mvcc/upkeep": "compaction hashing kept_revisions revision_set",
-    "core/mvcc/watch": "event history hub large_delivery messages replay streams watcher_group",
+    "core/mvcc/watch": "event frames held history hub large_delivery messages replay streams unsynced watcher_group",
     "core/raft": "candidate election follower leader log messages node quorum read_index ready replication role"
     " tracker",
     "core/usage": "disk_usage load rates stored_versions",

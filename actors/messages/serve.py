@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from actcd.core.auth.tokens import TokenEvent
     from actcd.core.errors import EtcdError
     from actcd.core.mvcc.view import View
-    from actcd.core.mvcc.watch.streams import StreamId
+    from actcd.core.mvcc.watch.frames import Frame
     from actcd.core.types import Index, RequestId, Term
 
 
@@ -84,7 +84,7 @@ AuthEvent = AuthUpdate | TokensUsed
 class WatchFrames(NamedTuple):
     """From WatchActor: messages for this listener's streams, in order."""
 
-    frames: Sequence[tuple[StreamId, bytes]]
+    frames: Sequence[Frame]
     """Stream number and an encoded WatchResponse."""
 
 

@@ -208,7 +208,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
             additions,
             self._schedule_flush,
         )
-        self.watches = WatchStreams(refs.watch, me, request_ids.owner)
+        self.watches = WatchStreams(refs.watch, me, request_ids.owner, dispatcher.scheduler)
         self._usage = ListenerUsage(
             refs.usage, me, self._replies, self.admission, prefix_limits, self.watches, has_rates=options.has_rates
         )

@@ -49,19 +49,14 @@ class StreamCall(GrpcCall):
             self.raised(error)
 
     def send(self, message: bytes) -> None:
-        if self.done:
-            return
-        if not self.headers_sent:
-            self.send_headers()
-        tally = self.request.tally
-        tally.sent += 1
-        tally.sent_bytes += len(message)
         connection = self.connection
         size = len(message) + 5
-        if size > connection.frame_bytes_max:  # without a copy
-            self.queue_data(MESSAGE_PREFIX.pack(0, len(message)))
-            self.queue_data(message)
+        if size > connection.frame_bytes_max:
+            self.send_pieces([message])
             return
+        if self.done:
+            return
+        self._begin_message(len(message))
         if (
             self.queue
             or size > connection.small_bytes_max
@@ -76,6 +71,20 @@ class StreamCall(GrpcCall):
         connection.out += (_pack_message(size << 8, 0, self.stream_id, 0, size - 5), message)
         if not connection.flush_scheduled:
             connection.schedule_flush()
+
+    def send_pieces(self, pieces: list[bytes]) -> None:
+        """Queue the message that consists of *pieces*, without a copy.  None of them is empty."""
+        if not self.done:
+            size_bytes = sum([len(piece) for piece in pieces])
+            self._begin_message(size_bytes)
+            self.queue_pieces([MESSAGE_PREFIX.pack(0, size_bytes), *pieces], size_bytes + 5)
+
+    def _begin_message(self, size_bytes: int) -> None:
+        if not self.headers_sent:
+            self.send_headers()
+        tally = self.request.tally
+        tally.sent += 1
+        tally.sent_bytes += size_bytes
 
     def finish(self, status: Status = OK) -> None:
         if not self.done:

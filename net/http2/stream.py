@@ -35,7 +35,7 @@ class Http2Stream:
     receive_window = STREAM_WINDOW_BYTES
     body_bytes_left: int | None = None
     """Bytes of the body that are still due according to content-length; None without that field."""
-    queue: deque[memoryview] | None = None
+    queue: deque[bytes | memoryview] | None = None
     """DATA payload that waits for the flow-control window or the socket."""
     unsent_bytes = 0
     is_pending = False
@@ -107,22 +107,27 @@ class Http2Stream:
 
     def queue_data(self, payload: bytes) -> None:
         """Queue DATA for the connection's next flush.  It must not be empty."""
+        self.queue_pieces([payload], len(payload))
+
+    def queue_pieces(self, pieces: list[bytes], size_bytes: int) -> None:
+        """Like queue_data, for *pieces* that have *size_bytes* together."""
         if self.queue is None:
             self.queue = deque()
-        self.queue.append(memoryview(payload))
-        self.unsent_bytes += len(payload)
-        self.connection.count_queued(len(payload))
+        self.queue.extend(pieces)
+        self.unsent_bytes += size_bytes
+        self.connection.count_queued(size_bytes)
         self.connection.enqueue(self)
 
     def send_queued(self, room: int) -> int:
         """Send one DATA frame with at most *room* queued bytes; return the size of its payload."""
         queue = self.queue
         assert queue, self.stream_id
-        pieces: list[memoryview] = []
+        pieces: list[bytes | memoryview] = []
         size = 0
         while queue and size < room:
             piece = queue.popleft()
             if len(piece) > room - size:
+                piece = memoryview(piece)
                 queue.appendleft(piece[room - size :])
                 piece = piece[: room - size]
             pieces.append(piece)

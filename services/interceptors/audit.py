@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from google.protobuf.message import DecodeError
 
 from actcd.core.auth.rules import ANONYMOUS, AuthInfo
-from actcd.net.rpc import OK, Code, Routes, Status, Stream, StreamHandler
+from actcd.net.rpc import OK, Code, Routes, Status, Stream, StreamHandler, piece_sender
 from actcd.override import override
 from actcd.proto.rpc_pb2 import WatchRequest, WatchResponse
 from actcd.services.interceptors.auth import CallWrapper
@@ -208,6 +208,11 @@ class _ObservedStream(Stream, StreamHandler):
         if self._creates:
             self._match_created(message)
         self._stream.send(message)
+
+    @property
+    def send_pieces(self) -> Callable[[list[bytes]], None] | None:
+        """See piece_sender.  Only events are sent in pieces, and they are not reported."""
+        return piece_sender(self._stream)
 
     @override
     def finish(self, status: Status = OK) -> None:

@@ -35,7 +35,6 @@ from actcd.actors.serve import proposal_queue
 from actcd.actors.serve.actor import ServeActor
 from actcd.actors.serve.options import ActorRefs, ServerOptions, Workers
 from actcd.actors.serve.proposal_queue import PAUSE_S_MAX, SLOWED_FROM_BYTES, SLOWED_MOST_BYTES
-from actcd.actors.serve.watch_streams import UNSENT_BYTES_MAX
 from actcd.actors.serve.writes import COMMIT_APPLY_GAP_MAX
 from actcd.core.alarms.alarm_store import Alarm
 from actcd.core.alarms.quota import NO_QUOTA, Quota
@@ -43,6 +42,8 @@ from actcd.core.apply.header import ResponseHeaders
 from actcd.core.auth.tokens import SimpleTokens
 from actcd.core.errors import Compacted, LeaseNotFound, ProposalDropped
 from actcd.core.mvcc.view import View
+from actcd.core.mvcc.watch.budget import STREAM_BYTES_MAX
+from actcd.core.mvcc.watch.frames import Frame
 from actcd.core.request_id import RequestIds, owner_of
 from actcd.core.types import Index, LeaseId, MemberId, Term
 from actcd.net.rpc import Code
@@ -776,7 +777,9 @@ def test_frames_reach_their_streams_in_order(listener: Listener) -> None:
     """A watcher's events are ordered. Frames for a stream that has closed are dropped."""
     (one, first), (two, second), (_, gone) = (open_stream(listener) for _ in range(3))
     listener.turn(lambda: listener.actor.watches.close(gone))
-    listener.tell(WatchFrames([(first, b"1"), (gone, b"x"), (second, b"2"), (first, b"3")]))
+    listener.tell(
+        WatchFrames([Frame(first, b"1", []), Frame(gone, b"x", []), Frame(second, b"2", []), Frame(first, b"3", [])])
+    )
     assert (one.sent, two.sent) == ([b"1", b"3"], [b"2"])
     assert listener.watch.of(StreamClosed)[0].stream == gone
 
@@ -800,11 +803,11 @@ def test_a_slow_stream_is_blocked_once_and_resumed_when_it_has_drained(listener:
     It may not send requests until then.
     """
     stream, number = open_stream(listener)
-    stream.unsent_bytes = UNSENT_BYTES_MAX
-    listener.tell(WatchFrames([(number, b"1")]))
+    stream.unsent_bytes = STREAM_BYTES_MAX
+    listener.tell(WatchFrames([Frame(number, b"1", [])]))
     assert [stream.reading] == [True]
     stream.unsent_bytes += 1
-    listener.tell(WatchFrames([(number, b"2"), (number, b"3")]))
+    listener.tell(WatchFrames([Frame(number, b"2", [])]))
     assert len(listener.watch.of(StreamBlocked)) == 1
     assert [stream.reading] == [False]
     listener.turn(lambda: listener.actor.watches.drained(number), lambda: listener.actor.watches.drained(number))

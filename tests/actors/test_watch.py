@@ -35,6 +35,7 @@ from actcd.proto.rpc_pb2 import (
 )
 from tests.actors.dispatcher import TestDispatcher
 from tests.entries import CLUSTER, MEMBER
+from tests.fake_watch_history import response_of
 from tests.fakes import FakeMailbox
 from tests.large_revisions import make_revisions_large
 
@@ -99,7 +100,7 @@ class Watching:
     def sent(self, listener: FakeMailbox | None = None, stream: StreamId = ONE) -> list[WatchResponse]:
         """Return the responses to *stream* since the last call."""
         frames = [frame for message in (listener or self.listener).take() for frame in message.frames]
-        return [WatchResponse.FromString(data) for number, data in frames if number == stream]
+        return [response_of(frame) for frame in frames if frame.stream == stream]
 
 
 @pytest.fixture
@@ -143,7 +144,7 @@ def test_frames_of_one_batch_are_one_message_per_listener(watching: Watching) ->
     watching.other.take()
     watching.tell(watching.write(b"a"))
     [message] = watching.listener.of(WatchFrames)
-    assert sorted(number for number, _ in message.frames) == [ONE, TWO]
+    assert sorted(frame.stream for frame in message.frames) == [ONE, TWO]
     assert len(watching.other.of(WatchFrames)) == 1
 
 

@@ -10,7 +10,7 @@ from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.watch.history import History
 from actcd.core.mvcc.watch.hub import WatchHub
 from actcd.core.mvcc.watch.streams import StreamId, WatchCreate
-from actcd.proto import rpc_pb2
+from tests.fake_watch_history import response_of
 
 LIVE, RESUMED = StreamId(1), StreamId(2)
 EVERYTHING = WatchCreate(b"", b"\x00", prev_kv=True)
@@ -22,10 +22,8 @@ CHANGES = st.lists(
 )
 
 
-def events(frames: list[tuple[StreamId, bytes]], stream: StreamId) -> list[bytes]:
-    """Return the stream's events in wire form."""
-    responses = [rpc_pb2.WatchResponse.FromString(message) for receiver, message in frames if receiver == stream]
-    return [event.SerializeToString() for response in responses for event in response.events]
+def events(frames, stream: StreamId) -> list[bytes]:
+    return [event.SerializeToString() for each in frames if each.stream == stream for event in response_of(each).events]
 
 
 @settings(deadline=None)
@@ -54,7 +52,7 @@ def test_history_has_the_same_events_as_live_watchers(
     store.flush()
     start = max(2, store.revision - back)
     hub.create(RESUMED, EVERYTHING._replace(start_revision=start), History(store.view()))
-    frames: list[tuple[StreamId, bytes]] = []
+    frames = []
     while hub.unsynced_count:
         frames += hub.catch_up(History(store.view()), watchers_max=10)
     assert events(frames, RESUMED) == [event for revision in live if revision >= start for event in live[revision]]

@@ -8,16 +8,17 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 
+import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, precondition, rule, run_state_machine_as_test
 
-from actcd.core.mvcc.watch import hub as watch_hub
+from actcd.core.mvcc.watch import budget
 from actcd.core.mvcc.watch.event import Event, EventType, RevisionEvents
 from actcd.core.mvcc.watch.hub import Frame, WatchHub
 from actcd.core.mvcc.watch.streams import StreamId, WatchCreate
 from actcd.proto import kv_pb2, rpc_pb2
-from tests.fake_watch_history import FakeHistory, FakeStore, packed
+from tests.fake_watch_history import FakeHistory, FakeStore, packed, response_of
 
 STREAMS = st.integers(0, 2).map(StreamId)
 KEYS = st.sampled_from([b"a", b"b", b"c"])
@@ -85,8 +86,8 @@ class WatchMachine(RuleBasedStateMachine):
         return replace(self.store.history(revisions_a_read_max=3), large=frozenset(self.large))
 
     def receive(self, frames: list[Frame]) -> None:
-        for stream, message in frames:
-            response = rpc_pb2.WatchResponse.FromString(message)
+        for frame in frames:
+            stream, response = frame.stream, response_of(frame)
             assert not response.created
             if response.canceled:
                 self.receive_compacted(stream, response)
@@ -96,8 +97,7 @@ class WatchMachine(RuleBasedStateMachine):
                 self.receive_events(stream, response)
 
     def receive_events(self, stream: StreamId, response: rpc_pb2.WatchResponse) -> None:
-        is_large = response.header.revision in self.large or not watch_hub.COPIED_BYTES_MAX
-        assert is_large or stream not in self.blocked, "a stalled reader must not be sent more"
+        assert stream not in self.blocked, "a stalled reader must not be sent more"
         model = self.models[stream][response.watch_id]
         assert model.request.fragment or not response.fragment
         model.pieces += [self.seen(event) for event in response.events]
@@ -184,7 +184,7 @@ class WatchMachine(RuleBasedStateMachine):
         request = WatchCreate(start_revision=start, **fields)
         frames = self.hub.create(stream, request, self.history())
         assert [frame.stream for frame in frames] == [stream]
-        response = rpc_pb2.WatchResponse.FromString(frames[0].message)
+        response = response_of(frames[0])
         assert response.created
         assert response.header.revision == self.store.revision
         empty = request.range_end not in {b"", b"\x00"} and request.key >= request.range_end
@@ -217,7 +217,7 @@ class WatchMachine(RuleBasedStateMachine):
     @rule(stream=STREAMS)
     def drain(self, stream: StreamId) -> None:
         self.blocked.discard(stream)
-        self.hub.drained(stream)
+        self.receive(self.hub.drained(stream))
 
     @rule(watchers_max=st.integers(1, 3), rounds=st.sampled_from([1, 1, 5]))
     def catch_up(self, watchers_max: int, rounds: int = 1) -> None:
@@ -273,6 +273,7 @@ class CrowdedMachine(WatchMachine):
             self.create(StreamId(number % 3), 0, True, key=b"a", range_end=b"c", fragment=number > 3)
 
 
-def test_watchers_whose_messages_are_deferred(monkeypatch):
-    monkeypatch.setattr(watch_hub, "COPIED_BYTES_MAX", 0)
-    run_state_machine_as_test(CrowdedMachine, settings=TestWatchHub.settings)
+@pytest.mark.parametrize(("limit", "value"), [("HELD_PER_WATCHER_MAX", 1), ("HELD_PER_STREAM_BYTES_MAX", 820)])
+def test_watchers_with_more_messages_than_are_held(monkeypatch, limit, value):
+    monkeypatch.setattr(budget, limit, value)
+    run_state_machine_as_test(CrowdedMachine, settings=settings(TestWatchHub.settings, max_examples=75))

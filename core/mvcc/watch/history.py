@@ -32,6 +32,8 @@ if TYPE_CHECKING:
 
 _TESTED_PER_EVENT: Final = 8
 """Testing the keys of this many records takes about as long as creating an event."""
+_RANGES_PER_TEST: Final = 4
+"""Adding an event to the messages of this many ranges takes about as long as testing a key."""
 _PUT: Final = EventType.PUT
 _DELETE: Final = EventType.DELETE
 
@@ -45,7 +47,12 @@ class History:
         self.compact_revision = view.compact_revision
 
     def revised(
-        self, start_revision: int, revisions_max: int, want_prev: bool, watchers: WatcherGroup | None = None
+        self,
+        start_revision: int,
+        revisions_max: int,
+        want_prev: bool,
+        watchers: WatcherGroup | None = None,
+        size_bytes_max: int = 0,
     ) -> list[RevisionEvents]:
         """See EventHistory. Raises Compacted.
 
@@ -69,6 +76,8 @@ class History:
                 if main != reading:
                     if events:
                         history.append(make_tuple(RevisionEvents, (reading, events)))
+                        if 0 < size_bytes_max <= reader.events_bytes:
+                            return history
                         events = []
                     reached, reading = reading, main
                 if reader.is_full:
@@ -113,14 +122,14 @@ class StoredEvents(ManyEvents):
 class _EventReader:
     """Turns records into events, and counts the work."""
 
-    __slots__ = ("_find", "_left_bytes", "_left_count", "_view", "_want_prev", "_watchers")
+    __slots__ = ("_find", "_left_bytes", "_left_count", "_view", "_want_prev", "_watchers", "events_bytes")
 
     def __init__(self, view: View, watchers: WatcherGroup | None, want_prev: bool) -> None:
         self._view = view
         self._watchers = watchers
         self._want_prev = want_prev
         self._find: Find | None = None
-        self._left_count = self._left_bytes = 0
+        self._left_count = self._left_bytes = self.events_bytes = 0
         self.begin()
 
     def begin(self) -> None:
@@ -137,15 +146,17 @@ class _EventReader:
         self._left_count -= 1
         self._left_bytes -= len(kv)
         key = key_of(kv)
+        ranges_count = 1 if self._watchers is None else len(self._watchers.match(key))
         # etcd's tools mark a raised revision by an empty record, which is no change
-        if not kv or (self._watchers is not None and not self._watchers.match(key)):
+        if not kv or not ranges_count:
             return
-        self._left_count -= _TESTED_PER_EVENT - 1
+        self._left_count -= _TESTED_PER_EVENT - 1 + ranges_count // _RANGES_PER_TEST
         deletes = is_tombstone(at)
         before: bytes | None = None
         if self._want_prev and main > self._view.compact_revision and (deletes or succession(kv, key)[1] > 1):
             before = self._previous(key, main, sub)
             self._left_bytes -= len(before or b"")
+        self.events_bytes += len(kv) + len(before or b"")
         event = (_DELETE, key, encode_deleted(key, varint(main)), before) if deletes else (_PUT, key, kv, before)
         events.append(make_tuple(Event, event))
 

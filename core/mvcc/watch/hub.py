@@ -1,9 +1,9 @@
 """The watchers of one member: which events they receive, in which messages, and when.
 
 A watcher is *synced* if it has received everything up to the hub's revision. It then receives each new revision
-immediately. All others are *unsynced*, and read the history in rounds until they have caught up. For a slow stream,
-only the position of each of its watchers is stored, so a stalled client needs no memory and delays no other. Large
-messages take many rounds, during which their watchers are unsynced (core/mvcc/watch/large_delivery.py).
+immediately. All others are *unsynced*, and read the history in rounds until they have caught up. While a stream is
+blocked, or a large revision is encoded, the messages of synced watchers are *held*. A watcher with too many of them
+becomes unsynced, and only its position is stored, so a stalled client needs little memory and delays no other.
 
 The hub does not depend on the transport or the store: it returns the bytes to send, and reads through a `EventHistory`.
 Behaviour: section Watch of the etcd v3 API. The guarantees (ordered, unique, complete, atomic, resumable) are also
@@ -12,40 +12,37 @@ etcd's.
 
 from __future__ import annotations
 
-from itertools import islice
-from typing import TYPE_CHECKING, NamedTuple
+from collections import deque
+from typing import TYPE_CHECKING, Final
 
 from actcd.core.errors import Compacted
 from actcd.core.mvcc.key_encoding import FROM_KEY
 from actcd.core.mvcc.watch import messages as watch_messages
+from actcd.core.mvcc.watch.budget import CROWDED_STREAM_BYTES_MAX, SLOW_STREAMS_MAX, STREAM_BYTES_MAX
 from actcd.core.mvcc.watch.event import ManyEvents
-from actcd.core.mvcc.watch.large_delivery import LargeDelivery, encoded_batches
+from actcd.core.mvcc.watch.frames import Body, Frame, fragments
+from actcd.core.mvcc.watch.held import HeldMessage, HeldMessages
+from actcd.core.mvcc.watch.large_delivery import LargeDelivery
 from actcd.core.mvcc.watch.replay import split_into_messages, watcher_batches
-from actcd.core.mvcc.watch.streams import StreamBacklog, StreamId, Watcher, WatchStream, is_special, wants_prev_kv
+from actcd.core.mvcc.watch.streams import StreamBacklog, StreamId, Watcher, WatchStream, wants_prev_kv
+from actcd.core.mvcc.watch.unsynced import UnsyncedWatchers
 from actcd.core.mvcc.watch.watcher_group import WatcherGroup
+from actcd.core.tuples import make_tuple
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
+    from collections.abc import Callable, Sequence
 
     from actcd.core.mvcc.watch.event import RevisionEvents
-    from actcd.core.mvcc.watch.large_delivery import EncodedBatch
     from actcd.core.mvcc.watch.streams import EventHistory, WatchCreate
 
 REVISIONS_PER_MESSAGE_MAX = 1000
 """Maximum number of revisions that one catch-up round reads, as in etcd."""
 
-COPIED_BYTES_MAX = 32 << 20
-"""Size of the messages that one call makes for watchers with equal events. Later rounds make the others."""
+JOINED_BYTES_MAX: Final = 1 << 20
+"""Size of the bodies that one call joins into single pieces, which are faster to send to many watchers."""
 
 RANGE_IS_EMPTY = "mvcc: watcher range is empty"
 DUPLICATE_ID = "mvcc: duplicate watch ID provided on the WatchStream"
-
-
-class Frame(NamedTuple):
-    """An encoded WatchResponse. All frames of a stream must be sent, in the order in which they were returned."""
-
-    stream: StreamId
-    message: bytes
 
 
 class WatchHub:
@@ -67,10 +64,11 @@ class WatchHub:
         self._streams: dict[StreamId, WatchStream] = {}
         self._synced = WatcherGroup()
         self._synced_count = 0
-        # without those of blocked streams; the first one is the next to catch up
-        self._unsynced: dict[Watcher, None] = {}
-        self._deliveries: dict[Watcher, LargeDelivery] = {}
-        """Watchers that wait for large messages, oldest first. They are in no other set."""
+        self._unsynced = UnsyncedWatchers()
+        """Without those that wait in their stream."""
+        self._blocked: set[StreamId] = set()
+        self._held = HeldMessages()
+        self._deliveries: deque[LargeDelivery] = deque()
         self._progress_wanted: dict[StreamId, int] = {}
         self._event_count = 0
 
@@ -97,12 +95,12 @@ class WatchHub:
     @property
     def synced_count(self) -> int:
         """The number of watchers that receive new events immediately."""
-        return self._synced_count
+        return self._synced_count - len([watcher for watcher in self._held.of if watcher.synced])
 
     @property
     def unsynced_count(self) -> int:
-        """The number of watchers that `catch_up` has to process now."""
-        return len(self._unsynced) + len(self._deliveries)
+        """The number of watchers and large revisions that `catch_up` has to process now."""
+        return len(self._unsynced.watchers) + len(self._deliveries)
 
     def backlogs(self) -> tuple[StreamBacklog, ...]:
         """Return the backlog of each stream that has watchers."""
@@ -111,6 +109,8 @@ class WatchHub:
             last, most = None, -1
             for watcher in watching.watchers.values():
                 behind = 0 if watcher.synced else max(self._revision + 1 - watcher.next_revision, 0)
+                if watcher in self._held.of:
+                    behind = max(self._revision + 1 - self._held.of[watcher][0].body.first_revision, 0)
                 if behind > most:
                     last, most = watcher, behind
             if last is not None:
@@ -127,11 +127,12 @@ class WatchHub:
 
     def close_stream(self, stream: StreamId) -> None:
         """Remove a stream and its watchers. An unknown stream has no effect."""
-        closed = self._streams.pop(stream, None)
-        self._progress_wanted.pop(stream, None)
-        if closed is not None:
-            for watcher in closed.watchers.values():
+        if stream in self._streams:
+            for watcher in self._streams[stream].watchers.values():
                 self._end(watcher)
+            del self._streams[stream]
+            self._blocked.discard(stream)
+            self._progress_wanted.pop(stream, None)
 
     def create(self, stream: StreamId, request: WatchCreate, history: EventHistory) -> list[Frame]:
         """Create a watcher, and return the response, which may be a rejection."""
@@ -148,13 +149,12 @@ class WatchHub:
         watch_id = request.watch_id or watching.pick_id()
         watcher = Watcher(stream, watch_id, request, key=key, next_revision=next_revision)
         watching.watchers[watch_id] = watcher
-        if not watching.blocked:
-            self._enter(watcher)
-        return [Frame(stream, watch_messages.created(self._header(self._current), watcher.id_field))]
+        self._enter(watcher)
+        return [Frame(stream, watch_messages.created(self._header(self._current), watcher.id_field), [])]
 
     def refuse(self, stream: StreamId, reason: str) -> list[Frame]:
         """Reject a create request for *reason*, such as a missing permission."""
-        return [Frame(stream, watch_messages.refused(self._header(self._current), reason))]
+        return [Frame(stream, watch_messages.refused(self._header(self._current), reason), [])]
 
     def cancel(self, stream: StreamId, watch_id: int) -> list[Frame]:
         """Cancel a watcher, and confirm it, even if a compaction has already ended it.
@@ -169,7 +169,7 @@ class WatchHub:
         if watcher is not None:
             self._end(watcher)
         id_field = watch_messages.watch_id_field(watch_id)
-        return [Frame(stream, watch_messages.canceled(self._header(self._current), id_field))]
+        return [Frame(stream, watch_messages.canceled(self._header(self._current), id_field), [])]
 
     def cancel_where(self, reason_for: Callable[[Watcher], str]) -> list[Frame]:
         """Cancel every watcher for which *reason_for* returns a reason, and notify its client. "" means no reason."""
@@ -181,7 +181,7 @@ class WatchHub:
                     del watching.watchers[watcher.watch_id]
                     self._end(watcher)
                     header = self._header(self._current)
-                    frames.append(Frame(stream, watch_messages.canceled(header, watcher.id_field, reason)))
+                    frames.append(Frame(stream, watch_messages.canceled(header, watcher.id_field, reason), []))
         return frames
 
     def notify(self, revisions: Sequence[RevisionEvents]) -> list[Frame]:
@@ -217,42 +217,40 @@ class WatchHub:
             self._enter(watcher)
 
     def blocked(self, stream: StreamId) -> None:
-        """Send nothing more to this stream until it is `drained`. An unknown stream has no effect.
+        """Send no events to this stream until it is `drained`. An unknown stream has no effect."""
+        if stream in self._streams:
+            self._blocked.add(stream)
 
-        Only large messages that are in progress are still sent. Otherwise a slow stream might never get them.
-        """
-        watching = self._streams.get(stream)
-        if watching is not None and not watching.blocked:
-            watching.blocked = True
-            for watcher in watching.watchers.values():
-                self._leave(watcher)
-
-    def drained(self, stream: StreamId) -> None:
+    def drained(self, stream: StreamId) -> list[Frame]:
         """Resume a blocked stream, from the position of each of its watchers."""
-        watching = self._streams.get(stream)
-        if watching is not None and watching.blocked:
-            watching.blocked = False
-            for watcher in watching.watchers.values():
-                if watcher not in self._deliveries:
-                    self._enter(watcher)
+        frames: list[Frame] = []
+        if stream in self._blocked:
+            self._blocked.remove(stream)
+            for watcher in list(self._streams[stream].waiting):
+                self._release(watcher, frames)
+        return frames
 
     def catch_up(self, history: EventHistory, *, watchers_max: int) -> list[Frame]:
-        """Run one round: read the history once, for the watcher that has waited longest and those close to it.
+        """Run one round: a step of the oldest large revision, and one read of the history for all watchers there.
 
-        At most *watchers_max* watchers are processed. Call it again while `unsynced_count` is not 0.
+        About *watchers_max* watchers at most become synced or end. Call it again while `unsynced_count` is not 0.
         """
         self._update_current(history)
         frames: list[Frame] = []
         if self._deliveries:
-            self._continue_delivery(next(iter(self._deliveries.values())), frames)
-        waiting = []
-        for watcher in list(islice(self._unsynced, watchers_max)):
-            if watcher.next_revision < history.compact_revision:
+            self._continue_delivery(frames)
+        if not self._unsynced.watchers:
+            return frames
+        readers: list[Watcher] = []
+        for watcher in self._unsynced.next_round(REVISIONS_PER_MESSAGE_MAX):
+            if watcher.stream in self._blocked:
+                self._move(watcher, watcher.next_revision)
+            elif watcher.next_revision >= history.compact_revision:
+                readers.append(watcher)
+            elif len(frames) < watchers_max:
                 frames.append(self._compacted(watcher, history.compact_revision))
-            else:
-                waiting.append(watcher)
-        if waiting:
-            self._replay(waiting, history, frames)
+        if readers:
+            self._replay(readers, history, watchers_max, frames)
         return frames
 
     def request_progress(self, stream: StreamId, history: EventHistory) -> list[Frame]:
@@ -272,26 +270,31 @@ class WatchHub:
         """Send progress notifications to the watchers that requested them and received nothing for an interval."""
         frames: list[Frame] = []
         for stream, watching in self._streams.items():
-            if watching.progress_due_s <= now_s:
+            if watching.progress_due_s <= now_s and stream not in self._blocked:
                 watching.progress_due_s = now_s + watching.progress_interval_s
                 header = self._header(self._revision)
                 for watcher in watching.watchers.values():
                     if watcher.quiet and self._is_at(watcher, self._revision):
-                        frames.append(Frame(stream, watch_messages.progress(header, watcher.id_field)))
+                        frames.append(Frame(stream, watch_messages.progress(header, watcher.id_field), []))
                     watcher.quiet = watcher.progress_notify
         return frames
 
     def _update_current(self, history: EventHistory) -> None:
         self._current = max(self._current, history.revision)
 
+    def _must_wait(self, watcher: Watcher) -> bool:
+        return watcher.stream in self._blocked or watcher in self._held.of
+
     def _enter(self, watcher: Watcher) -> None:
-        """Add a watcher to the synced or unsynced ones, depending on its position. Its stream is not blocked."""
+        """Add a watcher to the synced, waiting or unsynced ones."""
         if watcher.next_revision > self._revision:
             watcher.synced = True
             self._synced.add(watcher)
             self._synced_count += 1
+        elif self._must_wait(watcher):
+            self._streams[watcher.stream].waiting[watcher] = None
         else:
-            self._unsynced[watcher] = None
+            self._unsynced.add(watcher)
 
     def _leave(self, watcher: Watcher) -> None:
         """Remove a watcher from the synced or unsynced ones, but keep its position."""
@@ -301,13 +304,39 @@ class WatchHub:
             self._synced.remove(watcher)
             self._synced_count -= 1
         else:
-            self._unsynced.pop(watcher, None)
+            self._unsynced.discard(watcher)
+
+    def _move(self, watcher: Watcher, next_revision: int) -> None:
+        self._leave(watcher)
+        watcher.next_revision = next_revision
+        self._enter(watcher)
 
     def _end(self, watcher: Watcher) -> None:
         self._leave(watcher)
-        delivery = self._deliveries.pop(watcher, None)
-        if delivery is not None:
-            delivery.remove(watcher)
+        self._held.drop(watcher)
+        self._streams[watcher.stream].waiting.pop(watcher, None)
+
+    def _hold(self, watcher: Watcher, message: HeldMessage) -> None:
+        self._streams[watcher.stream].waiting[watcher] = None
+        self._held.add(watcher, message)
+        self._trim(watcher)
+
+    def _trim(self, watcher: Watcher) -> None:
+        """Let a waiting watcher with too many held messages read them from the history instead."""
+        revision = self._held.trim(watcher)
+        if revision:
+            self._leave(watcher)
+            watcher.next_revision = revision
+
+    def _release(self, watcher: Watcher, frames: list[Frame]) -> None:
+        """Send the complete messages of a waiting watcher, whose stream is not blocked."""
+        for message in self._held.take(watcher):
+            if message.body.events_count:
+                self._send(watcher, message.header, message.body, frames)
+        if watcher not in self._held.of:
+            del self._streams[watcher.stream].waiting[watcher]
+            if not watcher.synced:
+                self._enter(watcher)
 
     def _tell_synced(self, revisions: Sequence[RevisionEvents], frames: list[Frame]) -> None:
         begin = 0
@@ -323,110 +352,114 @@ class WatchHub:
                     if watcher.next_revision <= revision and events.may_concern(watcher.key, watcher.range_end)
                 ]
                 if concerned:
-                    self._begin_delivery(revision, encoded_batches(revision, events, concerned), concerned)
+                    self._begin_delivery(revision, events, concerned)
         if begin < len(revisions):
             self._tell(self._synced, revisions[begin:] if begin else revisions, frames)
 
     def _synced_watchers(self) -> list[Watcher]:
         return [each for watching in self._streams.values() for each in watching.watchers.values() if each.synced]
 
-    def _begin_delivery(self, revision: int, batches: Iterable[EncodedBatch], watchers: list[Watcher]) -> None:
-        delivery = LargeDelivery(revision, batches, watchers, self._header(revision), self._fragment_size_bytes)
+    def _begin_delivery(self, revision: int, events: ManyEvents, watchers: list[Watcher]) -> None:
+        delivery, header = LargeDelivery(revision, events, watchers, self._fragment_size_bytes), self._header(revision)
+        self._deliveries.append(delivery)
         for watcher in watchers:
-            self._leave(watcher)
-            self._deliveries[watcher] = delivery
+            self._hold(watcher, HeldMessage(header, delivery.body_of(watcher), not self._must_wait(watcher)))
 
-    def _continue_delivery(self, delivery: LargeDelivery, frames: list[Frame]) -> None:
-        for watcher, messages in delivery.step().items():
-            self._end(watcher)
-            frames += [Frame(watcher.stream, message) for message in messages]
-            self._event_count += delivery.events_count(watcher)
-            watcher.quiet = watcher.quiet and not messages
-            watcher.next_revision = delivery.revision + 1
-            if not self._streams[watcher.stream].blocked:
-                self._enter(watcher)
+    def _continue_delivery(self, frames: list[Frame]) -> None:
+        delivery = self._deliveries[0]
+        if any(watcher in self._held.of for watcher in delivery.watchers) and not delivery.step():
+            return
+        self._deliveries.popleft()
+        for watcher in delivery.watchers:
+            if watcher.stream in self._blocked:
+                self._held.recount(watcher)
+                self._trim(watcher)
+            elif watcher.stream in self._streams and watcher in self._streams[watcher.stream].waiting:
+                self._release(watcher, frames)
 
-    def _tell(self, ranges: WatcherGroup, revisions: Sequence[RevisionEvents], frames: list[Frame]) -> None:
-        """Send the events in *revisions* to the watchers in *ranges*.
+    def _tell(
+        self,
+        ranges: WatcherGroup,
+        revisions: Sequence[RevisionEvents],
+        frames: list[Frame],
+        among: set[Watcher] | None = None,
+    ) -> None:
+        """Send the events in *revisions* to the watchers in *ranges*, or only to those *among* them.
 
         The header contains the last revision that a watcher has received completely, so clients may resume after it.
         """
-        copied_bytes = 0
+        joined_bytes, may_wait = 0, bool(self._blocked or self._held.of)
         for together in split_into_messages(revisions):
             header = self._header(together[-1].revision)
-            deferred: list[tuple[list[Watcher], list[bytes]]] = []
-            for variant, watchers, fields in watcher_batches(ranges, together):
-                if len(watchers) > 1:
-                    copied_bytes += sum(map(len, fields)) * len(watchers)
-                    if copied_bytes > COPIED_BYTES_MAX:
-                        deferred.append((list(watchers), fields))
-                        continue
-                self._event_count += len(fields) * len(watchers)
-                if is_special(variant):
-                    for watcher in watchers:
-                        self._send(watcher, header, fields, frames)
-                else:
-                    body = b"".join(fields)
-                    frames += [Frame(watcher.stream, header + watcher.id_field + body) for watcher in watchers]
-            for receivers, fields in deferred:
-                self._begin_delivery(together[-1].revision, [[(receivers, fields)]], receivers)
-                if ranges is not self._synced:
-                    for watcher in receivers:
-                        ranges.remove(watcher)
+            for watchers, body in watcher_batches(ranges, together, among):
+                if len(watchers) > 1 and joined_bytes < JOINED_BYTES_MAX and not watchers[0].fragment:
+                    joined_bytes += body.size_bytes
+                    body.pieces = [b"".join(body.pieces)]
+                for watcher in watchers:
+                    if may_wait and self._must_wait(watcher):
+                        self._hold(watcher, HeldMessage(header, body, False))
+                    else:
+                        self._send(watcher, header, body, frames)
 
-    def _send(self, watcher: Watcher, header: bytes, fields: Sequence[bytes], frames: list[Frame]) -> None:
+    def _send(self, watcher: Watcher, header: bytes, body: Body, frames: list[Frame]) -> None:
         """Send these events in one message, or in fragments if the watcher has requested them."""
         watcher.quiet = False
-        message = header + watcher.id_field + b"".join(fields)
-        if watcher.fragment and len(fields) > 1 and len(message) >= self._fragment_size_bytes:
-            fragments = watch_messages.fragments(header, watcher.id_field, fields, self._fragment_size_bytes)
-            frames += [Frame(watcher.stream, fragment) for fragment in fragments]
+        self._event_count += body.events_count
+        frame = make_tuple(Frame, (watcher.stream, header + watcher.id_field, body.pieces))
+        if watcher.fragment:
+            frames.extend(fragments(frame, self._fragment_size_bytes))
         else:
-            frames.append(Frame(watcher.stream, message))
+            frames.append(frame)
 
     def _compacted(self, watcher: Watcher, compact_revision: int) -> Frame:
-        del self._unsynced[watcher]
+        self._end(watcher)
         watching = self._streams[watcher.stream]
         del watching.watchers[watcher.watch_id]
         watching.compacted.add(watcher.watch_id)
         # Revision 0, because there is no revision from which the client could resume.
         message = watch_messages.compacted(self._header(0), watcher.id_field, compact_revision)
-        return Frame(watcher.stream, message)
+        return Frame(watcher.stream, message, [])
 
-    def _replay(self, waiting: list[Watcher], history: EventHistory, frames: list[Frame]) -> None:
-        start = waiting[0].next_revision
-        near = [watcher for watcher in waiting if start <= watcher.next_revision < start + REVISIONS_PER_MESSAGE_MAX]
-        want_prev = any(wants_prev_kv(watcher.variant) for watcher in near)
-        ranges = WatcherGroup()
-        for watcher in near:
-            ranges.add(watcher)
-        revisions = history.revised(start, REVISIONS_PER_MESSAGE_MAX, want_prev, ranges)
+    def _replay(self, readers: list[Watcher], history: EventHistory, watchers_max: int, frames: list[Frame]) -> None:
+        start = min([watcher.next_revision for watcher in readers])
+        want_prev = any(wants_prev_kv(watcher.variant) for watcher in readers)
+        ranges, size_bytes = self._unsynced.ranges, STREAM_BYTES_MAX
+        if len(self._blocked) >= SLOW_STREAMS_MAX:
+            size_bytes = min(size_bytes, CROWDED_STREAM_BYTES_MAX * len({watcher.stream for watcher in readers}))
+        revisions = history.revised(start, REVISIONS_PER_MESSAGE_MAX, want_prev, ranges, size_bytes)
         # The result may be empty: a restored store may skip revisions.
         reached = revisions[-1].revision if revisions else history.revision
+        readers = [watcher for watcher in readers if watcher.next_revision <= reached]
         if revisions and isinstance(events := revisions[0].events, ManyEvents):
-            near = [watcher for watcher in near if watcher.next_revision <= reached]
-            self._begin_delivery(reached, encoded_batches(reached, events, near), near)
-            return
-        near = [watcher for watcher in near if watcher.next_revision <= reached + 1]
-        if revisions:
-            self._tell(ranges, revisions, frames)
-        for watcher in near:
-            if watcher not in self._deliveries:
-                del self._unsynced[watcher]
+            self._begin_delivery(reached, events, readers)
+        elif revisions:
+            if reached >= self._revision:
+                readers = readers[:watchers_max]
+            self._tell(ranges, revisions, frames, set(readers))
+        for watcher in readers:
+            if reached >= self._revision or watcher in self._held.of:
+                self._move(watcher, reached + 1)
+            else:
                 watcher.next_revision = reached + 1
-                self._enter(watcher)
+
+    def _is_up_to_date(self, watcher: Watcher) -> bool:
+        return watcher.synced and watcher not in self._held.of
 
     def _is_at(self, watcher: Watcher, revision: int) -> bool:
         """Whether the watcher has received everything up to *revision*, and does not start at a later one."""
-        return watcher.synced and watcher.next_revision <= revision + 1 and watcher.start_revision <= revision
+        return (
+            self._is_up_to_date(watcher)
+            and watcher.next_revision <= revision + 1
+            and watcher.start_revision <= revision
+        )
 
     def _answer_progress(self, frames: list[Frame]) -> None:
         no_id = watch_messages.watch_id_field(watch_messages.NO_WATCH_ID)
         for stream, revision in list(self._progress_wanted.items()):
             watchers = self._streams[stream].watchers.values()
-            if not all(watcher.synced and watcher.start_revision <= revision for watcher in watchers):
+            if not all(self._is_up_to_date(watcher) and watcher.start_revision <= revision for watcher in watchers):
                 del self._progress_wanted[stream]
             elif self._revision >= revision:
                 del self._progress_wanted[stream]
                 if watchers:
-                    frames.append(Frame(stream, watch_messages.progress(self._header(self._revision), no_id)))
+                    frames.append(Frame(stream, watch_messages.progress(self._header(self._revision), no_id), []))

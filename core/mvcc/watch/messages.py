@@ -12,11 +12,9 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.watch.event import EventType
 from actcd.core.wire import tags
-from actcd.core.wire.varint import read_varint, varint
+from actcd.core.wire.varint import varint
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
-
     from actcd.core.mvcc.watch.event import Event
 
 NO_WATCH_ID: Final = -1
@@ -24,7 +22,6 @@ NO_WATCH_ID: Final = -1
 
 _CREATED: Final = tags.WATCH_RESPONSE_CREATED + b"\x01"
 _CANCELED: Final = tags.WATCH_RESPONSE_CANCELED + b"\x01"
-_FRAGMENT: Final = tags.WATCH_RESPONSE_FRAGMENT + b"\x01"
 _DELETE_TYPE: Final = b"\x08\x01"
 
 
@@ -72,52 +69,6 @@ def compacted(header: bytes, id_field: bytes, compact_revision: int) -> bytes:
 def progress(header: bytes, id_field: bytes) -> bytes:
     """Return the notification that everything up to the header's revision was sent."""
     return header + id_field
-
-
-def fragments(header: bytes, id_field: bytes, events: Iterable[bytes], size_bytes_max: int) -> Iterator[bytes]:
-    """Split the message with these event fields into fragments below the limit, with at least one event each.
-
-    All fragments except for the last announce another one.
-    """
-    first = header + id_field
-    included: list[bytes] = []
-    size_bytes = len(first) + len(_FRAGMENT)
-    for event in events:
-        if included and size_bytes + len(event) >= size_bytes_max:
-            yield first + _FRAGMENT + b"".join(included)
-            included = []
-            size_bytes = len(first) + len(_FRAGMENT)
-        included.append(event)
-        size_bytes += len(event)
-    yield first + b"".join(included)
-
-
-def join_events(responses: Sequence[bytes], size_bytes_max: int) -> list[bytes]:
-    """Join neighbouring *responses* with events of the same watcher, as far as the result stays below the limit.
-
-    Parsers merge concatenated messages: the events are appended, and the last header counts.
-    """
-    runs: list[list[bytes]] = []
-    last_id: int | None = None
-    size_bytes = 0
-    for response in responses:
-        watch_id = _watch_id_of_events(response)
-        size_bytes += len(response)
-        if watch_id is None or watch_id != last_id or size_bytes >= size_bytes_max:
-            runs.append([])
-            size_bytes = len(response)
-        runs[-1].append(response)
-        last_id = watch_id
-    return [b"".join(run) for run in runs]
-
-
-def _watch_id_of_events(response: bytes) -> int | None:
-    """Return the watch id of *response*, or None if it has no events or announces another fragment."""
-    header_bytes, at = read_varint(response, 1)
-    watch_id, at = 0, at + header_bytes
-    if response[at : at + 1] == tags.WATCH_RESPONSE_WATCH_ID:
-        watch_id, at = read_varint(response, at + 1)
-    return watch_id if response[at : at + 1] == tags.WATCH_RESPONSE_EVENTS else None
 
 
 def _reason_field(reason: str) -> bytes:

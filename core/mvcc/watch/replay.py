@@ -1,8 +1,7 @@
 """Match revisions with many watchers, and split them into messages.
 
-Watchers with the same range, variant and position receive the same bytes, which are therefore encoded only once. All
-live watchers of a range have the same position. Most of those that catch up do, too, because they have reconnected
-together after a lost connection.
+Each event is encoded once for all its watchers. Those with the same range, variant and position also share the list of
+their events.
 """
 
 from __future__ import annotations
@@ -10,10 +9,12 @@ from __future__ import annotations
 from bisect import bisect_left
 from typing import TYPE_CHECKING, Final
 
-from actcd.core.mvcc.watch.streams import event_fields
+from actcd.core.mvcc.watch.frames import Body
+from actcd.core.mvcc.watch.messages import event_field
+from actcd.core.mvcc.watch.streams import wants_event, wants_prev_kv
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Sequence
+    from collections.abc import Iterator, Sequence
 
     from actcd.core.mvcc.watch.event import Event, RevisionEvents
     from actcd.core.mvcc.watch.streams import Watcher
@@ -27,40 +28,50 @@ _EVENT_OVERHEAD_BYTES: Final = 20
 """Size of an encoded event without its KeyValues: tags, lengths, type."""
 
 
-class _Matched:
-    """The events of one range, and the revision of each."""
+class _Change:
+    """An event, its revision, and its encodings once they are needed."""
 
-    __slots__ = ("events", "revisions")
+    __slots__ = ("_plain", "_with_prev", "event", "revision")
 
-    def __init__(self) -> None:
-        self.events: list[Event] = []
-        self.revisions: list[int] = []
+    def __init__(self, revision: int, event: Event) -> None:
+        self.revision = revision
+        self.event = event
+        self._plain = self._with_prev = b""
+
+    def field(self, prev_kv: bool) -> bytes:
+        if prev_kv:
+            self._with_prev = self._with_prev or event_field(self.event, prev_kv=True)
+            return self._with_prev
+        self._plain = self._plain or event_field(self.event, prev_kv=False)
+        return self._plain
 
 
 def watcher_batches(
-    ranges: WatcherGroup, revisions: Sequence[RevisionEvents]
-) -> Iterator[tuple[int, Collection[Watcher], list[bytes]]]:
-    """Yield the watchers in *ranges* with events in *revisions*: variant, watchers with equal events, events.
+    ranges: WatcherGroup, revisions: Sequence[RevisionEvents], among: set[Watcher] | None = None
+) -> list[tuple[list[Watcher], Body]]:
+    """Return the watchers in *ranges* that have equal events in *revisions*, with these events.
 
-    A watcher receives the revisions from its position on. The events are encoded fields of the response.
+    A watcher receives the revisions from its position on. With *among*, all others are left out.
     """
-    first = revisions[0].revision
-    batches: dict[RangeWatchers, _Matched] = {}
+    matched: dict[RangeWatchers, list[_Change]] = {}
     for revised in revisions:
         for event in revised.events:
-            for group in ranges.match(event.key):
-                batch = batches.get(group)
-                if batch is None:
-                    batch = batches[group] = _Matched()
-                batch.revisions.append(revised.revision)
-                batch.events.append(event)
-    for group, batch in batches.items():
-        for variant, watchers in group.variants.items():
-            for position, receivers in _by_position(watchers, first):
-                events = batch.events if position == first else batch.events[bisect_left(batch.revisions, position) :]
-                fields = event_fields(events, variant)
-                if fields:
-                    yield variant, receivers, fields
+            groups = ranges.match(event.key)
+            if groups:
+                change = _Change(revised.revision, event)
+                for group in groups:
+                    matched.setdefault(group, []).append(change)
+    batches: list[tuple[list[Watcher], Body]] = []
+    for group, changes in matched.items():
+        for variant, members in group.variants.items():
+            watchers = list(members) if among is None else [watcher for watcher in members if watcher in among]
+            wanted = [change for change in changes if wants_event(variant, change.event)]
+            if watchers and wanted:
+                fields = [change.field(wants_prev_kv(variant)) for change in wanted]
+                for at, receivers in _by_position(watchers, wanted).items():
+                    if at < len(wanted):
+                        batches.append((receivers, Body(wanted[at].revision, fields[at:] if at else fields)))
+    return batches
 
 
 def split_into_messages(revisions: Sequence[RevisionEvents]) -> Iterator[Sequence[RevisionEvents]]:
@@ -82,11 +93,13 @@ def split_into_messages(revisions: Sequence[RevisionEvents]) -> Iterator[Sequenc
     yield revisions[begin:]
 
 
-def _by_position(watchers: Collection[Watcher], first: int) -> list[tuple[int, Collection[Watcher]]]:
-    """Group *watchers* by the first revision that they receive. *first* is the first one available."""
+def _by_position(watchers: list[Watcher], changes: list[_Change]) -> dict[int, list[Watcher]]:
+    """Group *watchers* by the index of the first of the *changes* that they receive."""
+    first = changes[0].revision
     if not [watcher for watcher in watchers if watcher.next_revision > first]:
-        return [(first, watchers)]
+        return {0: watchers}
+    revisions = [change.revision for change in changes]
     positions: dict[int, list[Watcher]] = {}
     for watcher in watchers:
-        positions.setdefault(max(watcher.next_revision, first), []).append(watcher)
-    return list(positions.items())
+        positions.setdefault(bisect_left(revisions, watcher.next_revision), []).append(watcher)
+    return positions

@@ -5,11 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, NamedTuple, NewType, Protocol
 
 from actcd.core.mvcc.watch.event import EventType
-from actcd.core.mvcc.watch.messages import event_field, watch_id_field
+from actcd.core.mvcc.watch.messages import watch_id_field
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from actcd.core.mvcc.watch.event import Event, RevisionEvents
     from actcd.core.mvcc.watch.watcher_group import WatcherGroup
 
@@ -23,7 +21,7 @@ FILTER_NO_DELETE: Final = 1
 _NO_PUT: Final = 1
 _NO_DELETE: Final = 2
 _PREV_KV: Final = 4
-_SPECIAL: Final = 8
+_FRAGMENT: Final = 8
 
 
 class WatchCreate(NamedTuple):
@@ -63,21 +61,26 @@ class EventHistory(Protocol):
         """The oldest revision that can be read; -1 if there was no compaction."""
 
     def revised(
-        self, start_revision: int, revisions_max: int, want_prev: bool, watchers: WatcherGroup | None = None
+        self,
+        start_revision: int,
+        revisions_max: int,
+        want_prev: bool,
+        watchers: WatcherGroup | None = None,
+        size_bytes_max: int = 0,
     ) -> list[RevisionEvents]:
         """Return the events of up to *revisions_max* whole revisions from *start_revision* on, in ascending order.
 
         There may be fewer if they are large, but at least one if any exists. One with ManyEvents comes alone. Events
         that concern none of the *watchers* may be left out, and so may revisions without events, except for the last.
+        No further revision is read once the events have *size_bytes_max*, unless that is 0.
         """
 
 
 class Watcher:
     """One watcher. It has received all relevant events below *next_revision*.
 
-    *variant* distinguishes watchers of a range that receive different bytes. It also separates those that have to be
-    processed one by one (fragments, progress) from the others. *quiet*: the watcher is due for the next progress
-    notification, unless an event is sent before.
+    *variant* distinguishes watchers of a range that receive different bytes. *quiet*: the watcher is due for the next
+    progress notification, unless an event is sent before.
     """
 
     __slots__ = (
@@ -112,7 +115,7 @@ class Watcher:
             (_NO_PUT if FILTER_NO_PUT in request.filters else 0)
             | (_NO_DELETE if FILTER_NO_DELETE in request.filters else 0)
             | (_PREV_KV if request.prev_kv else 0)
-            | (_SPECIAL if request.fragment or request.progress_notify else 0)
+            | (_FRAGMENT if request.fragment else 0)
         )
         self.user = request.user
         self.quiet = request.progress_notify
@@ -120,16 +123,17 @@ class Watcher:
 
 
 class WatchStream:
-    """One stream and its watchers by id. While it is *blocked*, its client is behind, and nothing is sent."""
+    """One stream and its watchers by id."""
 
-    __slots__ = ("blocked", "compacted", "next_id", "progress_due_s", "progress_interval_s", "watchers")
+    __slots__ = ("compacted", "next_id", "progress_due_s", "progress_interval_s", "waiting", "watchers")
 
     def __init__(self, progress_interval_s: float, progress_due_s: float) -> None:
         self.watchers: dict[int, Watcher] = {}
         self.compacted: set[int] = set()
         """Ids of watchers that a compaction has ended. They stay reserved until the client cancels them, too."""
         self.next_id = 0
-        self.blocked = False
+        self.waiting: dict[Watcher, None] = {}
+        """Watchers that have held messages, or that read the history when the stream has drained."""
         self.progress_interval_s = progress_interval_s
         self.progress_due_s = progress_due_s
 
@@ -151,18 +155,8 @@ def wants_prev_kv(variant: int) -> bool:
     return variant & _PREV_KV != 0
 
 
-def is_special(variant: int) -> bool:
-    """Return whether watchers of this variant have to be processed one by one."""
-    return variant & _SPECIAL != 0
-
-
-def event_fields(events: Iterable[Event], variant: int) -> list[bytes]:
-    """Encode the events that watchers of this variant receive."""
-    prev_kv = variant & _PREV_KV != 0
-    if not variant & (_NO_PUT | _NO_DELETE):
-        return [event_field(event, prev_kv=prev_kv) for event in events]
-    return [
-        event_field(event, prev_kv=prev_kv)
-        for event in events
-        if not variant & (_NO_PUT if event.type is EventType.PUT else _NO_DELETE)
-    ]
+def wants_event(variant: int, event: Event) -> bool:
+    """Return whether the filters of this variant let *event* pass."""
+    return not variant & (_NO_PUT | _NO_DELETE) or not variant & (
+        _NO_PUT if event.type is EventType.PUT else _NO_DELETE
+    )

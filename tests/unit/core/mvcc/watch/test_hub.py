@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+from random import Random
 from typing import TYPE_CHECKING
 
 import pytest
 
+from actcd.core.mvcc.watch.budget import HELD_PER_WATCHER_MAX
 from actcd.core.mvcc.watch.hub import DUPLICATE_ID, RANGE_IS_EMPTY, WatchHub
 from actcd.core.mvcc.watch.replay import MESSAGE_BYTES_MAX
 from actcd.core.mvcc.watch.streams import FILTER_NO_DELETE, FILTER_NO_PUT, StreamId, WatchCreate
 from actcd.proto import kv_pb2, rpc_pb2
-from tests.fake_watch_history import FakeHistory, FakeStore, packed
+from tests.fake_watch_history import FakeHistory, FakeStore, packed, response_of
 
 if TYPE_CHECKING:
     from actcd.core.mvcc.watch.hub import Frame
@@ -53,7 +55,7 @@ class Watching:
 
 
 def read(frames: list[Frame]) -> list[rpc_pb2.WatchResponse]:
-    return [rpc_pb2.WatchResponse.FromString(message) for _, message in frames]
+    return [response_of(frame) for frame in frames]
 
 
 def keys(response: rpc_pb2.WatchResponse) -> list[bytes]:
@@ -389,7 +391,7 @@ def test_a_slow_watcher_overtaken_by_compaction_is_canceled() -> None:
     watching = Watching()
     watching.create(WatchCreate(b"k"))
     watching.hub.blocked(ONE)
-    for _ in range(5):
+    for _ in range(HELD_PER_WATCHER_MAX + 1):
         watching.put(b"k")
     watching.store.compact_revision = 5
     watching.hub.drained(ONE)
@@ -420,8 +422,7 @@ def test_a_slow_stream_delays_no_other_and_loses_no_event() -> None:
     assert [frame.stream for frame in during] == [TWO]
     assert watching.hub.unsynced_count == 0, "a blocked watcher needs no work"
     assert watching.catch_up() == []
-    watching.hub.drained(ONE)
-    frames = watching.hub.catch_up(watching.history(), watchers_max=10)
+    frames = watching.hub.drained(ONE)
     assert [frame.stream for frame in frames] == [ONE]
     assert [event.kv.value for event in read(frames)[0].events] == [b"2"]
     after = watching.hub.notify([watching.store.change((b"k", b"3"))])
@@ -444,8 +445,7 @@ def test_a_watcher_created_on_a_blocked_stream_waits() -> None:
     watching.hub.blocked(ONE)
     assert watching.create(WatchCreate(b"k")).created
     assert watching.put(b"k") == []
-    watching.hub.drained(ONE)
-    assert [keys(response) for response in watching.catch_up()] == [[b"k"]]
+    assert [keys(response) for response in read(watching.hub.drained(ONE))] == [[b"k"]]
 
 
 def test_stalls_of_unknown_streams_change_nothing() -> None:
@@ -533,6 +533,7 @@ def test_progress_of_a_blocked_stream_is_silent() -> None:
     watching = Watching()
     watching.create(WatchCreate(b"k"))
     watching.hub.blocked(ONE)
+    watching.put(b"k")
     assert watching.progress() == []
 
 
@@ -706,3 +707,72 @@ def test_a_stale_history_repeats_no_event() -> None:
         for response in read(watching.hub.catch_up(history, watchers_max=1)):
             revisions += [event.kv.mod_revision for event in response.events]
     assert revisions == [2, 3]
+
+
+def caught_up(watching, history=None):
+    frames = []
+    while watching.hub.unsynced_count:
+        frames += watching.hub.catch_up(history or watching.history(), watchers_max=512)
+    return frames
+
+
+@pytest.mark.parametrize("how", ["live", "replayed", "large"])
+def test_watchers_of_different_ranges_and_positions_share_the_bytes_of_events(how):
+    watching = Watching()
+    revisions = [watching.store.change((b"k", bytes(10_000))) for _ in range(20)]
+    if how == "replayed":
+        watching.hub.notify(revisions)
+    for number in range(200):
+        watching.create(WatchCreate(b"k", b"l%d" % number, start_revision=2 + number % 20, fragment=number % 3 == 0))
+    frames = watching.hub.notify(list(map(packed, revisions)) if how == "large" else revisions) + caught_up(watching)
+    assert watching.hub.event_count == 10 * sum(range(21))
+    assert sum({id(piece): len(piece) for frame in frames for piece in frame.body}.values()) < 21 * 10_000
+
+
+def test_watchers_from_different_revisions_share_a_pass_over_the_history(monkeypatch):
+    monkeypatch.setattr("actcd.core.mvcc.watch.hub.REVISIONS_PER_MESSAGE_MAX", 10)
+    watching = Watching()
+    for key in [b"busy"] * 1000 + [b"quiet"]:
+        watching.put(key)
+    for start in Random(1).sample(range(2, 1000), 200):
+        watching.create(WatchCreate(b"quiet", start_revision=start))
+    history = watching.history()
+    assert len(caught_up(watching, history)) == 200
+    assert len(history.reads) <= 1.6 * 100
+
+
+def test_older_and_newer_arrivals_do_not_starve_a_watcher(monkeypatch):
+    monkeypatch.setattr("actcd.core.mvcc.watch.hub.REVISIONS_PER_MESSAGE_MAX", 10)
+    watching = Watching()
+    for key in [b"busy"] * 100 + [b"quiet"]:
+        watching.put(key)
+    watching.create(WatchCreate(b"quiet", start_revision=50))
+    for _ in range(40):
+        for start in (2, 102):
+            watching.create(WatchCreate(b"other", start_revision=start))
+        watching.catch_up()
+    assert watching.hub.event_count == 1
+
+
+def test_a_compaction_after_large_revisions_cancels_no_watcher_that_kept_up():
+    watching = Watching()
+    watching.create(WatchCreate(b"a", b"z"))
+    for key in (b"a", b"b"):
+        assert watching.hub.notify([packed(watching.store.change((key, b"")))]) + watching.put(b"c") == []
+    watching.put(b"z")
+    watching.store.compact_revision = watching.store.revision
+    assert [keys(each) for each in read(caught_up(watching))] == [[b"a"], [b"c"], [b"b"], [b"c"]]
+    assert len(watching.put(b"d")) == 1
+
+
+def test_a_compaction_cancels_only_the_busy_watcher_of_a_blocked_stream():
+    watching = Watching()
+    for key in (b"busy", b"rare", b"quiet"):
+        watching.create(WatchCreate(key))
+    watching.hub.blocked(ONE)
+    watching.put(b"rare")
+    for _ in range(10):
+        watching.put(b"busy", bytes(1 << 20))
+    watching.store.compact_revision = watching.store.revision
+    responses = read(watching.hub.drained(ONE) + caught_up(watching)) + watching.put(b"quiet")
+    assert [(each.watch_id, each.canceled) for each in responses] == [(1, False), (0, True), (2, False)]

@@ -6,12 +6,17 @@ import pytest
 
 from actcd.core.mvcc.watch import messages as watch_messages
 from actcd.core.mvcc.watch.event import Event, EventType
+from actcd.core.mvcc.watch.frames import Frame, fragments, join_events
 from actcd.proto import kv_pb2, rpc_pb2
-from tests.fake_watch_history import put_kv
+from tests.fake_watch_history import put_kv, response_of
 
 HEADER = b"\x0a\x04\x08\x05\x18\x07"  # cluster_id 5, revision 7
 PUT = Event(EventType.PUT, b"k", put_kv(b"k", b"v" * 300, create=3, mod=7, version=2), b"")
 DELETE = Event(EventType.DELETE, b"k", put_kv(b"k", b"", create=0, mod=8, version=0), PUT.kv)
+
+
+def fragmented(header, id_field, events, size_bytes_max):
+    return [each.head + b"".join(each.body) for each in fragments(Frame(1, header + id_field, events), size_bytes_max)]
 
 
 def parse(message: bytes) -> rpc_pb2.WatchResponse:
@@ -58,7 +63,7 @@ def test_control_responses() -> None:
 def test_fragments_are_small_and_complete() -> None:
     """All pieces except the last are marked as fragments. Each is below the limit, and no event is lost or split."""
     events = [watch_messages.event_field(PUT, prev_kv=False)] * 10
-    pieces = list(watch_messages.fragments(HEADER, b"\x10\x09", events, 800))
+    pieces = list(fragmented(HEADER, b"\x10\x09", events, 800))
     assert [len(piece) < 800 for piece in pieces] == [True] * 5
     responses = [parse(piece) for piece in pieces]
     assert [response.fragment for response in responses] == [True, True, True, True, False]
@@ -69,7 +74,7 @@ def test_fragments_are_small_and_complete() -> None:
 def test_an_event_above_the_limit_has_its_own_message() -> None:
     """A single event cannot be split, but must still arrive."""
     events = [watch_messages.event_field(PUT, prev_kv=False)] * 3
-    responses = [parse(piece) for piece in watch_messages.fragments(HEADER, b"", events, 10)]
+    responses = [parse(piece) for piece in fragmented(HEADER, b"", events, 10)]
     assert [len(response.events) for response in responses] == [1, 1, 1]
     assert [response.fragment for response in responses] == [True, True, False]
 
@@ -77,11 +82,11 @@ def test_an_event_above_the_limit_has_its_own_message() -> None:
 def test_joined_responses_have_the_events_of_one_watcher_and_the_last_header():
     def response(revision, watch_id=0, events_count=1, **fields):
         events = [{"kv": {"key": b"k", "mod_revision": revision}}] * events_count
-        return rpc_pb2.WatchResponse(header={"revision": revision}, watch_id=watch_id, events=events, **fields)
+        head = rpc_pb2.WatchResponse(header={"revision": revision}, watch_id=watch_id, **fields).SerializeToString()
+        return Frame(1, head, [rpc_pb2.WatchResponse(events=[event]).SerializeToString() for event in events])
 
     def joined(size_bytes_max):
-        made = watch_messages.join_events([each.SerializeToString() for each in responses], size_bytes_max)
-        return [rpc_pb2.WatchResponse.FromString(each) for each in made]
+        return [response_of(each) for each in join_events(responses, size_bytes_max)]
 
     responses = [
         response(1, events_count=0, created=True),
@@ -103,4 +108,4 @@ def test_joined_responses_have_the_events_of_one_watcher_and_the_last_header():
         (300, 6, []),
         (300, 7, []),
     ]
-    assert joined(20) == responses
+    assert join_events(responses, 20) == responses

@@ -1,0 +1,25 @@
+"""The memory for messages that watch streams have not sent yet.
+
+A stream above its budget is blocked. No stream waits for another one, so each gets at least one revision at a time,
+however large that is. Streams share the bytes of events that they get together.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+STREAM_BYTES_MAX: Final = 1 << 20
+"""Budget of a stream, and the size of the events that a round reads from the history."""
+
+SLOW_STREAMS_MAX: Final = 16
+"""Number of slow streams with that budget."""
+
+CROWDED_STREAM_BYTES_MAX: Final = 16 << 10
+"""Budget of each further stream."""
+
+HELD_PER_WATCHER_MAX = 128
+"""Number of new messages that wait for a watcher that cannot be sent any. With more, it reads the history later."""
+
+HELD_PER_STREAM_BYTES_MAX = 8 << 20
+HELD_BYTES_MAX: Final = 32 << 20
+"""Size of these messages for one stream, and for the whole member."""

@@ -1,0 +1,91 @@
+"""New messages for watchers that have to wait a moment: for a blocked stream, or for a large revision to be encoded.
+
+Such a watcher needs no history, so a compaction does not cancel it. The limits are in core/mvcc/watch/budget.py.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from actcd.core.mvcc.watch import budget
+
+if TYPE_CHECKING:
+    from actcd.core.mvcc.watch.frames import Body
+    from actcd.core.mvcc.watch.streams import StreamId, Watcher
+
+_OVERHEAD_BYTES: Final = 400
+"""Memory of a held message without its events."""
+
+
+class HeldMessage:
+    """A message that *is_owed* is outside the budget. Otherwise a slow stream might never get a large revision."""
+
+    __slots__ = ("body", "charged_bytes", "header", "is_owed")
+
+    def __init__(self, header: bytes, body: Body, is_owed: bool) -> None:
+        self.header = header
+        self.body = body
+        self.is_owed = is_owed
+        self.charged_bytes = 0
+
+
+class HeldMessages:
+    """The messages of each watcher, oldest first."""
+
+    def __init__(self) -> None:
+        self.of: dict[Watcher, list[HeldMessage]] = {}
+        self._stream_bytes: dict[StreamId, int] = {}
+        self._size_bytes = 0
+
+    def add(self, watcher: Watcher, message: HeldMessage) -> None:
+        self.of.setdefault(watcher, []).append(message)
+        self._charge(watcher, message, message.body.size_bytes + _OVERHEAD_BYTES)
+
+    def recount(self, watcher: Watcher) -> None:
+        """Charge the bodies that have grown since they were added."""
+        for message in self.of.get(watcher, []):
+            self._charge(watcher, message, message.body.size_bytes + _OVERHEAD_BYTES)
+
+    def trim(self, watcher: Watcher) -> int:
+        """Above a limit, drop the messages after the last owed one. Return the first revision dropped, or 0."""
+        messages = self.of.get(watcher)
+        if messages is None or (
+            len(messages) <= budget.HELD_PER_WATCHER_MAX
+            and self._stream_bytes.get(watcher.stream, 0) <= budget.HELD_PER_STREAM_BYTES_MAX
+            and self._size_bytes <= budget.HELD_BYTES_MAX
+        ):
+            return 0
+        revision = 0
+        while messages and not messages[-1].is_owed:
+            body = self._pop(watcher, -1).body
+            if body.events_count or not body.is_complete:
+                revision = body.first_revision
+        return revision
+
+    def take(self, watcher: Watcher) -> list[HeldMessage]:
+        """Remove and return the messages before the first incomplete one."""
+        messages = self.of.get(watcher)
+        taken: list[HeldMessage] = []
+        while messages and messages[0].body.is_complete:
+            taken.append(self._pop(watcher, 0))
+        return taken
+
+    def drop(self, watcher: Watcher) -> None:
+        while watcher in self.of:
+            self._pop(watcher, -1)
+
+    def _pop(self, watcher: Watcher, at: int) -> HeldMessage:
+        messages = self.of[watcher]
+        message = messages.pop(at)
+        if not messages:
+            del self.of[watcher]
+        self._charge(watcher, message, 0)
+        return message
+
+    def _charge(self, watcher: Watcher, message: HeldMessage, size_bytes: int) -> None:
+        if not message.is_owed:
+            change_bytes, message.charged_bytes = size_bytes - message.charged_bytes, size_bytes
+            self._size_bytes += change_bytes
+            stream_bytes = self._stream_bytes.pop(watcher.stream, 0) + change_bytes
+            if stream_bytes:
+                self._stream_bytes[watcher.stream] = stream_bytes
