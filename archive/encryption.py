@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from actcd.archive.errors import ArchiveError, MissingKey, MissingPackages
+from actcd.core.secret import shown_path
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -74,12 +75,12 @@ def _public_keys(text: str) -> list[str]:
 
 def _lines(path: str) -> list[tuple[int, str]]:
     """Return the lines of a file of keys with their numbers, without comments."""
-    if path.strip().upper().startswith(_SECRET):
+    if _SECRET in path.upper():
         raise ArchiveError("expected the path of a file with the secret key, not the key itself")
     try:
         data = Path(path).expanduser().read_bytes()
     except OSError as error:
-        raise ArchiveError(f"the file of keys {path!r} cannot be read: {error.strerror}") from error
+        raise ArchiveError(f"the file of keys {shown_path(path)} cannot be read: {error.strerror}") from error
     is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
     lines = (line.strip() for line in data.decode("utf-16" if is_wide else "utf-8-sig", "replace").splitlines())
     found = [(number, line) for number, line in enumerate(lines, 1) if line and not line.startswith("#")]

@@ -2,9 +2,15 @@
 
 from __future__ import annotations
 
+from actcd.core.secret import without_secrets
+
 
 class ArchiveError(Exception):
     """The archive cannot be used as requested."""
+
+    def __str__(self) -> str:
+        """Omit keys and passwords, which may have been given in place of a path, or within an endpoint."""
+        return without_secrets(super().__str__())
 
 
 class ObjectsError(ArchiveError):

@@ -16,10 +16,10 @@ from contextlib import contextmanager, suppress
 from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn, final
-from urllib.parse import unquote, urlsplit
 
 from actcd.archive.bucket_settings import aws_profile, open_endpoint, private_ca, timeout_of
 from actcd.archive.errors import ArchiveError, Denied, MissingPackages, NoSuchObject, ObjectExists, ObjectsError
+from actcd.archive.places import read_place
 from actcd.archive.segment import Segment
 from actcd.files.datasync import full_sync, sync_path
 from actcd.override import override
@@ -40,7 +40,6 @@ CONNECT_TIMEOUT_S = 5.0
 RETRIES_MAX = 3
 PART = ".part"
 """Suffix of files that are being written. They remain only after a crash."""
-_SCHEMES = ("file", "s3", "gs", "az")
 _ANSWER = re.compile(r"<Code>(.*?)</Code>\s*<Message>(.*?)</Message>", re.DOTALL)
 """The error in a response of S3 and Azure."""
 _ENDPOINT = re.compile(r"(https?://[^/\s]+)")
@@ -58,13 +57,10 @@ def open_objects(url: str, *, timeout_s: float = 0, options: Mapping[str, str] |
     *options* are obstore's settings for this kind of bucket, such as `endpoint` or `region`. The others come from the
     environment. Nothing is read yet. Raises ArchiveError.
     """
-    scheme = urlsplit(url).scheme if re.match(r"\w+:", url) else "file"
-    if not url or scheme not in _SCHEMES:
-        known = ", ".join(f"{each}:" for each in _SCHEMES)
-        raise ArchiveError(f"{url!r} is no place for an archive: use a folder, or a URL that begins with {known}")
-    if scheme == "file":
-        path = unquote(re.sub(r"^file:(//(localhost)?(?=/))?", "", url)) if url.startswith("file:") else url
-        return Folder(Path(path).absolute(), url)
+    url, folder, _ = read_place(url)
+    if folder:
+        return Folder(Path(folder).absolute(), url)
+    scheme = url.partition(":")[0]
     try:
         from obstore import exceptions, store
     except ImportError:

@@ -61,6 +61,8 @@ def read_endpoint(text: str, *, tls: bool = False, server_name: str = "") -> End
     """Return one endpoint: HOST, HOST:PORT, or a URL with http, https, unix or unixs; raises ValueError."""
     scheme, separator, address = text.rpartition("://")
     scheme = scheme.lower()
+    if "@" in address and not scheme.startswith("unix"):  # the message omits the text, which may have a password
+        raise ValueError("an endpoint contains no user or password: give them separately")
     if scheme not in _SCHEMES or (separator and not scheme):
         raise ValueError(f"the scheme of the endpoint {text} must be one of http, https, unix and unixs")
     wants_tls = _SCHEMES[scheme]

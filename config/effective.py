@@ -9,7 +9,7 @@ from actcd.config.schema import DECLARED, Config
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-NOT_LOGGED: Final = frozenset({"discovery", "discovery-proxy", "extensions"})
+NOT_LOGGED: Final = frozenset({"discovery", "discovery-proxy", "extensions", "initial-root-password-file"})
 """Settings that may contain a token or a password, in addition to those marked as secret."""
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from actcd.core.printable import printable, shortened
+from actcd.core.secret import without_secrets
 
 EXIT_REFUSED = 1
 """etcd's exit code for an invalid configuration."""
@@ -20,7 +21,7 @@ MESSAGE_LENGTH_MAX = 1000
 
 def message_line(text: str) -> str:
     """Return a message that contains the user's values as one printable line of limited length."""
-    return printable(shortened(text, MESSAGE_LENGTH_MAX))
+    return printable(shortened(without_secrets(text), MESSAGE_LENGTH_MAX))
 
 
 class BadValue(ValueError):

@@ -25,6 +25,7 @@ from actcd.config.value_types import (
     OPTIONAL_URLS,
     PROXY,
     SEATS,
+    SECRET,
     SIGNED,
     SWITCH,
     TEXT,
@@ -34,6 +35,7 @@ from actcd.config.value_types import (
     V2_DEPRECATION,
     choice,
 )
+from actcd.core.secret import Secret
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -378,30 +380,27 @@ class Clustering(NamedTuple):
         "CA certificate that verifies the discovery service.",
         file="discovery-config.client.secure.cacert",
     )
-    discovery_user: str = setting(
+    discovery_user: Secret = setting(
         "discovery-user",
-        TEXT,
-        "",
+        SECRET,
+        Secret(),
         "User name at the discovery service, as user[:password].",
         file="discovery-config.client.auth.username",
-        secret=True,
     )
-    discovery_password: str = setting(
+    discovery_password: Secret = setting(
         "discovery-password",
-        TEXT,
-        "",
+        SECRET,
+        Secret(),
         "That user's password.",
         file="discovery-config.client.auth.password",
-        secret=True,
     )
-    discovery_auth_token: str = setting(
+    discovery_auth_token: Secret = setting(
         "discovery-config.client.auth.token",
-        TEXT,
-        "",
+        SECRET,
+        Secret(),
         "Auth token for the discovery service.",
         flag=False,
         file="discovery-config.client.auth.token",
-        secret=True,
     )
     discovery_fallback: str = setting(
         "discovery-fallback",

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
+from actcd.core.secret import Secret
+
 if TYPE_CHECKING:
     from collections.abc import Callable
 
@@ -34,8 +36,6 @@ class Setting(NamedTuple):
     """Path of the key in the file; empty if the file cannot set it."""
     flag: bool
     """Whether it has a flag and an environment variable."""
-    secret: bool
-    """Whether the value must never be shown, not even in error messages."""
     check: Callable[[Any], str | None] | None
     """Returns the rule that a value violates, or None."""
     zero_means: Any
@@ -48,6 +48,11 @@ class Setting(NamedTuple):
     """Whether etcd will remove the flag, so that the warning is logged whenever the flag is given."""
     reloads: bool = False
     """Whether a running member follows changes in the file."""
+
+    @property
+    def secret(self) -> bool:
+        """Whether the value must never be shown, not even in error messages."""
+        return isinstance(self.default, Secret)
 
     @property
     def variable(self) -> str:
@@ -83,7 +88,6 @@ def setting(
     *,
     file: str | None = FILE_KEY_AS_NAME,
     flag: bool = True,
-    secret: bool = False,
     check: Callable[[T], str | None] | None = None,
     zero_means: T | None = None,
     shown_default: str | None = None,
@@ -104,7 +108,6 @@ def setting(
             meaning=meaning,
             file_path=file_path,
             flag=flag,
-            secret=secret,
             check=check,
             zero_means=zero_means,
             shown_default=shown_default,

@@ -17,6 +17,7 @@ from actcd.config.feature_gates import GateSwitch, format_gates, parse_gates
 from actcd.config.limits import read_limits, write_limits
 from actcd.config.seats import read_seats
 from actcd.config.urls import InitialMember, Url, parse_initial_cluster, parse_urls
+from actcd.core.secret import Secret
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -181,6 +182,7 @@ PROXY: ValueType[str] = ValueType("off|readonly|on", _PROXY_WORDS.from_text, _pr
 _LEVELS = choice("3.5", "3.6", "3.7")
 LEVEL: ValueType[str] = ValueType("3.5|3.6|3.7", _LEVELS.from_text, _level_of, str, str, empty_is_unset=True)
 TEXT: ValueType[str] = ValueType("text", str, _text_of, str, str)
+SECRET: ValueType[Secret] = ValueType("text", Secret, lambda value: Secret(_text_of(value)), str, str)
 SWITCH: ValueType[bool] = ValueType("boolean", parse_bool, _bool_of, lambda on: str(on).lower(), bool, is_switch=True)
 SIGNED: ValueType[int] = _number("integer", -(2**63), 2**63 - 1)
 UNSIGNED: ValueType[int] = _number("unsigned integer", 0, 2**64 - 1)

@@ -25,6 +25,7 @@ from actcd.archive.encryption import Recipients
 from actcd.archive.errors import ArchiveError
 from actcd.archive.messages import Answer, Call, Close, Ended, Failed, Log, Open, Start
 from actcd.archive.options import BASE_EVERY_S, EVERY_S, Options, Status
+from actcd.archive.places import read_place
 from actcd.archive.retention import Policy
 from actcd.archive.source import CALLS
 from actcd.core.metrics import Sample
@@ -85,6 +86,8 @@ class ArchiveOptions:
     """By how much `restore_on_start` raises the revision, for clients that may have seen later ones."""
     start_anew: bool = False
     """Whether a member without data may found an empty cluster although the archive has data."""
+    warning = ""
+    """Not an option: what is doubtful about `to` as it was given."""
 
     @property
     def policy(self) -> Policy:
@@ -95,6 +98,11 @@ class ArchiveOptions:
         """Check the values.  Raises ValueError."""
         if not self.to:
             raise ValueError("the option to must not be empty")
+        try:
+            place = read_place(self.to)
+        except ArchiveError as error:
+            raise ValueError(f"to: {error}") from error
+        vars(self).update(to=place.url, warning=place.warning)
         if self.every_s <= 0 or self.base_every_s <= 0:
             raise ValueError("every-s and base-every-s must be more than 0")
         if min(*self.policy, self.restore_bump_revision) < 0:
@@ -140,6 +148,8 @@ class ArchiveActor(ExtensionActor):
         """The node's token of each stream, by the process' token."""
         self._outbox: list[NamedTuple] = []
         self._failure_count = 0
+        if self._options.warning:
+            self.node.logger.warning("the place of the archive needs a correction", reason=self._options.warning)
         self._begin()
 
     @override

@@ -13,6 +13,7 @@ from actcd.archive.encryption import IDENTITY_VARIABLE
 from actcd.archive.errors import ArchiveError
 from actcd.archive.moments import read_moment, show_moment
 from actcd.archive.objects import open_objects
+from actcd.archive.places import read_place
 from actcd.archive.reading import Archive, date_of
 from actcd.archive.retention import Policy
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, EXIT_INTERRUPTED, CommandError
@@ -68,12 +69,23 @@ def place(given: Given, others: int = 0) -> tuple[str, tuple[str, ...]]:
     """Return the archive's URL, and the *others* words that follow it."""
     words = given.words
     if len(words) > others:
-        return words[0], words[1:]
+        return checked_url(words[0]), words[1:]
     url = os.environ.get(VARIABLE, "")
     if not url:
         missing = "the archive or the key" if others else "the archive"
         raise CommandError(f"{missing} is missing: give the URL first, or set {VARIABLE}", EXIT_BAD_ARGUMENTS)
-    return url, words
+    return checked_url(url), words
+
+
+def checked_url(text: str) -> str:
+    """Return the URL that *text* means, and print what is doubtful about it. Raises CommandError."""
+    try:
+        found = read_place(text)
+    except ArchiveError as error:
+        raise CommandError(str(error)) from error
+    if found.warning:
+        sys.stderr.write(f"warning: {found.warning}\n")
+    return found.url
 
 
 def moment(given: Given) -> datetime | int | None:

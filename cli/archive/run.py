@@ -16,7 +16,7 @@ from actcd.archive.recording import Recording, read_clocks
 from actcd.archive.retention import Policy
 from actcd.archive.source import ClientSource
 from actcd.archive.takeover import adopt
-from actcd.cli.archive.common import KEEP_FLAGS, filled_option, objects_at, place, reported
+from actcd.cli.archive.common import KEEP_FLAGS, checked_url, filled_option, objects_at, place, reported
 from actcd.cli.client.connection import client_settings
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
 from actcd.cli.client.options import (
@@ -72,8 +72,12 @@ def _options(given: Given) -> Options:
     return Options(name, given[EVERY], given[BASE_EVERY], given[WORK_DIR], keys, policy if given[PRUNE] else None)
 
 
+def _url(given: Given) -> str:
+    return checked_url(given[TO]) if given[TO] else place(given)[0]
+
+
 def _base(given: Given) -> None:
-    url, options = given[TO] or place(given)[0], _options(given)
+    url, options = _url(given), _options(given)
     with reported(EtcdError), closing(ClientSource(client_settings(settings_of(given)))) as source:
         entry = add_base(source, objects_at(url), options, lambda: read_clocks().wall_ms)
     put_line(f"archived revision {entry.last_revision} in timeline {entry.timeline}: {human_size(entry.size_bytes)}")
@@ -90,7 +94,7 @@ def _adopt(given: Given) -> None:
 
 
 def _run(given: Given) -> None:
-    url, options = given[TO] or place(given)[0], _options(given)
+    url, options = _url(given), _options(given)
     settings = client_settings(settings_of(given))
     try:
         recording = Recording(ClientSource(settings), open_objects(url), options, make_logger(Logging()))

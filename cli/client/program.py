@@ -12,6 +12,7 @@ from actcd.cli.client.options import GLOBAL, from_variables
 from actcd.cli.names import GLOBAL_FLAGS, MODULES, SNAPSHOT, flag_name
 from actcd.cli.tools.commands import BadArguments, BadChoice, BadFlag, HelpWanted, read
 from actcd.cli.tools.output import put_line
+from actcd.core.secret import without_secrets
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -64,7 +65,7 @@ def run(arguments: Sequence[str], environ: Mapping[str, str]) -> int:
 
 def _failed(text: str, exit_code: int) -> int:
     if text:  # otherwise the error was printed before
-        sys.stderr.write(f"Error: {text}\n")
+        sys.stderr.write(f"Error: {without_secrets(text)}\n")
     return exit_code
 
 

@@ -19,6 +19,7 @@ from actcd.cli.tools.migrate import MIGRATE
 from actcd.cli.tools.offline import NotUsable
 from actcd.cli.tools.output import put_line
 from actcd.cli.tools.snapshot import SNAPSHOT
+from actcd.core.secret import without_secrets
 from actcd.daemon.bootstrap.datadir import DataDirectoryError
 from actcd.files.errors import FileLocked
 from actcd.storage.bbolt.pages import BoltError
@@ -74,7 +75,7 @@ def run(tool: Command, arguments: Sequence[str]) -> int:
 
 
 def _failed(error: object, exit_code: int) -> int:
-    sys.stderr.write(f"Error: {error}\n")
+    sys.stderr.write(f"Error: {without_secrets(str(error))}\n")
     return exit_code
 
 

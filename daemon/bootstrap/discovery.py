@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from actcd.core.membership.member import Member
+from actcd.core.secret import Secret
 from actcd.daemon.listeners.peer_dialer import proxies_of
 from actcd.daemon.process.system import resolve
 
@@ -94,7 +95,7 @@ def _registry(clustering: Clustering, cancellation: CancellationToken, proxies: 
         return V2Registry(clustering.discovery, clustering.discovery_proxy, cancellation), clustering.discovery
     from actcd.daemon.discovery.v3 import Secure, Service, V3Registry
 
-    user, _, password = clustering.discovery_user.partition(":")
+    user, _, password = clustering.discovery_user.reveal().partition(":")
     service = Service(
         endpoints=clustering.discovery_endpoints,
         secure=Secure(
@@ -106,7 +107,7 @@ def _registry(clustering: Clustering, cancellation: CancellationToken, proxies: 
             clustering.discovery_insecure_skip_tls_verify,
         ),
         user=user,
-        password=clustering.discovery_password or password,
+        password=clustering.discovery_password or Secret(password),
         token=clustering.discovery_auth_token,
         dial_timeout_s=clustering.discovery_dial_timeout_s,
         request_timeout_s=clustering.discovery_request_timeout_s,

@@ -6,6 +6,7 @@ import os
 from typing import TYPE_CHECKING, Final
 
 from actcd.config.auth import BCRYPT_COST_DEFAULT, is_bcrypt_cost
+from actcd.core.secret import Secret, shown_path
 from actcd.daemon.bootstrap.storage import BootstrapError
 from actcd.daemon.process.system import decode_text
 from actcd.services.tokens.passwords import BYTES_MAX, Passwords
@@ -18,22 +19,22 @@ if TYPE_CHECKING:
 _FILE_BYTES_MAX: Final = 4096
 
 
-def read_root_password(config: Config) -> str:
+def read_root_password(config: Config) -> Secret:
     """Return the file's only line; empty without the setting. Raises BootstrapError."""
     path = config.own.initial_root_password_file
     if not path:
-        return ""
+        return Secret()
     try:
         with open(path, "rb") as file:  # noqa: PTH123 - only its beginning is read
             text = decode_text(file.read(_FILE_BYTES_MAX))
     except OSError as error:
-        fault = f"cannot be read: {error.strerror}"
+        path, fault = shown_path(path), f"cannot be read: {error.strerror}"
     except ValueError:
         fault = "is not UTF-8 text"
     else:
         password = text.strip()
         if not (fault := _fault(password, config.own.auth_password_characters_min)):
-            return password
+            return Secret(password)
     raise BootstrapError(f"initial-root-password-file: {path} {fault}")
 
 
@@ -41,7 +42,7 @@ def root_password_hash(config: Config, logger: structlog.stdlib.BoundLogger) -> 
     """Return a new hash of that password; empty without the setting. Raises BootstrapError."""
     password, cost = read_root_password(config), config.auth.bcrypt_cost
     passwords = Passwords(cost if is_bcrypt_cost(cost) else BCRYPT_COST_DEFAULT, 0, os.urandom, logger)
-    return password and passwords.hash(password)
+    return passwords.hash(password.reveal()) if password else ""
 
 
 def _fault(password: str, characters_min: int) -> str:

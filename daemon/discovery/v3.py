@@ -17,6 +17,7 @@ from actcd.client.http2 import LIMITS, Limits
 from actcd.client.items import prefix_end
 from actcd.client.methods import PUT, RANGE
 from actcd.client.settings import Settings
+from actcd.core.secret import Secret
 from actcd.daemon.discovery.registry import Listing, Registration, Unavailable
 from actcd.net.http_proxy import DIRECT, Proxies
 from actcd.proto.rpc_pb2 import PutRequest, RangeRequest, RangeResponse
@@ -63,8 +64,8 @@ class Service(NamedTuple):
     endpoints: tuple[str, ...]
     secure: Secure
     user: str = ""
-    password: str = ""
-    token: str = ""
+    password: Secret = Secret()
+    token: Secret = Secret()
     dial_timeout_s: float = 2.0
     request_timeout_s: float = 5.0
     keepalive_time_s: float = 2.0
@@ -79,7 +80,7 @@ class Service(NamedTuple):
         return Settings(
             [read_endpoint(each, tls=secure.wants_tls, server_name=secure.server_name) for each in self.endpoints],
             self.user,
-            self.password,
+            self.password.reveal,
             self.request_timeout_s,
             self.dial_timeout_s,
             secure.cacert or None,
@@ -108,7 +109,7 @@ class V3Registry:
         self._receive_bytes_max = service.receive_bytes_max
         login = Login()
         if not service.user:
-            login.token = service.token
+            login.token = service.token.reveal()
         self._connections = Connections.of(service.client_settings(), login)
 
     def size(self) -> str | None:

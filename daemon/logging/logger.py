@@ -1,8 +1,9 @@
 """The log, with lines in etcd's format, from structlog and the standard library's loggers.
 
 Each line has the keys ``level ts caller msg``, for warnings and errors ``event``, then the fields, as JSON or (for a
-terminal) separated by tabs.  Fields named password, token or value are redacted.  The messages are literals at their
-call sites, and are listed in docs/log-events.md.  A disabled level costs one call of an empty method.
+terminal) separated by tabs.  Fields named password, token or value are redacted, as are recognizable secrets in any
+text.  The messages are literals at their call sites, and are listed in docs/log-events.md.
+A disabled level costs one call of an empty method.
 """
 
 from __future__ import annotations
@@ -26,6 +27,7 @@ import structlog
 from actcd.config.effective import changed_settings
 from actcd.config.rotation import parse_rotation
 from actcd.core.printable import printable, shortened
+from actcd.core.secret import REDACTED, without_secrets
 from actcd.daemon.logging.event_ids import EVENTS, LIBRARY
 from actcd.daemon.logging.journal import JournalStream
 from actcd.daemon.logging.rotation import RotatingFile
@@ -44,7 +46,8 @@ NEWEST_MAX = 500
 FIELD_LENGTH_MAX = 4000
 """Longer texts lose their middle: a client chooses some of them."""
 
-_REDACTED = "<redacted>"
+_SEARCHED_LENGTH_MAX = 4 * FIELD_LENGTH_MAX
+"""Limits the time of the search for secrets. A key with its certificates is shorter."""
 _SECRET_NAMES = ("password", "token", "value", "passwords", "tokens", "values")
 _NUMBER_OF_LEVEL = {
     "debug": logging.DEBUG,
@@ -180,7 +183,7 @@ class _Shape:
             "level": event.pop("_level", None) or _LEVEL_OF_METHOD[method],
             "ts": _timestamp(self._clock()),
             "caller": event.pop("_caller", None) or _caller(),
-            "msg": str(event.pop("event", "")),
+            "msg": without_secrets(str(event.pop("event", ""))),
         }
         if line["level"] not in {"debug", "info"}:
             line["event"] = EVENTS.get(line["msg"], LIBRARY)
@@ -192,7 +195,7 @@ class _Shape:
             error = sys.exc_info()[1] if failure is True else failure[1] if isinstance(failure, tuple) else failure
             if isinstance(error, BaseException):
                 line.setdefault("error", _describe(error))
-                line["stacktrace"] = "".join(traceback.format_exception(error)).rstrip()
+                line["stacktrace"] = without_secrets("".join(traceback.format_exception(error)).rstrip())
         return line
 
 
@@ -216,7 +219,7 @@ def _render_console(_logger: object, _method: str, line: Fields) -> str:
     fields = {key: value for key, value in line.items() if key not in {"level", "ts", "caller", "msg", "stacktrace"}}
     columns = [line["ts"], line["level"], line["caller"], printable(line["msg"])]
     if isinstance(settings := fields.get("settings"), dict):  # all of them would fill the terminal
-        shown = {key: value for key, value in settings.items() if value != _REDACTED}
+        shown = {key: value for key, value in settings.items() if value != REDACTED}
         fields["settings"] = changed_settings(shown)
     if fields:
         columns.append(printable(json.dumps(fields, ensure_ascii=False)))
@@ -243,12 +246,12 @@ def _place(path: str, line: int) -> str:
 def _plain(key: str, value: Any) -> Any:
     """Return *value* in a form suitable for JSON, with secret fields redacted by name."""
     if key.lower().endswith(_SECRET_NAMES) and value is not None:
-        return _REDACTED
+        return REDACTED
     match value:
         case None | bool() | int():
             return value
         case str():
-            return value if key == "stacktrace" else shortened(value, FIELD_LENGTH_MAX)
+            return without_secrets(value) if key == "stacktrace" else _text(value)
         case float():
             return value if math.isfinite(value) else str(value)
         case bytes():
@@ -262,11 +265,17 @@ def _plain(key: str, value: Any) -> Any:
         case AbstractSet():
             return sorted(str(each) for each in value)
         case _:
-            return str(value)
+            return without_secrets(str(value))
+
+
+def _text(text: str) -> str:
+    if len(text) > _SEARCHED_LENGTH_MAX:
+        return without_secrets(shortened(text, FIELD_LENGTH_MAX))
+    return shortened(without_secrets(text), FIELD_LENGTH_MAX)
 
 
 def _describe(error: BaseException) -> str:
-    return str(error) or type(error).__name__
+    return without_secrets(str(error)) or type(error).__name__
 
 
 class _Routed(logging.Handler):

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from actcd.config.auth import SIMPLE_TTL_S, parse_token_options
 from actcd.core.auth.tokens import SimpleTokens
+from actcd.core.secret import shown_path
 from actcd.services.tokens.provider import JwtKeyError, NopTokenProvider, SimpleTokenProvider
 
 if TYPE_CHECKING:
@@ -90,4 +91,4 @@ def _content(option: str, path: str) -> bytes:
     try:
         return Path(path).read_bytes()
     except OSError as error:
-        raise JwtKeyError(f"auth: {option} {path} cannot be read: {error.strerror}") from error
+        raise JwtKeyError(f"auth: {option} {shown_path(path)} cannot be read: {error.strerror}") from error

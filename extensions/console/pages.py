@@ -111,7 +111,7 @@ class Pages:
             raise Denied(429, "The archive is busy. Please try again.")
 
         def read() -> None:
-            result = ArchivedHistory(token, error="The archive cannot be read.")
+            result = ArchivedHistory(token, error="an unexpected error")
             try:
                 result = read_history(token, archives[0].url, archives[0].timeline, header.cluster_id, key, before)
             finally:
@@ -120,7 +120,8 @@ class Pages:
         Thread(target=read, name="Console", daemon=True).start()
         found = cast("ArchivedHistory", await reply_to(token))
         if found.error:
-            raise Denied(503, found.error)
+            self._node.logger.warning("the console cannot read the archive", error=found.error)
+            raise Denied(503, "The archive cannot be read. The member's log has the reason.")
         return {"changes": found.changes, "more": found.has_more}
 
     async def tail(self, visitor: Visitor, question: Question) -> Answer:

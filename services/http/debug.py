@@ -13,6 +13,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 from urllib.parse import parse_qs
 
+from actcd.core.secret import shown_arguments
 from actcd.services.gateway.calls import HttpReply
 from actcd.services.http.health import TEXT
 from actcd.services.http.requests import TraceHandler
@@ -60,7 +61,7 @@ class DebugHandler:
         if not name:
             return lambda _request, responder: responder.reply(200, TEXT, INDEX)
         if name == "cmdline":
-            return lambda _request, responder: responder.reply(200, TEXT, "\0".join(sys.argv).encode())
+            return lambda _request, responder: responder.reply(200, TEXT, "\0".join(shown_arguments(sys.argv)).encode())
         job = self._profiles.get(name)
         if job is None:
             return None
@@ -74,7 +75,7 @@ class DebugHandler:
 
         def answer(status: Mapping[str, object], extensions: Sequence[Mapping[str, object]]) -> None:
             variables = {
-                "cmdline": sys.argv,
+                "cmdline": shown_arguments(sys.argv),
                 **({"extensions": list(extensions)} if extensions else {}),
                 "file_descriptor_limit": resource.getrlimit(resource.RLIMIT_NOFILE)[0],
                 "memstats": memory(),

@@ -197,7 +197,14 @@ def test_a_start_loads_only_the_client() -> None:
         *("yaml", "structlog", "plyvel", "cryptography", "pykka", "actcd.config.schema", "actcd.core", "actcd.net"),
         *("actcd.services", "actcd.cli.client.lease"),
     )
-    light = {"actcd.core", "actcd.core.printable", "actcd.net", "actcd.net.dialing", "actcd.net.http_proxy"}
+    light = {
+        "actcd.core.secret",
+        "actcd.core",
+        "actcd.core.printable",
+        "actcd.net",
+        "actcd.net.dialing",
+        "actcd.net.http_proxy",
+    }
     assert not [name for name in loaded if name.startswith(heavy) and name not in light]
 
 

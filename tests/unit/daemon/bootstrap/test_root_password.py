@@ -11,7 +11,7 @@ PASSWORD = "sésame ouvre"
 
 def read(path):
     text = f"initial-root-password-file: {path}\nauth-password-characters-min: 4"
-    return read_root_password(load_file("actcd.yaml", SystemInfo(lambda _: text, lambda: None)).config)
+    return read_root_password(load_file("actcd.yaml", SystemInfo(lambda _: text, lambda: None)).config).reveal()
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
