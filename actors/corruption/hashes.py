@@ -57,6 +57,10 @@ class MemberHashes:
         members = () if self.cluster is None else self.cluster.members
         return [member.id for member in members if member.id != self._local]
 
+    def voters(self) -> set[MemberId]:
+        """Return the ids of the members that vote."""
+        return {member.id for member in (self.cluster.members if self.cluster else ()) if not member.is_learner}
+
     def own(self, then: Callable[[HashKv], None]) -> None:
         """Hash this member's current keys."""
 

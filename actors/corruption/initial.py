@@ -139,7 +139,11 @@ class InitialCheck:
     def _is_outvoted(self, own: HashKv, answers: dict[MemberId, Answer]) -> bool:
         """Return whether a majority agrees on another hash. Otherwise blame the others, or ask all of them again."""
         others = set(self._hashes.others())
-        blamed = [member for member, _ in compaction_verdict(self._local, own, answers).alarms]
+        # A learner is a copy of the leader, and therefore no witness. It is compared before its promotion.
+        witnesses = {member: answers[member] for member in answers.keys() & self._hashes.voters()}
+        blamed = [member for member, _ in compaction_verdict(self._local, own, witnesses).alarms]
+        if self._local not in self._hashes.voters() and self._local not in blamed and blamed:
+            blamed = [WHOLE_CLUSTER]
         if not others <= answers.keys() or WHOLE_CLUSTER in blamed:
             self._own, self._left = None, others
             self._retry_later()
