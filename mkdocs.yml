@@ -62,6 +62,7 @@ nav:
   - Guides:
       - Run:
           - Run a cluster: cluster.md
+          - Recover a cluster: recovery.md
           - Configure and operate: operating.md
           - Secure: securing.md
           - Add proxies: proxies.md

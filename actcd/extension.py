@@ -26,6 +26,7 @@ from actcd.actors.messages.extension import (
 from actcd.core.auth.rules import ANONYMOUS, AuthInfo, AuthRules
 from actcd.core.errors import TooManyRequests
 from actcd.core.metrics import Distribution, Sample
+from actcd.core.seats.recovery import Predecessor
 from actcd.net.rpc import OK, Code, Status
 from actcd.services.interceptors.slow_requests import SlowRequest
 
@@ -47,6 +48,7 @@ __all__ = [
     "NodeApi",
     "ObservedCalls",
     "PageRequest",
+    "Predecessor",
     "RequestMessage",
     "RequestsEnded",
     "RpcRequest",

@@ -13,6 +13,7 @@ from actcd.archive.origin import origin_path
 from actcd.archive.recognition import find_timeline, new_origin
 from actcd.archive.writer_lock import RENEW_S
 from actcd.core.membership.succession import are_related
+from actcd.core.seats.recovery import Predecessor
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
@@ -27,17 +28,25 @@ _HANDOVER_S: Final = 2.0
 """Another writer of the same store takes a released lock within this time."""
 
 
-def predecessor_in(objects: Objects, cluster_ids: Iterable[int], sleep: Callable[[float], None] = time.sleep) -> int:
-    """Return the archive's cluster if a new one on the seats of *cluster_ids* succeeds it; otherwise 0.
+def predecessor_in(
+    objects: Objects, cluster_ids: Iterable[int], sleep: Callable[[float], None] = time.sleep
+) -> Predecessor | None:
+    """Return the archive's cluster for a new one on the seats of *cluster_ids*, unless it runs elsewhere.
 
-    It does not if that cluster runs elsewhere. Raises ArchiveError.
+    Raises ArchiveError.
     """
     try:
         owner_id = read_identity(objects).owner_id
     except NoSuchObject:
-        return 0
-    is_own = any(are_related(owner_id, each) for each in cluster_ids)
-    return owner_id if is_own or not _are_written(objects, Catalog.of(objects.list()).timelines, sleep) else 0
+        return None
+    catalog = Catalog.of(objects.list())
+    if not any(are_related(owner_id, it) for it in cluster_ids) and _are_written(objects, catalog.timelines, sleep):
+        return None
+    archived = [line.origin.cluster_id for line in reversed(lines_of(objects, catalog)) if line.origin]
+    return Predecessor(
+        tuple(each for each in dict.fromkeys((*archived, owner_id)) if are_related(each, owner_id)),
+        max((each.last_revision for each in catalog.timelines), default=0),
+    )
 
 
 def adopt(source: Source, objects: Objects, now_ms: int, sleep: Callable[[float], None] = time.sleep) -> int:

@@ -33,8 +33,9 @@ from actcd.extension import CallResult, ExtensionActor, StreamEnded, StreamMessa
 from actcd.override import override
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
 
+    from actcd.core.seats.recovery import Predecessor
     from actcd.extension import Founding
 
 STOP_S: Final = 2.0
@@ -81,7 +82,7 @@ class ArchiveOptions:
     keep_daily_days: float = _KEPT.daily
     keep_weekly_days: float = _KEPT.weekly
     restore_on_start: bool = False
-    """Whether a single member without data restores the last state of the archive."""
+    """Whether a single member without data, or the first of empty seats, restores the last state of the archive."""
     restore_bump_revision: int = 0
     """By how much `restore_on_start` raises the revision, for clients that may have seen later ones."""
     start_anew: bool = False
@@ -136,6 +137,15 @@ class ArchiveActor(ExtensionActor):
 
         if not options.start_anew:
             guard_founding(founding, options.to, restores=options.restore_on_start, bump=options.restore_bump_revision)
+
+    @classmethod
+    @override
+    def predecessor(
+        cls, options: ArchiveOptions, cluster_ids: Sequence[int], given_up: Callable[[], bool]
+    ) -> Predecessor | None:
+        from actcd.extensions.archive_start import archived_cluster  # only needed for a new cluster
+
+        return archived_cluster(options.to, cluster_ids, given_up)
 
     def setup(self) -> None:
         """Start the process."""

@@ -5,14 +5,19 @@ from __future__ import annotations
 import shlex
 import subprocess
 import sys
+import time
 from typing import TYPE_CHECKING, Final
 
 from actcd.archive.catalog import Catalog
 from actcd.archive.errors import ArchiveError
 from actcd.archive.objects import open_objects
+from actcd.archive.takeover import predecessor_in
 from actcd.extension import FoundingRefused
 
 if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from actcd.core.seats.recovery import Predecessor
     from actcd.extension import Founding
 
 _POLL_S: Final = 0.2
@@ -33,6 +38,11 @@ def guard_founding(founding: Founding, url: str, *, restores: bool, bump: int) -
     if restores and founding.member_count == 1:
         _restore(founding, url, bump)
         return
+    if founding.follows_list:
+        raise FoundingRefused(
+            f"the cluster has no data, but its archive has. Run `{shlex.join(['actcd', 'cluster', 'restore', url])}`, "
+            f"or set restore-on-start: true. {_ANEW}"
+        )
     folders = {"data-dir": founding.data_dir}
     if (wal_dir := founding.new_wal_dir.parent) != founding.data_dir / "member" / "wal":
         folders["wal-dir"] = wal_dir
@@ -49,6 +59,20 @@ def guard_founding(founding: Founding, url: str, *, restores: bool, bump: int) -
         f"this member has no data, but its archive {url} has. To restore it, empty {emptied} and run `{command}` "
         f"{how}. {_ANEW}"
     )
+
+
+def archived_cluster(url: str, cluster_ids: Sequence[int], given_up: Callable[[], bool]) -> Predecessor | None:
+    """Return the cluster of the archive at *url*, unless it runs on other seats. Raises FoundingRefused."""
+
+    def sleep(length_s: float) -> None:
+        if given_up():
+            raise FoundingRefused("the member is stopping")
+        time.sleep(length_s)
+
+    try:
+        return predecessor_in(open_objects(url), cluster_ids, sleep)
+    except ArchiveError as error:
+        raise FoundingRefused(f"{error}. If the archive refuses the new cluster, run `actcd archive adopt`") from error
 
 
 def _restore(founding: Founding, url: str, bump: int) -> None:
@@ -69,7 +93,7 @@ def _restore(founding: Founding, url: str, bump: int) -> None:
                     process.terminate()
     if process.returncode:
         raise FoundingRefused(
-            f"this member has no data, and restore-on-start has failed: {output}. Restore it with `actcd archive "
-            f"restore`. {_ANEW}, instead of restore-on-start"
+            f"this member has no data, and restore-on-start has failed: {output}. Restore it with `actcd "
+            f"{'cluster' if founding.follows_list else 'archive'} restore`. {_ANEW}, instead of restore-on-start"
         )
     founding.logger.info("restored the archive", output=output)

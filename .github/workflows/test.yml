@@ -24,6 +24,16 @@ jobs:
         with:
           python-version: "3.11"
       - run: make test-threads
+  lives:
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          fetch-depth: 0  # some lives begin with an earlier release
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.11"
+      - run: make test-lives
   console:
     runs-on: ubuntu-24.04
     steps:

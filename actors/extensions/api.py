@@ -74,6 +74,7 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.clock import Clock
     from actcd.core.metrics import Sample
+    from actcd.core.seats.recovery import Predecessor
 
 M = TypeVar("M", bound="Message")
 
@@ -433,6 +434,10 @@ class ExtensionActor(NodeActor[Any]):
     @classmethod
     def before_founding(cls, options: Any, founding: Founding) -> None:
         """Refuse an empty start by FoundingRefused, or restore data. Called before a member founds a cluster."""
+
+    @classmethod
+    def predecessor(cls, options: Any, cluster_ids: Sequence[int], given_up: Callable[[], bool]) -> Predecessor | None:
+        """Return the cluster that a new one on the seats of *cluster_ids* succeeds, if any. Raises FoundingRefused."""
 
     @override
     def handle(self, message: ExtensionMessage | Any) -> None:

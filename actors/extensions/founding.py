@@ -30,3 +30,5 @@ class Founding(NamedTuple):
     given_up: Callable[[], bool]
     """Returns whether the member was asked to stop."""
     logger: structlog.stdlib.BoundLogger
+    follows_list: bool = False
+    """Whether it is a seat of the list `members`."""

@@ -11,7 +11,7 @@ from actcd.actors.messages.serve import DiskSpaceUpdate
 if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address
     from actcd.core.seats.listed import Seat
-    from actcd.core.seats.own_step import Become, Begin, MoveAside
+    from actcd.core.seats.own_step import Become, Begin, MoveAside, Start
     from actcd.core.seats.report import Report
 
 
@@ -40,7 +40,7 @@ class FollowSeats(NamedTuple):
 class Decided(NamedTuple):
     """To the process: stop the actors, and take *step*. SeatActor decides nothing after it."""
 
-    step: Begin | Become | MoveAside
+    step: Begin | Start | Become | MoveAside
     own: Report
 
 

@@ -46,9 +46,13 @@ EAGER_S: Final = 10.0
 REFUSAL_S: Final = 30.0
 """After this time, an empty seat that was not allowed to found a cluster tries again."""
 
+ECHO_S: Final = 10.0
+"""Interval at which a member asks its own address. A clone may have started while the original was down."""
 
-def policy_of(settings: SeatSettings, *, was_rebuilt: bool) -> Policy:
-    return Policy(settings.found_cluster != "never", settings.members_min, settings.rebuild_damaged, was_rebuilt)
+
+def policy_of(settings: SeatSettings, *, was_rebuilt: bool, may_restore: bool = False) -> Policy:
+    founds = settings.found_cluster != "never"
+    return Policy(founds, settings.members_min, settings.rebuild_damaged, was_rebuilt, may_restore)
 
 
 @final
@@ -86,7 +90,7 @@ class SeatActor(NodeActor[SeatMessage]):
         )
         self._connected: Collection[MemberId] = ()
         self._status: Status | None = None
-        self._started_s = self._changed_s = clock.monotonic_s()
+        self._started_s = self._changed_s = self._echoed_s = clock.monotonic_s()
         self._due_s: float | None = self._started_s
         """Start of the next round; None during a round or a change, and after a decision."""
         self._has_warned = False
@@ -115,8 +119,8 @@ class SeatActor(NodeActor[SeatMessage]):
             case DiskSpaceUpdate():
                 self._own = self._own._replace(is_disk_full=message.refuses_growth)
             case ConfigUpdate():
-                seats = message.config.seats
-                self._follow(seats.members, policy_of(seats, was_rebuilt=self._policy.was_rebuilt))
+                seats, old = message.config.seats, self._policy
+                self._follow(seats.members, policy_of(seats, was_rebuilt=old.was_rebuilt, may_restore=old.may_restore))
             case Collect():
                 message.reply_to.tell(Collected(message.round, self._samples()))
 
@@ -124,6 +128,8 @@ class SeatActor(NodeActor[SeatMessage]):
         if not listed:
             self._logger.warning("the file has no list of members any more; the old one stays until the next start")
             return
+        if self._own.state is State.EMPTY and policy != self._policy:
+            self._own = self._own._replace(note="")
         self._own, self._policy = self._own._replace(listed=listed), policy
         self._peers.tell(FollowSeats(listed, self.actor_ref))
 
@@ -137,14 +143,19 @@ class SeatActor(NodeActor[SeatMessage]):
         """Begin a round. It uses this seat's report from before the requests, so that no answer is older."""
         asked = places(own.listed, own.members or self._memory.members)
         answers: dict[Seat, Report | NoReport] = {}
+        now_s = self._clock.monotonic_s()
+        echoes = own.state is State.STARTING or (own.state is State.MEMBER and now_s - self._echoed_s >= ECHO_S)
+        self._echoed_s = now_s if echoes else self._echoed_s
 
         def with_answer(seat: Seat, answer: Report | NoReport) -> None:
             answers[seat] = answer
             if len(answers) == len(asked):
-                self._decide(own, Survey(own.listed, {each: answers[each] for each in asked}))
+                echo = next((answers[each] for each in asked if each.name == own.name), own)
+                found = {each: own if each.name == own.name else answers[each] for each in asked}
+                self._decide(own, Survey(own.listed, found, echo))
 
         for seat in asked:
-            if seat.name == own.name:
+            if seat.name == own.name and not echoes:
                 with_answer(seat, own)
             else:
                 self._peers.tell(AskSeat(self._replies.expect(partial(with_answer, seat)), seat.url, self.actor_ref))

@@ -18,7 +18,7 @@ from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.tasks import Tasks
 from actcd.actors.seat.member import NO_APPLY
 from actcd.actors.seat.wire import ask_seat, serve_report
-from actcd.core.seats.report import REPORT_PATH
+from actcd.core.seats.report import REPORT_PATH, State
 from actcd.override import override
 from actcd.services.http.exposition import CONTENT_TYPE, exposition
 from actcd.services.http.status import NO_SNIFF, PLAIN
@@ -101,7 +101,11 @@ class LobbyActor(NodeActor[LobbyMessage]):
 
         def with_report(own: Report) -> None:
             text = f"{own.name} is {own.state.value}, and waits for {own.waiting or 'the first answers'}\n"
-            responder.reply(200 if request.path == "/livez" else 503, [PLAIN, NO_SNIFF], text.encode(errors="replace"))
+            # A probe for the start must not pass before the member has opened its data, which may take long.
+            is_alive = own.state is not State.STARTING or own.waiting
+            responder.reply(
+                200 if request.path == "/livez" and is_alive else 503, [PLAIN, NO_SNIFF], text.encode(errors="replace")
+            )
 
         if request.path == "/metrics":
             self._seat.tell(Collect(self._replies.expect(with_samples), self.actor_ref))

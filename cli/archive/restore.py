@@ -45,10 +45,11 @@ from actcd.storage.schema import StorageError
 from actcd.wal.errors import WalError
 
 if TYPE_CHECKING:
+    from actcd.archive.reading import Archive
     from actcd.archive.restoring import Plan
     from actcd.cli.tools.commands import Given
 
-_OLD_USERS = switch("accept-old-users", "Restore the keys even if the archive has only earlier users and roles")
+OLD_USERS = switch("accept-old-users", "Restore the keys even if the archive has only earlier users and roles")
 _SNAPSHOT_FILE = filled_option(
     "snapshot-file", "Create a snapshot instead of a data directory, for 'etcdutl snapshot restore'", "FILE"
 )
@@ -72,7 +73,7 @@ def _to_file(given: Given, url: str, path: Path, progress: Progress) -> None:
         raise RestoreError(f"the folder {path.parent} does not exist")
     with tempfile.TemporaryDirectory(prefix=f".{path.name}-", dir=path.parent) as folder:
         plan = _prepared(given, url, Path(folder), path, progress)
-        size_bytes = _write(plan, Path(folder) / "snapshot", progress)
+        size_bytes = save_state(plan, Path(folder) / "snapshot", progress)
         path.touch(0o600, exist_ok=False)  # so that the rename replaces no other file
         (Path(folder) / "snapshot").replace(path)
         sync_path(path.parent)
@@ -87,7 +88,7 @@ def _to_directory(given: Given, url: str, progress: Progress) -> None:
     with tempfile.TemporaryDirectory(prefix=f".{options.data_dir.name}-", dir=existing) as folder:
         options = replace(options, snapshot=Path(folder) / "snapshot")
         plan = _prepared(given, url, Path(folder), options.data_dir, progress)
-        _write(plan, options.snapshot, progress)
+        save_state(plan, options.snapshot, progress)
         restored = restore(options, PosixFileSystem(), progress)
     put_restored(described(plan.point), options, restored)
     if "," in given[INITIAL_CLUSTER]:
@@ -96,16 +97,20 @@ def _to_directory(given: Given, url: str, progress: Progress) -> None:
         sys.stderr.write(f"note: restore the other members with --timeline {point.timeline} {same}, too\n")
 
 
-def _prepared(given: Given, url: str, folder: Path, target: Path, progress: Progress) -> Plan:
-    """Find and read the state, and print what will be restored."""
-    archive = opened(url, given)
+def chosen_state(archive: Archive, given: Given, folder: Path, progress: Progress) -> Plan:
+    """Find and read the state that the flags select, with temporary files in *folder*. Print notes about it."""
     point = chosen_point(archive, given)
     if len(archive.listing.lines) > 1:
         sys.stderr.writelines(f"note: {line}\n" for line in archive.listing.lines)
-    plan = prepare(archive, point, folder, progress, accepts_old_users=given[_OLD_USERS])
+    plan = prepare(archive, point, folder, progress, accepts_old_users=given[OLD_USERS])
     for warning in plan.warnings:
         sys.stderr.write(f"warning: {warning}\n")
-    size = plan.size
+    return plan
+
+
+def _prepared(given: Given, url: str, folder: Path, target: Path, progress: Progress) -> Plan:
+    plan = chosen_state(opened(url, given), given, folder, progress)
+    point, size = plan.point, plan.size
     put_line(
         f"restoring {described(point)} to {target}: {size.key_count} keys, {size.row_count} revisions of keys, "
         f"{human_size(size.size_bytes)}"
@@ -114,7 +119,8 @@ def _prepared(given: Given, url: str, folder: Path, target: Path, progress: Prog
     return plan
 
 
-def _write(plan: Plan, path: Path, progress: Progress) -> int:
+def save_state(plan: Plan, path: Path, progress: Progress) -> int:
+    """Write the snapshot *path*, and return its size in bytes."""
     size_bytes = write_snapshot(plan.state, path, progress)
     if count := len(plan.state.unknown_leases):
         sys.stderr.write(f"note: the archive has no TTL for the leases of {count} keys: they get {UNKNOWN_TTL_S} s\n")
@@ -129,7 +135,7 @@ RESTORE = Command(
     "changed.",
     _restore,
     (URL,),
-    (AT, REVISION, BEFORE_DELETE, TIMELINE, IDENTITY, _OLD_USERS, _SNAPSHOT_FILE, *MEMBER_FLAGS, *BUMP_FLAGS),
+    (AT, REVISION, BEFORE_DELETE, TIMELINE, IDENTITY, OLD_USERS, _SNAPSHOT_FILE, *MEMBER_FLAGS, *BUMP_FLAGS),
     examples=(
         "actcd archive restore s3://backup/etcd --data-dir new.etcd",
         'actcd archive restore s3://backup/etcd --data-dir new.etcd --at "2026-12-23 10:15"',

@@ -28,8 +28,8 @@ def status_text(found: Status) -> str:
         lines.append("A NOSPACE alarm blocks writes. `actcd du` shows what fills the store.")
     for each in found.seats:
         report = each.answer
-        if isinstance(report, Report) and report.state is State.DAMAGED and report.note not in report.waiting:
-            lines.append(f"{report.name} is damaged: {report.note}.")
+        if isinstance(report, Report) and report.state is not State.EMPTY and report.note not in report.waiting:
+            lines.append(f"{report.name} is {report.state.value}: {report.note}.")
         if isinstance(report, Report) and report.is_disk_full:
             lines.append(f"{report.name} rejects writes, because its disk is full.")
         # An empty seat only repeats what the others wait for.
@@ -46,7 +46,7 @@ def _row(each: SeatStatus) -> list[str]:
     if not isinstance(report, Report):
         return [*known, "", "", ""]
     is_member = report.state is State.MEMBER
-    shown_id = f"{report.id:x}" if report.cluster_id else ""
+    shown_id = f"{report.id:x}" if report.cluster_id and report.id else ""
     return [*known, shown_id, str(report.revision) if is_member else "", report.release]
 
 

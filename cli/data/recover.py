@@ -1,11 +1,10 @@
-"""Makes the data directory of a new cluster of one from that of a member which has lost its majority.
+"""Makes a snapshot from the data of a member which has lost its majority.
 
 The member's own files are only read. All entries of its log count, because it cannot know which were acknowledged.
 """
 
 from __future__ import annotations
 
-import secrets
 import shutil
 from contextlib import ExitStack
 from functools import partial
@@ -14,58 +13,32 @@ from typing import TYPE_CHECKING
 
 import structlog
 
-from actcd.cli.data.convert import give_to_owner
-from actcd.cli.data.restore import RestoreOptions, restore
-from actcd.daemon.bootstrap.datadir import RECOVERING, take
+from actcd.daemon.bootstrap.datadir import take
 from actcd.daemon.bootstrap.storage import BootstrapEnv, bootstrap_storage
 from actcd.daemon.seats.folder import SeatFolder
-from actcd.files.datasync import sync_path
-from actcd.files.filesystem import PosixFileSystem, UnsyncedFileSystem
+from actcd.files.filesystem import UnsyncedFileSystem
 from actcd.storage.bbolt.export import export
 from actcd.storage.leveldb import open_leveldb
 from actcd.wal.log import VOLUME_NAMES
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
     from pathlib import Path
 
-    from actcd.cli.data.restore import Restored
     from actcd.config.schema import Config
 
 
-def recover(config: Config, folder: SeatFolder, bump: int, progress: Callable[[str, int], None]) -> Restored:
-    """Create `folder.recovered`, or nothing. The caller holds the lock. Raises the errors of a start and a restore."""
-    work = folder.path / RECOVERING
-    shutil.rmtree(work, ignore_errors=True)  # of an interrupted attempt
-    try:
-        copy, new = (SeatFolder(work / name, work / name / "member" / "wal") for name in ("copy", "new"))
-        for source, target in (
-            (folder.wal, copy.wal),
-            *((folder.member / it, copy.member / it) for it in ("snap", "db")),
-        ):
-            _copy(source, target)
-        former_id = _save_snapshot(config, copy, work / "snapshot")
-        shutil.rmtree(copy.path)
-        clustering = config.clustering
-        options = RestoreOptions(
-            work / "snapshot",
-            config.member.name,
-            new.path,
-            new.wal,
-            clustering.initial_cluster,  # only this member
-            secrets.token_hex(),  # which makes the ids new
-            clustering.initial_advertise_peer_urls,
-            skip_hash_check=True,
-            revision_bump=bump,
-        )
-        restored = restore(options, PosixFileSystem(), progress)
-        new.mark_former(former_id)
-        give_to_owner(folder.path, new.path)
-        new.path.rename(folder.recovered)
-        sync_path(folder.path)
-    finally:
-        shutil.rmtree(work, ignore_errors=True)
-    return restored
+def save_whole_log(config: Config, folder: SeatFolder, path: Path) -> int:
+    """Create the snapshot *path*, and return the cluster's id. The caller holds the lock. Raises a start's errors."""
+    copy = SeatFolder(path.with_name("copy"))
+    for source, target in (
+        (folder.wal, copy.wal),
+        (folder.snap, copy.snap),
+        (folder.member / "db", copy.member / "db"),
+    ):
+        _copy(source, target)
+    cluster_id = _save_snapshot(config, copy, path)
+    shutil.rmtree(copy.path)
+    return cluster_id
 
 
 def _copy(source: Path, target: Path) -> None:

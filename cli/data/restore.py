@@ -19,7 +19,6 @@ from actcd.config.schema import Config
 from actcd.config.validation import validate_bootstrap
 from actcd.core.alarms.quota import NO_QUOTA
 from actcd.core.apply.applier import Applier
-from actcd.core.apply.conf_state import encode_conf_state
 from actcd.core.apply.header import ResponseHeaders
 from actcd.core.membership.cluster import cluster_id_of
 from actcd.core.membership.member import MalformedMember, Member
@@ -36,17 +35,14 @@ from actcd.core.mvcc.key_encoding import (
 )
 from actcd.core.mvcc.record import POINTER_TAG, revision_of_row
 from actcd.core.mvcc.store import Store
-from actcd.core.raft.bootstrap import bootstrap
-from actcd.core.raft.messages import ConfChange, ConfChangeType, Snapshot, SnapshotMetadata
-from actcd.core.types import Index
 from actcd.core.version import CLUSTER_VERSION, STORAGE_VERSION
+from actcd.daemon.bootstrap.first_log import first_entries, membership_changes, write_log
 from actcd.daemon.process.system import resolve
 from actcd.storage.bbolt.load import import_into
 from actcd.storage.bbolt.status import check_trailer
 from actcd.storage.leveldb import open_leveldb
-from actcd.wal.codec import Metadata, decode_change, encode_conf_change
-from actcd.wal.log import VOLUME_NAMES, WriteAheadLog
-from actcd.wal.snapshots import Snapshotter
+from actcd.wal.codec import Metadata, decode_change
+from actcd.wal.log import VOLUME_NAMES
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -54,7 +50,6 @@ if TYPE_CHECKING:
 
     from actcd.config.urls import InitialMember, Url
     from actcd.core.mvcc.backend import Backend
-    from actcd.core.raft.bootstrap import Bootstrap
     from actcd.files.filesystem import FileSystem
 
 REVISION_MAX = (1 << 63) - 1
@@ -83,6 +78,8 @@ class RestoreOptions:
     revision_bump: int = 0
     """Number by which the revision is raised above the snapshot's latest one, with everything below compacted; 0:
     none."""
+    seen_revision: int = 0
+    """If this revision of the replaced cluster is higher than the snapshot's, it is the one that is raised."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,18 +162,13 @@ def _restore(options: RestoreOptions, fs: FileSystem, progress: Callable[[str, i
     members = [Member.new(each.name, [str(url) for url in each.peer_urls], token) for each in options.initial_cluster]
     local = next(member for member in members if member.name == options.name)
     metadata = Metadata(local.id, cluster_id_of([member.id for member in members]))
-    start = bootstrap(
-        {
-            member.id: encode_conf_change(ConfChange(ConfChangeType.ADD_NODE, member.id, context=member.to_json()))
-            for member in members
-        }
-    )
+    start = first_entries(members)
     folder = options.data_dir / "member"
     for path in (folder / "snap", folder / "db", options.wal_dir.parent):
         fs.make_folder(path)
     with closing(open_leveldb(folder / "db")) as backend:
         imported = import_into(
-            options.snapshot, backend, progress, last=lambda: _membership_changes(backend, members, start)
+            options.snapshot, backend, progress, last=lambda: membership_changes(backend, members, start)
         )
         snapshot_revision = Store.open(backend).revision
         newer_version = _newer_version(backend)
@@ -184,7 +176,7 @@ def _restore(options: RestoreOptions, fs: FileSystem, progress: Callable[[str, i
             keys = (Bucket.CLUSTER.prefix + _CLUSTER_VERSION, Bucket.CLUSTER.prefix + _DOWNGRADE)
             backend.write([(key, None) for key in (*keys, Bucket.META.prefix + STORAGE_VERSION)])
         if options.revision_bump:
-            raise_revision(backend, options.revision_bump)
+            raise_revision(backend, options.revision_bump, options.seen_revision)
         applier = _opened(backend, metadata, options.snapshot)
         kept_version = keep_level(applier.store)
         backend.write([], sync=True)
@@ -198,24 +190,8 @@ def _restore(options: RestoreOptions, fs: FileSystem, progress: Callable[[str, i
             tuple(_notes(options, applier, imported.unknown_buckets, newer_version, kept_version)),
         )
         snapshot = applier.raft_snapshot()
-    _write_log(options, fs, metadata, start, snapshot.data)
+    write_log(options.wal_dir, folder / "snap", fs, metadata, start, snapshot.data)
     return restored
-
-
-def _membership_changes(
-    backend: Backend, members: list[Member], start: Bootstrap
-) -> Iterator[tuple[bytes, bytes | None]]:
-    """Yield the changes that adapt the store to the new cluster, as of the last of the first entries in its log."""
-    for bucket in (Bucket.MEMBERS, Bucket.MEMBERS_REMOVED):
-        prefix = bucket.prefix
-        for key in backend.scan_keys(prefix, bytes((prefix[0] + 1,))):
-            yield key, None
-    for member in members:
-        yield Bucket.MEMBERS.prefix + member.hex_id.encode(), member.to_json()
-    last = start.entries[-1]
-    yield Bucket.META.prefix + b"confState", encode_conf_state(start.conf_state)
-    yield Bucket.META.prefix + b"consistent_index", last.index.to_bytes(8, "big")
-    yield Bucket.META.prefix + b"term", last.term.to_bytes(8, "big")
 
 
 def _newer_version(backend: Backend) -> str:
@@ -227,15 +203,15 @@ def _newer_version(backend: Backend) -> str:
         return stored
 
 
-def raise_revision(backend: Backend, bump: int) -> None:
-    """Raise the latest revision by *bump* and compact everything below.
+def raise_revision(backend: Backend, bump: int, seen_revision: int = 0) -> None:
+    """Raise the latest revision, or a higher *seen_revision*, by *bump* and compact everything below.
 
     So clients that saw later revisions notice the restore.  The steps are those of etcdutl, so that members restored by
     either tool are equal: the latest revision is that of the last record, and the mark is a put of the empty key
     without any content.  Raises RestoreError.
     """
     newest = next(backend.scan_keys(record_start(0), after(RECORDS), reverse=True), None)
-    revision = bump + (0 if newest is None else record_revision(newest)[0])
+    revision = bump + max(seen_revision, 0 if newest is None else record_revision(newest)[0])
     if revision > REVISION_MAX - ROOM_MIN:
         raise RestoreError(
             f"the revision cannot be raised to {revision}: the highest is {REVISION_MAX}, and new writes need room "
@@ -262,18 +238,6 @@ def _opened(backend: Backend, metadata: Metadata, snapshot: Path) -> Applier:
         return Applier(Store.open(backend), headers, 0, decode_change, NO_QUOTA)
     except (DecodeError, MalformedMember, ValueError) as error:
         raise RestoreError(f"{snapshot} contains an invalid lease, alarm or member: {error}") from error
-
-
-def _write_log(options: RestoreOptions, fs: FileSystem, metadata: Metadata, start: Bootstrap, data: bytes) -> None:
-    last = start.entries[-1]
-    snapshot = Snapshot(SnapshotMetadata(start.conf_state, Index(last.index), last.term), data)
-    snapshots = Snapshotter(options.data_dir / "member" / "snap", fs, 0)
-    snapshots.save(snapshot)
-    wal = WriteAheadLog.create(options.wal_dir, fs, metadata, entries=start.entries, hard_state=start.hard_state)
-    try:
-        wal.append((), None, snapshot)
-    finally:
-        wal.close()
 
 
 def _notes(

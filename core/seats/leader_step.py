@@ -162,7 +162,9 @@ class _Leader:
         shown = names(place_of(member, self._own.listed) for member in members)
         if any(member.id not in hashes for member in members):
             return Wait(f"the hashes of {shown}")
-        return Wait(f"a person: the hashes of {shown} differ") if len({hashes[it.id] for it in members}) > 1 else None
+        if len({hashes[it.id] for it in members}) == 1:
+            return None
+        return Wait(f"a person: the hashes of {shown} differ. `actcd archive verify --endpoints` shows who is right")
 
     def _moves(self) -> Iterator[Move]:
         stored = {url: member.id for member in self._own.members for url in member.peer_urls}
@@ -179,15 +181,18 @@ class _Leader:
             return Wait(f"the learner to catch up: {self._describe([learner])}")
         if not memory.is_steady(learner.id):
             return Wait(f"the learner {name} to keep up for {STEADY_S:.0f} s")
-        leader = [member for member in self._voting if member.id == self._own.id]
-        return self._unless_hashes_differ([*leader, learner]) or Promote(learner)
+        # It is a copy of the leader. As a voter, it would be a second witness for the leader's data.
+        return self._unless_hashes_differ([*self._voting, learner]) or Promote(learner)
 
     def _admit(self, seat: Seat) -> Add | Wait:
         own, report = self._own, self._survey.report(seat)
         if report is None or report.state is not State.EMPTY or report.id in own.removed:
-            is_foreign = report is not None and report.state is State.MEMBER and report.cluster_id != own.cluster_id
             found = self._survey.describe(seat)
-            if is_foreign or (report is not None and report.state is State.SUPERSEDED):
+            if report is not None and report.cluster_id in own.replaced:
+                found = f"{seat.name} has the data from before the restore"
+            elif report is not None and (
+                report.state is State.SUPERSEDED or (report.id and report.cluster_id not in {0, own.cluster_id})
+            ):
                 found = f"{seat.name} has the data of another cluster; `actcd cluster rejoin` there moves it aside"
             return Wait(f"an empty seat: {found}")
         if difference := self._survey.other_list(report):

@@ -21,3 +21,5 @@ class Policy(NamedTuple):
     rebuilds: bool = True
     was_rebuilt: bool = False
     """Whether this seat has moved damaged data aside within the last day."""
+    may_restore: bool = False
+    """Whether an extension may supply data instead of an empty cluster."""

@@ -5,7 +5,7 @@ Silence proves nothing, so every step needs an answer, and none follows from a t
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.core.membership.cluster import cluster_id_of
 from actcd.core.membership.force_new_cluster import is_removal_credible
@@ -18,6 +18,8 @@ if TYPE_CHECKING:
     from actcd.core.seats.listed import Policy, Seat
     from actcd.core.seats.survey import Survey
     from actcd.core.types import MemberId
+
+NEVER_FOUNDS: Final = "all seats are empty, and found-cluster is never. Restore a backup with `actcd cluster restore`"
 
 
 class Wait(NamedTuple):
@@ -33,6 +35,16 @@ class Begin(NamedTuple):
     members: tuple[Member, ...]
     is_founder: bool
     """Whether the log begins with the entries that add the *members*. Otherwise the leader sends all entries."""
+    former_cluster_id: int = 0
+    replaced: tuple[int, ...] = ()
+    """Both as the cluster reports them. Each member keeps them, and so can stop a late member of those clusters."""
+
+
+class Start(NamedTuple):
+    """Start the member whose data the seat has."""
+
+    cluster_ids: tuple[int, ...]
+    """The clusters on the seats, which a restored store may succeed."""
 
 
 class Become(NamedTuple):
@@ -48,7 +60,7 @@ class MoveAside(NamedTuple):
     reason: str
 
 
-OwnStep = Wait | Begin | Become | MoveAside
+OwnStep = Wait | Begin | Start | Become | MoveAside
 
 
 def own_step(own: Report, survey: Survey, earlier: Survey | None, policy: Policy) -> OwnStep | None:
@@ -56,7 +68,11 @@ def own_step(own: Report, survey: Survey, earlier: Survey | None, policy: Policy
 
     The round *earlier* had ended when *survey* began.
     """
+    if own.state in {State.DAMAGED, State.REMOVED, State.SUPERSEDED} and (aside := _make_way(own, survey)):
+        return aside
     match own.state:
+        case State.STARTING:
+            return _start(own, survey)
         case State.EMPTY:
             return _join(own, survey) or _found(own, survey, earlier, policy)
         case State.MEMBER:
@@ -65,6 +81,8 @@ def own_step(own: Report, survey: Survey, earlier: Survey | None, policy: Policy
             )
         case State.SUPERSEDED if _are_others_empty(own, survey) and survey.leader() is None:
             return Become(State.MEMBER)
+        case State.SUPERSEDED if any(own.cluster_id in report.replaced for report in survey.heard):
+            return Wait("a leader of the restored cluster that lists it")
         case State.SUPERSEDED:
             return Wait(f"a person: {own.note}. `actcd cluster rejoin` on {own.name} lets it join that one")
         case State.HELD:
@@ -99,11 +117,42 @@ def _absence(seat: Seat, survey: Survey) -> str:
     return survey.describe(seat)
 
 
+def _start(own: Report, survey: Survey) -> Start | Become | Wait:
+    """Once another process has answered at its address, only its own answer there lets a seat start."""
+    if own.note and not (isinstance(survey.echo, Report) and survey.echo.process_id == own.process_id):
+        return Wait(f"its address: {own.note}. Stop this process, or give it that address")
+    if double := _yield_to_double(own, survey):
+        return double
+    for report in survey.reports:  # so that no client returns from the new data to the old
+        if report.is_leader and own.succeeds(report.cluster_id) and report.process_id:  # earlier releases wait for it
+            return Wait(f"{report.name} to stop leading the cluster that was given up")
+    return Start(survey.cluster_ids)
+
+
+def _yield_to_double(own: Report, survey: Survey) -> Become | None:
+    """Two processes with one id would take raft's connections from each other. The listed address decides."""
+    other = survey.echo
+    if not isinstance(other, Report) or other.name != own.name or other.process_id == own.process_id:
+        return None
+    if own.state is State.MEMBER and other.cluster_id != own.cluster_id:
+        return None  # a list with wrong addresses must not stop a cluster
+    return Become(State.STARTING, f"another process has answered as {own.name}, so this one may be a clone")
+
+
+def _make_way(own: Report, survey: Survey) -> MoveAside | None:
+    for report in survey.reports:
+        if report.is_leader and own.cluster_id in report.replaced and own.name in dict(report.listed):
+            return MoveAside(f"a restore has replaced its cluster by {report.cluster_id:x}")
+    return None
+
+
 def _join(own: Report, survey: Survey) -> Begin | None:
     for report in survey.reports:
         is_complete = _has_founding_log(report) or not report.is_blank
         if report.state is State.MEMBER and report.member(own.id) is not None and is_complete:
-            return Begin(own.id, report.cluster_id, report.members, is_founder=report.is_blank)
+            return Begin(
+                own.id, report.cluster_id, report.members, report.is_blank, report.former_cluster_id, report.replaced
+            )
     return None
 
 
@@ -124,8 +173,8 @@ def _found(own: Report, survey: Survey, earlier: Survey | None, policy: Policy) 
         return Wait("a list that contains it")
     if obstacles := _obstacles(survey):
         return Wait(f"all seats, to found the cluster: {'; '.join(obstacles)}")
-    if not policy.founds:
-        return Wait("a seat with data, because found-cluster is never. Restore one with `actcd snapshot restore`")
+    if not policy.founds and not policy.may_restore:
+        return Wait(f"a person: {NEVER_FOUNDS}")
     first = survey.listed[0]
     if own.note or own.name != first.name:
         return Wait(f"a person: {own.note}" if own.note else f"{first.name}, which founds the cluster")
@@ -156,8 +205,10 @@ def _tickets(survey: Survey) -> tuple[Member, ...]:
 
 
 def _leave(own: Report, survey: Survey, earlier: Survey | None) -> Become | MoveAside | None:
-    for report in survey.reports:
-        if report.former_cluster_id == own.cluster_id:
+    if double := _yield_to_double(own, survey):
+        return double
+    for report in survey.heard:
+        if report.succeeds(own.cluster_id):
             return Become(State.SUPERSEDED, f"its cluster was given up, and {report.name} has recovered a new one")
     if rivals := _rival_majority(own, survey):
         return Become(State.SUPERSEDED, f"{names(rivals)} are a majority of the seats, and belong to another cluster")
@@ -189,7 +240,7 @@ def _rival_majority(own: Report, survey: Survey) -> list[Seat]:
         report = survey.report(seat)
         if report is not None and report.state is State.MEMBER and not report.is_blank:
             clusters.setdefault(report.cluster_id, []).append(seat)
-    rivals = (seats for it, seats in clusters.items() if it not in {own.cluster_id, own.former_cluster_id})
+    rivals = (seats for it, seats in clusters.items() if it != own.cluster_id and not own.succeeds(it))
     return next((seats for seats in rivals if len(seats) >= quorum(len(survey.listed))), [])
 
 
@@ -236,10 +287,12 @@ def _start_anew(own: Report, survey: Survey, policy: Policy) -> Become | MoveAsi
         )
     if own.name not in {seat.name for seat in own.listed}:
         return Wait("a list that contains it again")
-    leader = survey.leader(own.cluster_id)
+    leader = survey.leader(own.cluster_id if own.id else 0)
+    if leader is None and (other := survey.leader()):
+        return Wait(f"a person: {other.name} leads another cluster. `actcd cluster rejoin` on {own.name} lets it join")
     if leader is None:
         return Wait("a leader of its cluster")
-    if own.state is State.REMOVED and leader.member(own.id) is not None:
+    if own.state is State.REMOVED and (member := leader.member(own.id)) and member.name in {"", own.name}:
         return Become(State.MEMBER)  # a forced member had claimed the removal
     if own.name not in {seat.name for seat in leader.listed}:
         return Wait(f"a place in the list of the leader {leader.name}")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.core.membership.strict_reconfig import quorum
 from actcd.core.seats.report import NoReport, State
@@ -10,9 +10,15 @@ from actcd.core.seats.status import why_not_stop
 from actcd.core.seats.survey import names, place_of
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from actcd.core.seats.listed import Seat
     from actcd.core.seats.report import Report
     from actcd.core.seats.status import Status
     from actcd.core.seats.survey import Survey
+
+REPLACED_MAX: Final = 32
+"""Number of replaced clusters that a seat remembers. A member of an older one waits for a person."""
 
 
 class Refused(Exception):
@@ -25,16 +31,84 @@ class Recovery(NamedTuple):
     """Sentences that describe the possible loss."""
 
 
+class Predecessor(NamedTuple):
+    """The cluster whose place a new one takes, as the seats or a backup know it."""
+
+    cluster_ids: tuple[int, ...]
+    """Its id, and then those that it had before recoveries."""
+    revision: int
+    """The highest revision that clients are known to have seen."""
+
+
+def predecessor_on(survey: Survey, known: Predecessor | None) -> Predecessor:
+    """Return all that a restore replaces: the clusters on the seats, and the one that is *known* from a backup."""
+    known = known or Predecessor((), 0)
+    earlier = (each for report in survey.heard for each in (report.former_cluster_id, *report.replaced) if each)
+    return Predecessor(
+        tuple(dict.fromkeys((*survey.cluster_ids, *earlier, *known.cluster_ids)))[:REPLACED_MAX],
+        max([known.revision, *(report.revision for report in survey.heard)]),
+    )
+
+
+def plan_restore(name: str, survey: Survey) -> tuple[str, ...]:
+    """Return sentences on what a restore at the seat *name* gives up. Raises Refused."""
+    _check_seats(name, survey)
+    earlier = sorted(it.name for it in survey.heard if not it.process_id)
+    if name in earlier:
+        raise Refused(f"{name} runs an earlier release: restart it with this one, or stop it")
+    for report in survey.heard:
+        if difference := survey.other_list(report):
+            raise Refused(f"the seats need the same list: {difference}")
+    holders = sorted(it.name for it in survey.heard if it.state is not State.EMPTY)
+    warnings = []
+    if best := survey.leader() or survey.most_advanced():
+        warnings.append(
+            f"The cluster {best.cluster_id:x} is at revision {best.revision}. All its writes that the backup lacks are "
+            "lost, also those until the restore ends. Users and passwords will be those of the backup."
+        )
+    if holders:
+        warnings.append(f"The data of {', '.join(holders)} is moved aside, and not deleted.")
+    if waiting := [each for each in earlier if each in holders]:
+        warnings.append(f"{', '.join(waiting)} will wait for `actcd cluster rejoin`, because of an earlier release.")
+    return (*warnings, *_warn_of_silent(name, survey.answers, survey))
+
+
+def _check_seats(name: str, survey: Survey) -> None:
+    for seat in survey.answers:
+        if isinstance(answer := survey.answer(seat), NoReport) and answer.has_no_list:
+            raise Refused(f"{seat.name} runs without the list, and may have a majority or newer data: stop it first")
+    for report in survey.reports:
+        if report.state is State.HELD and report.name != name:
+            raise Refused(f"another command works on the data of {report.name}: wait until it has ended")
+
+
+def _warn_of_silent(name: str, seats: Iterable[Seat], survey: Survey) -> Iterator[str]:
+    if silent := [seat for seat in seats if survey.report(seat) is None and seat.name != name]:
+        yield (
+            f"{names(silent)} did not answer. Make sure that they are stopped: while they run and cannot reach {name}, "
+            "they may serve as a second cluster."
+        )
+
+
+def check_held(name: str, survey: Survey, confirmed: Survey) -> None:
+    """Raise Refused unless the seat *name* has stopped, and no cluster has appeared since the *confirmed* round."""
+    _check_seats(name, survey)
+    if any(report.name == name and report.state is not State.HELD for report in survey.heard):
+        raise Refused(f"the seat {name} uses another data directory: run this on its machine, and in its folder")
+    if not {*survey.cluster_ids} <= {*confirmed.cluster_ids}:
+        raise Refused("the data of another cluster has appeared on the seats. Nothing was changed: try again")
+
+
 def plan_recovery(name: str, survey: Survey) -> Recovery:
     """Return the plan for a new cluster from the data of the seat *name*. Raises Refused."""
     if (leader := survey.leader()) is not None:
         raise Refused(f"{leader.name} leads a cluster, so there is nothing to recover; see `actcd cluster status`")
-    for seat in survey.answers:
-        if isinstance(answer := survey.answer(seat), NoReport) and answer.has_no_list:
-            raise Refused(f"{seat.name} runs without the list, and may have a majority or newer data: stop it first")
+    _check_seats(name, survey)
+    if starting := [report.name for report in survey.heard if report.state is State.STARTING]:
+        raise Refused(f"{starting[0]} is starting, and has data: try again when it runs")
     best = survey.most_advanced()
     if best is None:
-        raise Refused("no running member has data. Start those that have some, or restore a snapshot or an archive")
+        raise Refused("no running member has data. Start those that have some, or run `actcd cluster restore`")
     if len({report.cluster_id for report in survey.reports if report.state is State.MEMBER}) > 1:
         raise Refused("the seats belong to different clusters: stop those whose data is not wanted")
     own = next((each for each in survey.reports if each.name == name and each.state is State.MEMBER), None)
@@ -47,11 +121,7 @@ def plan_recovery(name: str, survey: Survey) -> Recovery:
         f"{name} has revision {own.revision}, and {own.log.last - own.log.applied} further entries, which are kept.",
         f"Writes that only {names(absent)} had stored are lost, even if they were acknowledged.",
     ]
-    if silent := [seat for seat in absent if survey.report(seat) is None]:
-        warnings.append(
-            f"{names(silent)} did not answer. Make sure that they are stopped: while they run and cannot reach {name}, "
-            "they may serve as a second cluster."
-        )
+    warnings += _warn_of_silent(name, absent, survey)
     if others := [each.name for each in survey.reports if each.state is State.MEMBER and each.name != name]:
         warnings.append(f"{', '.join(others)} will stop serving, and wait for `actcd cluster rejoin`.")
     return Recovery(own, tuple(warnings))

@@ -28,6 +28,8 @@ class State(Enum):
     """Another cluster has taken the place of its own: a recovered one, or that of most seats."""
     HELD = "held"
     """A command works on its data."""
+    STARTING = "starting"
+    """It has data, and asks the seats before it starts raft. The others take this for silence."""
 
 
 class LogPosition(NamedTuple):
@@ -56,7 +58,7 @@ class Report(NamedTuple):
     release: str
     cluster_id: int = 0
     note: str = ""
-    """Why it is damaged, or why it must not found a cluster."""
+    """Why it is no member, or why it must not found a cluster."""
     waiting: str = ""
     """The reason for its wait, which completes "waits for"; empty if it does not wait."""
     members: tuple[Member, ...] = ()
@@ -71,11 +73,15 @@ class Report(NamedTuple):
     diverged: tuple[MemberId, ...] = ()
     """Of a leader: the members whose hash differs from that of a majority."""
     former_cluster_id: int = 0
-    """The cluster from whose data its own was recovered."""
+    """The cluster whose place its own has taken, by a recovery or a restore."""
     is_full: bool = False
     """Whether its cluster has a NOSPACE alarm. Reports of earlier releases lack the field."""
     is_disk_full: bool = False
     """Whether it rejects writes for lack of disk space. Earlier releases lack this, too."""
+    replaced: tuple[int, ...] = ()
+    """The clusters whose data a restore has given up, the latest first. Their seats join without a person."""
+    process_id: int = 0
+    """Random, so that a seat recognizes its own report. 0 in earlier releases."""
 
     @property
     def is_leader(self) -> bool:
@@ -84,6 +90,9 @@ class Report(NamedTuple):
     @property
     def voters(self) -> tuple[Member, ...]:
         return tuple(member for member in self.members if not member.is_learner)
+
+    def succeeds(self, cluster_id: int) -> bool:
+        return cluster_id != 0 and cluster_id in {self.former_cluster_id, *self.replaced}
 
     def member(self, member_id: MemberId) -> Member | None:
         return next((member for member in self.members if member.id == member_id), None)
@@ -147,6 +156,8 @@ def _decode(fields: dict[str, Any]) -> Report:
         former_cluster_id=_number(fields["former_cluster_id"]),
         is_full=_of(bool, fields.get("is_full", False)),
         is_disk_full=_of(bool, fields.get("is_disk_full", False)),
+        replaced=tuple(map(_number, _of(list, fields.get("replaced", [])))),
+        process_id=_number(fields.get("process_id", 0)),
     )
 
 

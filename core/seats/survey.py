@@ -48,11 +48,15 @@ class Survey(NamedTuple):
     listed: tuple[Seat, ...]
     """The list of the asking seat or command."""
     answers: Mapping[Seat, Report | NoReport]
+    echo: Report | NoReport = _NOT_ASKED
+    """The answer at the asking seat's own address."""
 
     def answer(self, seat: Seat) -> Report | NoReport:
         answer = self.answers.get(seat, _NOT_ASKED)
         if isinstance(answer, Report) and answer.name != seat.name:
             return NoReport(f"{answer.name} answers at its address {seat.url}")
+        if isinstance(answer, Report) and answer.state is State.STARTING:
+            return NoReport("it is starting" + (answer.waiting and f", and waits for {answer.waiting}"))
         return answer
 
     def report(self, seat: Seat) -> Report | None:
@@ -62,6 +66,17 @@ class Survey(NamedTuple):
     @property
     def reports(self) -> list[Report]:
         return [report for seat in self.answers if (report := self.report(seat)) is not None]
+
+    @property
+    def heard(self) -> list[Report]:
+        """The reports, with those of seats that are starting."""
+        return [it for seat, it in self.answers.items() if isinstance(it, Report) and it.name == seat.name]
+
+    @property
+    def cluster_ids(self) -> tuple[int, ...]:
+        """The clusters whose data the seats have, that of the seat which knows best first."""
+        best = self.leader() or self.most_advanced()
+        return tuple(dict.fromkeys(it.cluster_id for it in (best, *self.heard) if it and it.cluster_id))
 
     def leader(self, cluster_id: int = 0) -> Report | None:
         """Return the latest leader of this cluster, or of any for 0."""

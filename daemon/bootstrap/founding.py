@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from actcd.daemon.bootstrap.storage import BootstrapError
@@ -15,6 +16,7 @@ if TYPE_CHECKING:
     import structlog
 
     from actcd.config.schema import Config
+    from actcd.core.seats.recovery import Predecessor
     from actcd.daemon.bootstrap.datadir import DataDirectory
     from actcd.daemon.wiring.extension_loader import Extension
 
@@ -27,32 +29,14 @@ def consult_extensions(
     logger: structlog.stdlib.BoundLogger,
 ) -> None:
     """Call this for a member that has no log, and has found no running cluster. Raises BootstrapError and Cancelled."""
-    clustering = config.clustering
-    if not extensions or clustering.initial_cluster_state == "existing":
+    if not extensions or config.clustering.initial_cluster_state == "existing":
         return
-    from actcd.actors.extensions.founding import Founding, FoundingRefused  # only needed with extensions
-
     # Each new folder is on the file system of its destination, which may be a mount point.
     new_dir, new_wal = directory.member / "restoring", directory.wal / "restoring"
     if not directory.db.exists():
         for folder in (new_dir, new_wal):  # left by an interrupted attempt
             shutil.rmtree(folder, ignore_errors=True)
-        members = ",".join(f"{each.name}={url}" for each in clustering.initial_cluster for url in each.peer_urls)
-        flags = (
-            f"--name={config.member.name}",
-            f"--initial-cluster={members}",
-            f"--initial-cluster-token={clustering.initial_cluster_token}",
-            f"--initial-advertise-peer-urls={','.join(map(str, clustering.initial_advertise_peer_urls))}",
-        )
-        founding = Founding(len(clustering.initial_cluster), flags, directory.path, new_dir, new_wal, given_up, logger)
-        try:
-            for each in extensions:
-                if not new_wal.exists():
-                    each.make.before_founding(each.options, founding)
-        except FoundingRefused as refused:
-            if given_up():
-                raise Cancelled from refused
-            raise BootstrapError(str(refused)) from refused
+        ask_extensions(config, extensions, new_dir, new_wal, given_up, logger)
         if new_wal.exists():
             for file in (new_dir / "member" / "snap").iterdir():
                 file.replace(directory.snap / file.name)
@@ -66,3 +50,54 @@ def consult_extensions(
             sync_path(directory.wal)
         for folder in (new_dir, new_wal):
             shutil.rmtree(folder, ignore_errors=True)
+
+
+def ask_extensions(
+    config: Config,
+    extensions: Sequence[Extension],
+    new_dir: Path,
+    new_wal: Path,
+    given_up: Callable[[], bool],
+    logger: structlog.stdlib.BoundLogger,
+) -> None:
+    """Let one of them restore data to *new_dir* and *new_wal*. Raises BootstrapError and Cancelled."""
+    from actcd.actors.extensions.founding import Founding, FoundingRefused  # only needed with extensions
+
+    clustering = config.clustering
+    members = ",".join(f"{each.name}={url}" for each in clustering.initial_cluster for url in each.peer_urls)
+    flags = (
+        f"--name={config.member.name}",
+        f"--initial-cluster={members}",
+        f"--initial-cluster-token={clustering.initial_cluster_token}",
+        f"--initial-advertise-peer-urls={','.join(map(str, clustering.initial_advertise_peer_urls))}",
+    )
+    folders = Path(config.member.data_dir), new_dir, new_wal
+    founding = Founding(len(clustering.initial_cluster), flags, *folders, given_up, logger, bool(config.seats.members))
+    try:
+        for each in extensions:
+            if not new_wal.exists():
+                each.make.before_founding(each.options, founding)
+    except FoundingRefused as refused:
+        if given_up():
+            raise Cancelled from refused
+        raise BootstrapError(str(refused)) from refused
+
+
+def find_predecessor(
+    extensions: Sequence[Extension],
+    cluster_ids: Sequence[int],
+    given_up: Callable[[], bool],
+    warn: Callable[[str], object],
+) -> Predecessor | None:
+    """Return the first cluster that an extension names. An unreadable backup prevents no recovery. Raises Cancelled."""
+    from actcd.actors.extensions.founding import FoundingRefused  # only needed with extensions
+
+    for each in extensions:
+        try:
+            if found := each.make.predecessor(each.options, cluster_ids, given_up):
+                return found
+        except FoundingRefused as refused:
+            if given_up():
+                raise Cancelled from refused
+            warn(str(refused))
+    return None

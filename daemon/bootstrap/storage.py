@@ -28,13 +28,13 @@ from actcd.core.mvcc.key_encoding import APPLIED_INDEX
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.rebuild import needs_rebuild, rebuild_in_place
 from actcd.core.mvcc.upkeep.revived_rows import needs_check, remove_revived
-from actcd.core.raft.bootstrap import bootstrap
 from actcd.core.raft.log import RaftLog
-from actcd.core.raft.messages import NO_NODE, ConfChange, ConfChangeType, ConfState, HardState
+from actcd.core.raft.messages import NO_NODE, ConfChangeType, ConfState, HardState
 from actcd.core.raft.node import RaftConfig, RaftNode
 from actcd.core.types import Index, MemberId, Term
 from actcd.core.version import RELEASES
 from actcd.daemon.bootstrap.existing_cluster import expect_new, expect_no_majority, match_member_id
+from actcd.daemon.bootstrap.first_log import first_entries
 from actcd.daemon.process.system import resolve
 from actcd.files.errors import DISK_FULL_ERRNOS, finds_space
 from actcd.storage.bbolt.pages import BoltError
@@ -78,6 +78,14 @@ class BootstrapError(Exception):
 
 class InconsistentData(BootstrapError):
     """Parts of the data are missing, or do not match."""
+
+
+class Renamed(BootstrapError):
+    """The data is that of a seat which is no longer listed."""
+
+    def __init__(self, name: str, metadata: Metadata) -> None:
+        super().__init__(f"its data is that of {name}, which is no longer listed")
+        self.metadata = metadata
 
 
 class BootstrapEnv(NamedTuple):
@@ -215,7 +223,7 @@ def _stand_up(
     applier.allocated_bytes = store.backend.size_bytes()
     _check_cluster(applier.cluster, RELEASES[config.own.emulated_version])
     if config.seats.members:
-        _check_name(applier.cluster, metadata.node_id, config.member.name, directory)
+        _check_name(applier.cluster, metadata, config, directory)
     if restarted and config.unsafe.force_new_cluster:
         own = Member(metadata.node_id, tuple(str(url) for url in config.clustering.initial_advertise_peer_urls))
         expect_no_majority(metadata.cluster_id, own, applier.cluster.voters, env.fetch_cluster)
@@ -283,12 +291,7 @@ def _found(
     config: Config, folder: Path, env: BootstrapEnv, metadata: Metadata, members: Sequence[Member]
 ) -> _Recovered:
     """Create a log that adds the *members*."""
-    start = bootstrap(
-        {
-            member.id: encode_conf_change(ConfChange(ConfChangeType.ADD_NODE, member.id, context=member.to_json()))
-            for member in members
-        }
-    )
+    start = first_entries(members)
     # Write them in one piece.  A member with an incomplete first part of the log would never get the rest.
     wal = _new_log(config, folder, env, metadata, start.entries, start.hard_state)
     known = {member.id: member.peer_urls for member in members}
@@ -425,10 +428,13 @@ def _check_cluster(cluster: Cluster, server_version: str) -> None:
         )
 
 
-def _check_name(cluster: Cluster, local: int, name: str, directory: DataDirectory) -> None:
+def _check_name(cluster: Cluster, metadata: Metadata, config: Config, directory: DataDirectory) -> None:
     """Check that the data is that of this seat.  The others find a member by its name."""
+    name = config.member.name
     for member in cluster.members:
-        if member.id == local and member.name not in {"", name}:
+        if member.id == metadata.node_id and member.name not in {"", name}:
+            if member.name not in dict(config.seats.members) and len(cluster.members) > 1:
+                raise Renamed(member.name, metadata)
             raise BootstrapError(
                 f"{directory.path} has the data of {member.name}, but this member is {name}: give it its own volume, "
                 f"or call it {member.name} in members"

@@ -101,6 +101,7 @@ MESSAGES: Final = {
     "seat-data-aside": "moved this member's data aside; delete it when it is no longer needed",
     "seat-list-missing": "the file has no list of members any more; the old one stays until the next start",
     "seat-not-member": "this member stops serving, and keeps its data",
+    "seat-predecessor-unknown": "cannot see which cluster the new one succeeds",
     "seat-waiting": "still waiting",
     "store-lacks-space": "the disk has no space for the store's changes; they wait in memory",
     "disk-recovered": "the disk responds again",

@@ -3,9 +3,11 @@
     member/damaged    why the data is damaged, if the next start could not see that by itself
     member/superseded why it must not serve beside another cluster
     member/seat       its entry of the list, with which it starts while its removal from the list is under way
-    member/former     the id of the cluster from which this one was recovered
+    member/cluster, former, replaced, restored: ids of clusters; see Ids
     member/hold       locked by a command that needs the member to stop
-    recovered/        a complete data directory from `actcd cluster recover`, which the next start moves into place
+    member/staging    locked by the process that uses recovering/
+    recovering/       temporary files of a recovery or a restore
+    recovered/        its result, a complete data directory, which the seat moves into place
     aside/TIME/       earlier data directories, which nothing deletes
 
 After a crash during a move, the next start sees a damaged or an unchanged seat, never an empty one too early.
@@ -14,20 +16,24 @@ After a crash during a move, the next start sees a damaged or an unchanged seat,
 from __future__ import annotations
 
 import fcntl
+import os
 import shutil
+import tempfile
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
+from enum import Enum
 from itertools import count
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.seats.report import State
-from actcd.daemon.bootstrap.datadir import ASIDE, DIRECTORY_MODE, RECOVERED
+from actcd.daemon.bootstrap.datadir import ASIDE, DIRECTORY_MODE, FILE_MODE, RECOVERED, RECOVERING
 from actcd.files.datasync import sync_path
 from actcd.wal.log import VOLUME_NAMES
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
+    from typing import BinaryIO
 
     from actcd.core.seats.listed import Seat
 
@@ -37,13 +43,34 @@ KEPT_STATES: Final = (State.DAMAGED, State.SUPERSEDED)
 """States that a file keeps, because the next start may find no evidence of them."""
 
 
+class Ids(Enum):
+    """The files with ids of clusters."""
+
+    RESTORED = "restored"
+    """While a restored store gets its ids: the cluster that it succeeds."""
+    FORMER = "former"
+    REPLACED = "replaced"
+    """Both as in the seat's report."""
+    CLUSTER = "cluster"
+    """That of the data, for the report of a seat that cannot start."""
+
+
+_NOTES: Final = tuple(each.value for each in (*KEPT_STATES, *Ids))
+"""The files that describe the data, and move with it."""
+
+
+class Busy(OSError):
+    """Another process prepares new data for this seat."""
+
+
 class SeatFolder:
     """A seat's data directory. Changes need its lock. Methods raise OSError."""
 
-    def __init__(self, data_dir: str | Path, wal_dir: str | Path) -> None:
+    def __init__(self, data_dir: str | Path, wal_dir: str | Path = "") -> None:
         self.path = Path(data_dir)
-        self.wal = Path(wal_dir)
         self.member = self.path / "member"
+        self.wal = Path(wal_dir or self.member / "wal")
+        self.snap = self.member / "snap"
         self.recovered = self.path / RECOVERED
 
     @property
@@ -59,20 +86,25 @@ class SeatFolder:
         return reason.strip() or f"it is marked as {state.value}"
 
     def mark(self, state: State, reason: str) -> None:
+        (self.member / state.value).touch()  # which may succeed on a full disk
         _write(self.member / state.value, reason)
 
     def unmark(self, state: State) -> None:
         (self.member / state.value).unlink(missing_ok=True)
 
-    @property
-    def former_cluster_id(self) -> int:
+    def ids(self, kind: Ids) -> tuple[int, ...]:
         try:
-            return int((self.member / "former").read_text("ascii"), 16) % (1 << 64)
+            return tuple(int(each, 16) % (1 << 64) for each in (self.member / kind.value).read_text("ascii").split())
         except (FileNotFoundError, ValueError):
-            return 0
+            return ()
 
-    def mark_former(self, cluster_id: int) -> None:
-        _write(self.member / "former", f"{cluster_id:x}")
+    def id(self, kind: Ids) -> int:
+        return next(iter(self.ids(kind)), 0)
+
+    def keep(self, kind: Ids, *cluster_ids: int) -> None:
+        kept = tuple(filter(None, cluster_ids))
+        if kept != self.ids(kind):
+            _write(self.member / kind.value, " ".join(f"{each:x}" for each in kept))
 
     def keep_seat(self, seat: Seat) -> None:
         path = self.member / "seat"
@@ -90,24 +122,69 @@ class SeatFolder:
         aside = next(path for path in names if not path.exists())
         (self.member / "reserve").unlink(missing_ok=True)  # a full disk needs its space for the new folders
         aside.mkdir(mode=DIRECTORY_MODE, parents=True)
-        _move_data(self, SeatFolder(aside, aside / "member" / "wal"))
+        _move_data(self, SeatFolder(aside))
         return aside
 
+    @contextmanager
+    def staging(self) -> Iterator[SeatFolder]:
+        """Provide the place for a new data directory, in a temporary folder. Raises Busy. Needs no other lock."""
+        with self._open("staging") as file:
+            try:
+                fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError:
+                raise Busy(f"another recovery or restore is under way in {self.path}") from None
+            work = self.path / RECOVERING
+            shutil.rmtree(work, ignore_errors=True)  # of an interrupted attempt. If root made that, its files remain
+            self._make(work)
+            try:
+                yield SeatFolder(Path(tempfile.mkdtemp(dir=work)) / "new")
+            finally:
+                shutil.rmtree(work, ignore_errors=True)
+
+    def offer(self, new: SeatFolder) -> None:
+        """Decide in one step that *new*, from `staging`, replaces the data."""
+        new.path.rename(self.recovered)
+        sync_path(self.path)
+
     def install_recovered(self, wall_s: float) -> Path | None:
-        """Replace the data by that in `recovered`, if there is any. Return where the old data is."""
-        aside = None
-        if (self.recovered / "member" / "db").exists():
-            aside = self.move_aside(wall_s) if (self.member / "db").exists() else None
-            _move_data(SeatFolder(self.recovered, self.recovered / "member" / "wal"), self)
-        shutil.rmtree(self.recovered, ignore_errors=True)
+        """Replace the data by that in `recovered`. Return where the old data is. After a crash, this is repeated."""
+        new, aside = SeatFolder(self.recovered), None
+        cleared = new.path / "cleared"
+        if new.has_data and not cleared.exists():
+            aside = self.move_aside(wall_s) if self.has_data or any(self.snap.glob("*.snap")) else None
+            for name in _NOTES:
+                (self.member / name).unlink(missing_ok=True)
+            sync_path(self.member)
+            _write(cleared, "")
+        _move_data(new, self)
+        shutil.rmtree(new.path)
         return aside
 
     @contextmanager
     def hold(self) -> Iterator[None]:
         """Keep the member stopped during this context, or until this process ends."""
-        with (self.member / "hold").open("ab") as file:
+        if not os.access(self.member / "hold", os.W_OK):  # an earlier release may have left one of root's
+            (self.member / "hold").unlink(missing_ok=True)
+        with self._open("lock"), self._open("hold") as file:
             fcntl.flock(file, fcntl.LOCK_EX)
             yield
+
+    def _open(self, name: str) -> BinaryIO:
+        """Open a file for a lock. It belongs to the member's user, also if root runs a command."""
+        self._make(self.member)
+        descriptor = os.open(self.member / name, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, FILE_MODE)
+        self._give(self.member / name)
+        return os.fdopen(descriptor, "r+b")
+
+    def _make(self, folder: Path) -> None:
+        with suppress(FileExistsError):
+            folder.mkdir(mode=DIRECTORY_MODE)
+            self._give(folder)
+
+    def _give(self, path: Path) -> None:
+        if os.geteuid() == 0:
+            owner = (self.member if path != self.member else self.path).stat()
+            os.chown(path, owner.st_uid, owner.st_gid, follow_symlinks=False)
 
     @property
     def is_held(self) -> bool:
@@ -123,13 +200,13 @@ class SeatFolder:
 
 def _move_data(source: SeatFolder, target: SeatFolder) -> None:
     """Move the log first: a store without a log is refused, but a log without a store would be replayed."""
-    for old, new in ((source.wal, target.wal), (source.member / "snap", target.member / "snap")):
+    for old, new in ((source.wal, target.wal), (source.snap, target.snap)):
         new.mkdir(mode=DIRECTORY_MODE, parents=True, exist_ok=True)
         # Oldest first: a log without its beginning is refused, but one without its end would be used.
         for path in sorted(old.iterdir()) if old.is_dir() else ():
             if path.name not in VOLUME_NAMES:
                 _move(path, new / path.name)
-    for name in ("former", "db", *(state.value for state in KEPT_STATES)):
+    for name in ("db", *_NOTES):
         if (source.member / name).exists():
             _move(source.member / name, target.member / name)
     for folder in (target.member, target.path, target.path.parent, source.path):
@@ -150,6 +227,8 @@ def _copy(old: str, new: str) -> None:
 
 
 def _write(path: Path, text: str) -> None:
-    path.write_text(f"{text}\n", "utf-8", "replace")
-    sync_path(path)
+    new = path.with_suffix(".new")
+    new.write_text(f"{text}\n", "utf-8", "replace")
+    sync_path(new)
+    new.replace(path)
     sync_path(path.parent)

@@ -7,28 +7,28 @@ from __future__ import annotations
 
 import threading
 from contextlib import closing, contextmanager, suppress
-from random import SystemRandom
 from typing import TYPE_CHECKING, Final, Protocol
 
 from actcd.actors.messages.common import ConfigUpdate
 from actcd.actors.messages.seat import Decided, Waiting
 from actcd.actors.seat.actor import policy_of
 from actcd.core.seats.listed import Seat
-from actcd.core.seats.own_step import Become, Begin, MoveAside
+from actcd.core.seats.own_step import Become, Begin, MoveAside, Start
 from actcd.core.seats.report import NOBODY, Report, State
 from actcd.core.seats.survey import names
 from actcd.core.types import MemberId
 from actcd.core.version import RELEASES
-from actcd.daemon.bootstrap.datadir import take
-from actcd.daemon.bootstrap.founding import consult_extensions
-from actcd.daemon.bootstrap.storage import BootstrapError
+from actcd.daemon.bootstrap.datadir import DataDirectoryError, take
+from actcd.daemon.bootstrap.storage import BootstrapError, Renamed
 from actcd.daemon.process.actor_system import ThreadActorSystem
 from actcd.daemon.process.system import SYSTEM_CLOCK, THIS_MACHINE
 from actcd.daemon.process.systemd import notify_ready, notify_status, notify_stopping
 from actcd.daemon.reload import ReloadNow
 from actcd.daemon.seats.damage import damage_in
-from actcd.daemon.seats.folder import KEPT_STATES, SeatFolder
+from actcd.daemon.seats.folder import KEPT_STATES, Busy, Ids, SeatFolder
+from actcd.daemon.seats.founder import Founder
 from actcd.daemon.seats.lobby import lobby
+from actcd.daemon.seats.new_ids import random_id
 from actcd.daemon.server import REFUSALS, StartError, launch, named_files
 from actcd.daemon.wiring.environment import SeatEnv
 from actcd.daemon.wiring.extension_loader import find_extensions
@@ -40,11 +40,12 @@ if TYPE_CHECKING:
     import structlog
 
     from actcd.config.schema import Config
-    from actcd.daemon.bootstrap.datadir import DataDirectory
     from actcd.daemon.reload import ConfigFile
     from actcd.daemon.server import FaultInjector, RunningMember
 
 HOLD_POLL_S: Final = 0.25
+
+_Step = Begin | Start | Become | MoveAside
 
 
 class Stop(Protocol):
@@ -119,6 +120,7 @@ class SeatProcess:
         self._launched = launched
         self._folder = SeatFolder(config.member.data_dir, config.member.wal_dir)
         self._extensions = find_extensions(config.own.extensions)
+        self._process_id = random_id()
         self._reload: Callable[[], None] = lambda: None
 
     def reload(self) -> None:
@@ -136,53 +138,76 @@ class SeatProcess:
             )
         own: Report | None = None  # None: as the data directory says
         while not self._stop.came():
-            with named_files():
-                own = self._next(own)
+            try:
+                with named_files():
+                    own = self._next(own)
+            except DataDirectoryError:
+                if not self._folder.is_held:  # a command may take the lock between two stays
+                    raise
 
     def _next(self, own: Report | None) -> Report | None:
-        if self._folder.is_held:
+        folder, durable = self._folder, not self._config.unsafe.unsafe_no_fsync
+        if folder.is_held:
             with self._lobby(self._report(State.HELD)):
                 return None
-        member, durable = self._config.member, not self._config.unsafe.unsafe_no_fsync
-        begin: Begin | None = None
-        with closing(take(member.data_dir, member.wal_dir, self._logger, durable=durable)) as directory:
-            if self._folder.recovered.exists():
-                aside = self._folder.install_recovered(SYSTEM_CLOCK.wall_s())
+        with closing(take(folder.path, folder.wal, self._logger, durable=durable)):
+            if folder.recovered.exists():
+                own, aside = None, folder.install_recovered(SYSTEM_CLOCK.wall_s())
                 self._logger.info("installed the recovered data", earlier_data=str(aside or ""))
             own = own or self._look()
-            if own is not None:
-                with self._lobby(own) as step:  # which answers probes during a restore or a move
-                    if isinstance(step, MoveAside):
-                        self._move_aside(own, step.reason)
-                    if isinstance(step, Become):  # a member again
-                        self._folder.unmark(own.state)
-                    if not isinstance(step, Begin):
-                        return None
-                    if refusal := self._refusal_of_extensions(step, own, directory):
-                        return self._report(State.EMPTY, refusal)
-                    begin = step
-        return self._serve(begin)
+            with self._lobby(own) as step:  # which answers probes during a restore or a move
+                following = self._take(step, own)
+        if isinstance(following, Begin | Start):
+            return self._serve(following if isinstance(following, Begin) else None)
+        return following
 
-    def _look(self) -> Report | None:
-        """Return the report of a seat whose data directory is known not to start."""
+    def _take(self, step: _Step | None, own: Report) -> Begin | Start | Report | None:
+        """Change the files for a *step* in the lobby. Return how the member starts, or the next report."""
+        founder = Founder(self._config, self._folder, self._extensions, self._stop.came, self._logger)
+        match step:
+            case MoveAside(reason):
+                self._move_aside(own, reason)
+            case Become(State.MEMBER):
+                self._folder.unmark(own.state)
+            case Become(state, note):
+                return self._report(state, note)
+            case Start(cluster_ids):
+                try:
+                    founder.complete_restore(cluster_ids)
+                except REFUSALS as error:
+                    return self._damaged(error)
+                return step
+            case Begin():
+                try:
+                    return founder.prepare(step)
+                except (BootstrapError, Busy) as refused:
+                    return self._report(State.EMPTY, str(refused))
+        return None
+
+    def _look(self) -> Report:
+        """Return the report that follows from the data directory."""
         for state in KEPT_STATES:
             if reason := self._folder.reason_for(state):
                 return self._report(state, reason)
-        return None if self._folder.has_data else self._report(State.EMPTY)
+        return self._report(State.STARTING if self._folder.has_data else State.EMPTY)
 
     def _report(self, state: State, note: str = "") -> Report:
-        # A ticket is never stored, so no copy of a disk can start an id a second time.
-        ticket = MemberId(SystemRandom().randrange(1, 1 << 64)) if state is State.EMPTY else NOBODY
-        config = self._config
-        return Report(
-            config.member.name, config.seats.members, state, ticket, RELEASES[config.own.emulated_version], note=note
+        config, folder = self._config, self._folder
+        release = RELEASES[config.own.emulated_version]
+        own = Report(config.member.name, (), state, NOBODY, release, note=note, process_id=self._process_id)
+        if state is State.EMPTY:
+            # A ticket is never stored, so no copy of a disk can start an id a second time.
+            return own._replace(id=random_id())
+        return own._replace(
+            cluster_id=folder.id(Ids.CLUSTER),
+            former_cluster_id=folder.id(Ids.FORMER),
+            replaced=folder.ids(Ids.REPLACED),
         )
 
     def _env(self, own: Report, stay: _Stay, begin: Begin | None = None) -> SeatEnv:
-        seats = self._config.seats
-        policy = policy_of(seats, was_rebuilt=self._folder.was_rebuilt(SYSTEM_CLOCK.wall_s()))
-        own = own._replace(listed=seats.members, waiting="", former_cluster_id=self._folder.former_cluster_id)
-        return SeatEnv(own, policy, stay, begin)
+        seats, was_rebuilt = self._config.seats, self._folder.was_rebuilt(SYSTEM_CLOCK.wall_s())
+        policy = policy_of(seats, was_rebuilt=was_rebuilt, may_restore=bool(self._extensions))
+        return SeatEnv(own._replace(listed=seats.members, waiting=""), policy, stay, begin)
 
     @contextmanager
     def _stay(self, *, is_held: bool = False) -> Iterator[tuple[_Stay, ConfigFile | None]]:
@@ -191,7 +216,7 @@ class SeatProcess:
 
         def watch_hold() -> None:
             while not left.wait(HOLD_POLL_S):
-                if self._folder.is_held != is_held:
+                if self._folder.is_held != is_held or (not is_held and self._folder.recovered.exists()):
                     stay.end()
 
         file = self._file and self._file._replace(loaded=self._file.loaded._replace(config=self._config))
@@ -204,11 +229,11 @@ class SeatProcess:
             self._config, self._reload = stay.config, lambda: None
 
     @contextmanager
-    def _lobby(self, own: Report) -> Iterator[Begin | Become | MoveAside | None]:
+    def _lobby(self, own: Report) -> Iterator[_Step | None]:
         """Wait in the lobby for SeatActor's next step, or for another end of the stay. Leave it after this context."""
         if own.state in {State.EMPTY, State.HELD}:
             self._logger.info("this seat is not a member", state=own.state.value)
-        else:
+        elif own.state is not State.STARTING or own.note:
             self._logger.warning(
                 "this member stops serving, and keeps its data", state=own.state.value, reason=own.note
             )
@@ -220,17 +245,6 @@ class SeatProcess:
                 self._reload = lambda: reloader.tell(ReloadNow())
             stay.wait()
             yield None if stay.decided is None or self._stop.came() else stay.decided.step
-
-    def _refusal_of_extensions(self, begin: Begin, own: Report, directory: DataDirectory) -> str:
-        """Return why the first seat must not found a cluster. It may get restored data instead, as a cluster of one."""
-        if not begin.is_founder or own.name != min(member.name for member in begin.members):
-            return ""
-        config = self._config._replace(clustering=self._config.clustering._replace(initial_cluster_token=f"{own.id:x}"))
-        try:
-            consult_extensions(config, directory, self._extensions, self._stop.came, self._logger)
-        except BootstrapError as refused:
-            return str(refused)
-        return ""
 
     def _move_aside(self, own: Report, reason: str) -> None:
         if own.state is State.DAMAGED:
@@ -249,11 +263,15 @@ class SeatProcess:
                 member = launch(
                     self._config, self._logger, stay, self._stop.came, self._injector, self._extensions, file, seat
                 )
+            except Renamed as error:  # the leader removes that member, which is silent and not listed
+                member_id, cluster_id = MemberId(error.metadata.node_id), error.metadata.cluster_id
+                return self._report(State.REMOVED, str(error))._replace(id=member_id, cluster_id=cluster_id)
             except (*REFUSALS, _Damaged) as error:
                 return self._damaged(error)
             self._reload = member.reload
             self._launched()
             with suppress(OSError):  # a member on a full disk must start
+                self._folder.keep(Ids.CLUSTER, member.cluster_id)
                 self._folder.keep_seat(Seat(seat.own.name, str(self._config.clustering.initial_advertise_peer_urls[0])))
             own = seat.own._replace(id=member.member_id, cluster_id=member.cluster_id)
             try:

@@ -6,6 +6,7 @@ import re
 import shlex
 import ssl
 from contextlib import closing
+from datetime import UTC, datetime
 from functools import partial
 from http.client import HTTPSConnection
 
@@ -70,6 +71,10 @@ class Release:
                 files = {"tls.crt": issued.pem, "tls.key": issued.key, "ca.crt": self.authority.pem}
                 secret = {"metadata": {"name": name}, "stringData": {key: it.read_text() for key, it in files.items()}}
                 assert self.api("POST", "secrets", secret) or self.api("PUT", f"secrets/{name}", secret)
+
+    def claim_archive(self):
+        claim = {"accessModes": ["ReadWriteMany"], "resources": {"requests": {"storage": "1Gi"}}}
+        self.api("POST", "persistentvolumeclaims", {"metadata": {"name": "archive"}, "spec": claim})
 
     def upgrade(self, values, *flags, check=True):
         (self.folder / "values.json").write_text(json.dumps(values))
@@ -157,8 +162,7 @@ def assert_peer_certificate_works_only_in_pods(release):
 def test_install_lose_a_volume_resize_and_upgrade_under_writes(release):
     release.issue_certificates()
     release.has_tls = True
-    claim = {"accessModes": ["ReadWriteMany"], "resources": {"requests": {"storage": "1Gi"}}}
-    release.api("POST", "persistentvolumeclaims", {"metadata": {"name": "archive"}, "spec": claim})
+    release.claim_archive()
     with Writer(release.endpoints, release.connect) as writer:
         notes = release.upgrade({"image": "actcd:1", "tls": {"enabled": True}, **ARCHIVE}).stdout
         founders = release.complete(3)
@@ -209,6 +213,37 @@ def test_install_lose_a_volume_resize_and_upgrade_under_writes(release):
     release.complete(3, without=members.values())
     with release.connect(release.endpoints()) as client:
         assert set(writer.acknowledged) <= {each.key for each in client.range(prefix="written/")}
+
+
+def test_an_earlier_moment_is_restored_in_running_pods(release):
+    def put(value):
+        with release.connect(release.endpoints()) as client:
+            client.put("color", value)
+        archived = partial(release.execute, "actcd", "archive", "get", "/archive", "color", check=False)
+        wait_for(lambda: value in archived().stdout, PATIENCE_S, f"{value} is archived")
+
+    def assert_is_served(value):
+        for endpoint in release.endpoints():
+            with release.connect([endpoint]) as client:
+                assert client.get("color").text == value
+
+    release.issue_certificates()
+    release.has_tls = True
+    release.claim_archive()
+    release.upgrade({"image": "actcd:1", "tls": {"enabled": True}, **ARCHIVE})
+    members, pods = release.complete(3), release.pod_ids()
+    release.upgrade({"config": {"found-cluster": "never"}})
+    put("blue")
+    moment = datetime.now(UTC).isoformat()
+    put("wrong")
+    release.execute("actcd", "cluster", "restore", "/archive", "--at", moment, "--yes")
+    members = release.complete(3, without=members.values())
+    assert release.pod_ids() == pods
+    assert_is_served("blue")
+    put("green")
+    release.delete_volumes(*members)
+    release.complete(3, without=members.values())
+    assert_is_served("green")
 
 
 def test_one_member_grows_gets_tls_and_outlasts_its_release(release):

@@ -92,13 +92,17 @@ class ForkedProcess:
         self.send_signal(SIGKILL)
 
 
-def run_command(arguments: Sequence[str], environment: Mapping[str, str]) -> subprocess.CompletedProcess[str]:
+def run_command(
+    arguments: Sequence[str], environment: Mapping[str, str], timeout_s: float = 60.0
+) -> subprocess.CompletedProcess[str]:
     """Run a command of actcd in a fork, and return its exit code and output."""
     with TemporaryDirectory() as folder:
         output, errors = Path(folder, "output"), Path(folder, "errors")
         process = ForkedProcess(arguments, environment, output, errors)
         try:
-            return subprocess.CompletedProcess(arguments, process.wait(60.0), output.read_text(), errors.read_text())
+            return subprocess.CompletedProcess(
+                arguments, process.wait(timeout_s), output.read_text(), errors.read_text()
+            )
         finally:
             process.kill()
 

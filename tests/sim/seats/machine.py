@@ -11,7 +11,7 @@ from actcd.actors.messages.seat import Decided
 from actcd.actors.seat.actor import SeatActor, policy_of
 from actcd.config.schema import Config, SeatSettings
 from actcd.core.seats.listed import Seat
-from actcd.core.seats.own_step import Become, Begin, MoveAside
+from actcd.core.seats.own_step import Become, Begin, MoveAside, Start
 from actcd.core.seats.report import Report, State
 from actcd.core.version import SERVER_VERSION
 from actcd.daemon.seats.damage import damage_in
@@ -173,7 +173,7 @@ class Machine:
         elif disk.damage:
             self.wait(State.DAMAGED, disk.damage)
         else:
-            self._serve()
+            self.wait(State.STARTING, cluster_id=disk.cluster_id)
 
     def _serve(self):
         self._end_stay()
@@ -202,7 +202,7 @@ class Machine:
                 self.disk = Disk(self, self._world, begin)
                 self._world.check_first_start(self.disk)
                 self._serve()
-            case Become(State.MEMBER):
+            case Start() | Become(State.MEMBER):
                 self._serve()
             case Become(state, note):
                 self.disk.damage = note if state is State.DAMAGED else ""

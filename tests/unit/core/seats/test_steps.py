@@ -9,8 +9,8 @@ from actcd.core.membership.member import Member
 from actcd.core.seats.leader_step import Add, CompareHashes, Move, Promote, Remove, Transfer, leader_step
 from actcd.core.seats.listed import Policy, Seat
 from actcd.core.seats.memory import AGREED_S, STEADY_S, Memory
-from actcd.core.seats.own_step import Become, Begin, MoveAside, Wait, own_step
-from actcd.core.seats.recovery import Refused, check_rejoin, plan_recovery
+from actcd.core.seats.own_step import Become, Begin, MoveAside, Start, Wait, own_step
+from actcd.core.seats.recovery import Refused, check_held, check_rejoin, plan_recovery, plan_restore
 from actcd.core.seats.report import LogPosition, NoReport, Report, State, decode_answer, encode_report
 from actcd.core.seats.status import status, why_not_stop
 from actcd.core.seats.survey import Survey
@@ -152,6 +152,8 @@ def test_a_learner_votes_after_it_has_kept_up_without_a_gap_and_has_the_same_has
     assert isinstance(scene.lead(STEADY_S), CompareHashes)
     scene.hashes(a=1, b=1, c=2)
     assert isinstance(scene.lead(), Wait)
+    scene.hashes(a=2, b=1, c=2)
+    assert "a person" in scene.lead().reason, "a copy of the leader is no second witness"
     scene.hashes(a=1, b=1, c=1)
     assert scene.lead() == Promote(member("c", is_learner=True))
 
@@ -275,6 +277,52 @@ def test_recovery_takes_the_most_advanced_log_of_a_minority():
         plan_recovery("b", scene.survey)
     told = " ".join(plan_recovery("a", scene.survey).warnings)
     assert all(text in told for text in ("2 further entries", "c, d, e did not answer", "b will stop serving"))
+
+
+def test_a_clone_waits_until_it_answers_at_its_address_itself():
+    """38."""
+    scene = Scene()
+    original = scene.answers["a"]._replace(process_id=1)
+    clone = original._replace(process_id=2, state=State.STARTING)
+
+    def step(own, echo):
+        return own_step(own, scene.survey._replace(echo=echo), None, USUAL)
+
+    assert step(clone, SILENT) == step(clone, scene.answers["b"]) == Start((CLUSTER,))
+    stopped = step(clone, original)
+    assert stopped == step(clone._replace(state=State.MEMBER), original)
+    clone = clone._replace(note=stopped.note)
+    assert [type(step(clone, echo)) for echo in (original, SILENT, clone)] == [Wait, Wait, Start]
+    assert step(original, clone._replace(cluster_id=5)) is None
+
+
+def test_the_old_members_stop_before_a_restored_seat_starts_and_keep_their_data_until_it_leads():
+    scene = beside_another_cluster("a")
+    scene.change("abc", process_id=1)
+    scene.change("a", state=State.STARTING, replaced=(5, CLUSTER))
+    assert ("b to stop" in scene.own("a").reason, scene.own("b").state) == (True, State.SUPERSEDED)
+    scene.change("b", state=State.SUPERSEDED)
+    scene.change("c", state=State.DAMAGED, id=0)
+    assert [type(scene.own(name)) for name in "abc"] == [Start, Wait, Wait]
+    scene.change("a", state=State.MEMBER)
+    assert {type(scene.own(name, policy=Policy(rebuilds=False))) for name in "bc"} == {MoveAside}
+    scene.change("b", cluster_id=6)
+    assert "a person" in scene.own("b").reason
+
+
+def test_a_restore_ends_if_the_seats_are_not_as_confirmed():
+    scene = Scene()
+    scene.change("ab", process_id=1)
+    confirmed = scene.survey
+    assert "c will wait for `actcd cluster rejoin`" in plan_restore("a", confirmed)[-1]
+    for name, fields, cause in (
+        ("a", {}, "another data directory"),
+        ("ab", {"state": State.HELD}, "another command"),
+        ("b", {"state": State.STARTING, "cluster_id": 5}, "another cluster"),
+    ):
+        scene.change(name, **fields)
+        with pytest.raises(Refused, match=cause):
+            check_held("a", scene.survey, confirmed)
 
 
 def test_a_report_with_any_wrong_field_is_no_report():

@@ -2,6 +2,7 @@
 
 import errno
 import itertools
+import os
 import shutil
 import time
 
@@ -12,7 +13,7 @@ from actcd.core.seats.report import State
 from actcd.daemon.bootstrap.datadir import DataDirectoryError
 from actcd.daemon.bootstrap.storage import BootstrapError
 from actcd.daemon.seats.damage import damage_in
-from actcd.daemon.seats.folder import DAY_S, SeatFolder
+from actcd.daemon.seats.folder import DAY_S, Busy, SeatFolder
 from actcd.storage.schema import StorageError
 from actcd.wal.errors import DiskFull, WalLocked
 
@@ -32,12 +33,16 @@ def contents(*folders):
     return sorted(path.read_text() for folder in folders for path in folder.rglob("*") if path.is_file())
 
 
-def test_a_recovery_is_installed_after_a_crash_at_any_step(tmp_path, monkeypatch):
+@pytest.mark.parametrize("has_store", [True, False])
+def test_a_recovery_is_installed_after_a_crash_at_any_step(has_store, tmp_path, monkeypatch):
     move = shutil.move
     for step in itertools.count():
         root, moves = tmp_path / str(step), itertools.count()
         folder = filled(root / "data", "old", wal=root / "wal")
-        filled(folder.recovered, "new")
+        (folder.member / "damaged").write_text("old")
+        (filled(folder.recovered, "new").member / "former").write_text("new")
+        if not has_store:
+            shutil.rmtree(folder.member / "db")
 
         def crashing(*args, moves=moves, step=step, **kwargs):
             if next(moves) == step:
@@ -51,9 +56,10 @@ def test_a_recovery_is_installed_after_a_crash_at_any_step(tmp_path, monkeypatch
             folder.install_recovered(0.0)
         else:
             break
-        assert (contents(folder.member, folder.wal), contents(folder.path / "aside")) == (["new"] * 4, ["old"] * 4)
+        assert contents(folder.member, folder.wal) == ["new"] * 5
+        assert contents(*folder.path.glob("aside/*/member/*/")) == ["old"] * (3 + has_store)
         assert not folder.recovered.exists()
-    assert step == 2 * len(FILES)
+    assert step == 2 * len(FILES) + 1 + has_store
 
 
 def test_only_damaged_data_counts_as_a_rebuild_and_only_for_a_day(tmp_path):
@@ -67,6 +73,24 @@ def test_only_damaged_data_counts_as_a_rebuild_and_only_for_a_day(tmp_path):
     assert (folder.has_data, folder.reason_for(State.DAMAGED)) == (False, "")
     assert len(list(tmp_path.glob("aside/*"))) == 2
     assert [folder.was_rebuilt(now_s + days * DAY_S) for days in (-2, 0, 2)] == [False, True, False]
+
+
+def test_one_process_at_a_time_prepares_new_data(tmp_path):
+    folder = SeatFolder(tmp_path)
+    with folder.staging() as new:
+        filled(new.path, "new")
+        with pytest.raises(Busy), folder.staging():
+            pass
+        assert new.has_data
+    assert [path.name for path in tmp_path.iterdir()] == ["member"]
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
+def test_the_locks_of_root_belong_to_the_member(tmp_path):
+    os.chown(tmp_path, 2379, 2379)
+    folder = SeatFolder(tmp_path)
+    with folder.staging(), folder.hold():
+        assert {path.stat().st_uid for path in (*tmp_path.iterdir(), *folder.member.iterdir())} == {2379}
 
 
 def test_a_hold_ends_with_its_holder(tmp_path):

@@ -1,0 +1,261 @@
+"""The commands `actcd cluster recover`, `restore` and `rejoin`.
+
+The first two differ in the source of their snapshot. They make a cluster of one from it beside this seat's data, and
+hand it over by one rename. The seats do the rest, so a command can end at any point. No request changes another seat.
+"""
+
+from __future__ import annotations
+
+import sys
+import time
+from contextlib import ExitStack, contextmanager
+from typing import TYPE_CHECKING, Final
+
+from actcd.cli.archive.common import reported
+from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
+from actcd.cli.cluster.asking import ask_cluster
+from actcd.cli.cluster.backups import BACKUP_FLAGS, Backup, read_backup
+from actcd.cli.cluster.settings import SHARED, config_of
+from actcd.cli.cluster.showing import status_text
+from actcd.cli.data.convert import give_to_owner
+from actcd.cli.data.recover import save_whole_log
+from actcd.cli.data.restore import RestoreOptions, restore
+from actcd.cli.tools.commands import (
+    BadArguments,
+    Command,
+    Word,
+    duration_option,
+    number_option,
+    switch,
+)
+from actcd.cli.tools.offline import Kind, NotUsable, Place, lock_store
+from actcd.cli.tools.output import Progress, put_line
+from actcd.core.printable import printable
+from actcd.core.seats.recovery import Refused, check_held, check_rejoin, plan_recovery, plan_restore, predecessor_on
+from actcd.daemon.bootstrap.storage import BootstrapError
+from actcd.daemon.seats.folder import Ids, SeatFolder
+from actcd.daemon.seats.new_ids import draw_ids, random_id
+from actcd.daemon.wiring.extension_loader import ExtensionLoadError
+from actcd.files.filesystem import PosixFileSystem
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from actcd.cli.data.restore import Restored
+    from actcd.cli.tools.commands import Given
+    from actcd.config.schema import Config
+    from actcd.core.seats.survey import Survey
+
+STOP_TIMEOUT_S: Final = 60.0
+"""Time for the member to stop when a command holds its data."""
+
+_TIMEOUT = duration_option("timeout", "How long to wait for the seats afterwards; 0 waits without limit", 600.0)
+_YES = switch("yes", "Do not ask for a confirmation")
+_BUMP = number_option(
+    "bump-revision", "Revisions to skip, so that clients which saw lost ones read everything again", 10**9
+)
+
+
+def _recover(given: Given) -> None:
+    config = config_of(given, is_local=True)
+    name = config.member.name
+    survey, found = ask_cluster(config)
+    put_line(status_text(found))
+    with _refusals():
+        plan = plan_recovery(name, survey)
+        folder = _folder(config)
+        put_line(
+            f"\nThis gives up the cluster {plan.source.cluster_id:x}, and founds a new one from the data of {name}."
+        )
+        put_line("\n".join(map(printable, plan.warnings)))
+        _confirm(given, name)
+        plan_recovery(name, ask_cluster(config)[0])  # members may have returned while a person read this
+        with folder.staging() as new, _held(folder):
+            check_held(name, ask_cluster(config)[0], survey)
+            backup = Backup(new.path.with_name("snapshot"), f"the data of {name}", is_checked=True)
+            former_id = save_whole_log(config, folder, backup.snapshot)
+            restored = _build(config, new, backup, given[_BUMP], 0)
+            cluster_id = draw_ids(new, former_id)
+            _offer(folder, new, former_id, plan.source.replaced)
+    _put_result("Recovered", restored, cluster_id)
+    put_line(f"{name} starts now, and empty seats join it. Its earlier data will be in {folder.path / 'aside'}.")
+
+
+def _restore(given: Given) -> None:
+    config = config_of(given, is_local=True)
+    name, folder = config.member.name, _folder(config, needs_data=False)
+    with _refusals(), folder.staging() as new:
+        survey = ask_cluster(config)[0]
+        plan_restore(name, survey)  # before the long work
+        backup = read_backup(given, config, survey.cluster_ids, new.path.parent)
+        restored = _build(config, new, backup, given[_BUMP], predecessor_on(survey, backup.cluster).revision)
+        survey, found = ask_cluster(config)
+        put_line(status_text(found))
+        warnings = plan_restore(name, survey)
+        put_line(
+            f"\nThis replaces the data of all seats by {printable(backup.description)}: {restored.key_count} keys and "
+            f"{restored.lease_count} leases, at revision {restored.snapshot_revision}."
+        )
+        for warning in (*warnings, *backup.warnings):
+            put_line(printable(warning))
+        _confirm(given, name)
+        replaced = predecessor_on(survey, backup.cluster).cluster_ids
+        former_id = next(iter(replaced), 0)
+        cluster_id = draw_ids(new, backup.cluster.cluster_ids[0] if backup.cluster else former_id or random_id())
+        with _held(folder):
+            check_held(name, ask_cluster(config)[0], survey)
+            _offer(folder, new, former_id, replaced)
+    _put_result("Restored", restored, cluster_id)
+    _await_seats(config, survey, cluster_id, given[_TIMEOUT])
+
+
+def _build(config: Config, new: SeatFolder, backup: Backup, bump: int, seen_revision: int) -> Restored:
+    """Create *new*, a cluster of this member alone. That reads and checks the whole *backup*."""
+    clustering = config.clustering
+    options = RestoreOptions(
+        backup.snapshot,
+        config.member.name,
+        new.path,
+        new.wal,
+        clustering.initial_cluster,
+        clustering.initial_cluster_token,
+        clustering.initial_advertise_peer_urls,
+        skip_hash_check=backup.is_checked,
+        revision_bump=bump,
+        seen_revision=seen_revision,
+    )
+    with Progress() as progress:
+        return restore(options, PosixFileSystem(), progress)
+
+
+def _offer(folder: SeatFolder, new: SeatFolder, former_id: int, replaced: tuple[int, ...]) -> None:
+    new.keep(Ids.FORMER, former_id)
+    new.keep(Ids.REPLACED, *replaced)
+    give_to_owner(folder.member, new.path)
+    folder.offer(new)
+
+
+def _put_result(verb: str, restored: Restored, cluster_id: int) -> None:
+    for note in restored.notes:
+        put_line(f"Note: {note}.")
+    put_line(f"{verb} {restored.key_count} keys as the cluster {cluster_id:x}, at revision {restored.revision}.")
+
+
+def _await_seats(config: Config, before: Survey, cluster_id: int, timeout_s: float) -> None:
+    """Wait until the listed seats that ran *before*, and need no person, vote in the new cluster."""
+    expected = {it.name for it in before.heard if it.process_id and it.name in dict(before.listed)}
+    if config.member.name not in expected:
+        put_line(f"{config.member.name} does not answer. The restore takes effect when it runs.")
+        return
+    put_line("The seats take it over now, also if this command is interrupted.")
+    sys.stdout.flush()
+    began_s = time.monotonic()
+    while True:
+        _, found = ask_cluster(config)
+        voters = {it.seat.name for it in found.seats if it.is_healthy and it.role != "learner"}
+        if found.leader and found.leader.cluster_id == cluster_id and expected <= voters:
+            put_line(f"The restored data is served by {printable(', '.join(sorted(voters)))}.")
+            return
+        if 0 < timeout_s <= time.monotonic() - began_s:
+            raise NotUsable(f"timed out, but the restore goes on. It waits for {printable(found.waiting)}")
+
+
+def _rejoin(given: Given) -> None:
+    config = config_of(given, is_local=True)
+    name = config.member.name
+    with _refusals():
+        check_rejoin(name, ask_cluster(config)[1])
+    put_line(f"This moves the data of {name} aside. It then gets the data of the others, as a new member.")
+    _confirm(given, name)
+    with _refusals():
+        check_rejoin(name, ask_cluster(config)[1])
+    with _held(folder := _folder(config)):
+        aside = folder.move_aside(time.time())
+        give_to_owner(folder.member, aside.parent)
+    put_line(f"The data is in {aside}. Delete it when it is no longer needed.")
+
+
+def _confirm(given: Given, name: str) -> None:
+    if given[_YES]:
+        return
+    sys.stdout.flush()
+    if sys.stdin is None or not sys.stdin.isatty():
+        raise NotUsable("nothing was changed; repeat the command with --yes")
+    sys.stderr.write(f"Type {name} to continue: ")
+    sys.stderr.flush()
+    if sys.stdin.readline().strip() != name:
+        raise NotUsable("nothing was changed")
+
+
+def _folder(config: Config, *, needs_data: bool = True) -> SeatFolder:
+    folder = SeatFolder(config.member.data_dir, config.member.wal_dir)
+    if not (folder.has_data if needs_data else folder.path.is_dir()):
+        raise NotUsable(
+            f"{folder.path.absolute()} has no data: run this on the machine of a seat that has been started, and in "
+            "its folder"
+        )
+    if folder.recovered.exists():
+        raise NotUsable(f"{folder.recovered} has restored data, which the seat has not taken yet: start it first")
+    return folder
+
+
+@contextmanager
+def _held(folder: SeatFolder) -> Iterator[None]:
+    """Stop this machine's member for the time of the context, and lock its data."""
+    with folder.hold(), ExitStack() as locked:
+        place = Place(Kind.LEVELDB, folder.member / "db", folder.path)
+        try:
+            locked.enter_context(lock_store(place, STOP_TIMEOUT_S, change=True))
+        except NotUsable as error:
+            raise NotUsable(
+                f"the process in {folder.path} has not released it within {STOP_TIMEOUT_S:.0f} s; see its log. Nothing "
+                "was changed"
+            ) from error
+        yield
+
+
+@contextmanager
+def _refusals() -> Iterator[None]:
+    """Turn refusals into errors of the command, and signals too, so that temporary files are removed."""
+    try:
+        with reported(Refused, BootstrapError, ExtensionLoadError):
+            yield
+    except CommandError as error:
+        sys.stdout.flush()
+        text = "\n".join(map(printable, str(error).splitlines()))
+        raise (BadArguments if error.exit_code == EXIT_BAD_ARGUMENTS else NotUsable)(text) from error
+
+
+REPAIRS: Final = (
+    Command(
+        "restore",
+        "Bring the whole cluster to the state of a snapshot, or to any moment of an archive.\n\nRun it on the machine "
+        "of one seat, whether the seats are healthy, empty or without a majority. It checks the backup, shows what "
+        "will be lost, and asks before it acts. The data of each seat is moved aside. It needs free space of three "
+        "times the data's size.",
+        _restore,
+        (Word("BACKUP", "A snapshot file, or an archive: a folder, s3://BUCKET/PREFIX, gs:// or az://"),),
+        (*BACKUP_FLAGS, _YES, _BUMP, _TIMEOUT),
+        shared=SHARED,
+        examples=("actcd cluster restore backup.db", 'actcd cluster restore s3://backups/etcd --at "10 minutes ago"'),
+    ),
+    Command(
+        "recover",
+        "Found a new cluster from this seat's data, after a majority has lost its own.\n\nRun it on the machine of "
+        "a running member. It shows what may be lost, and asks before it acts. It needs free space of twice the "
+        "data's size.",
+        _recover,
+        options=(_YES, _BUMP),
+        shared=SHARED,
+        examples=("actcd cluster recover --config-file /etc/actcd/actcd.yaml",),
+    ),
+    Command(
+        "rejoin",
+        "Move this seat's data aside, so that it gets the data of the others.\n\nIt is refused unless the others "
+        "are a healthy majority.",
+        _rejoin,
+        options=(_YES,),
+        shared=SHARED,
+        examples=("actcd cluster rejoin --config-file /etc/actcd/actcd.yaml",),
+    ),
+)

@@ -1,0 +1,91 @@
+"""Gives a restored cluster of one its own ids. Every way back ends here, before the store's first start on a seat.
+
+A restore computes ids from addresses, as etcdutl does, so two restores on one seat would start the same ids. A member
+that was switched off meanwhile would then be accepted, and could overwrite the new cluster's log.
+"""
+
+from __future__ import annotations
+
+from contextlib import closing
+from random import SystemRandom
+from typing import TYPE_CHECKING, Final
+
+from actcd.core.alarms.quota import NO_QUOTA
+from actcd.core.apply.applier import Applier
+from actcd.core.apply.header import ResponseHeaders
+from actcd.core.membership.succession import successor_id
+from actcd.core.mvcc.key_encoding import Bucket
+from actcd.core.mvcc.store import Store
+from actcd.core.raft.bootstrap import BOOTSTRAP_TERM
+from actcd.core.types import Index, MemberId
+from actcd.daemon.bootstrap.first_log import first_entries, membership_changes, write_log
+from actcd.daemon.seats.folder import Ids
+from actcd.files.filesystem import PosixFileSystem
+from actcd.proto.rpc_pb2 import AlarmMember, AlarmType
+from actcd.storage.leveldb import open_leveldb
+from actcd.wal.codec import Metadata, decode_change
+from actcd.wal.errors import WalError
+from actcd.wal.log import WriteAheadLog
+
+if TYPE_CHECKING:
+    from actcd.core.mvcc.backend import Backend
+    from actcd.daemon.seats.folder import SeatFolder
+    from actcd.wal.replay import Replay
+
+_FIRST_SNAPSHOT: Final = f"{BOOTSTRAP_TERM:016x}-{1:016x}.snap"
+
+
+class _HasRun(Exception):
+    """The member has started with these ids."""
+
+
+def random_id() -> MemberId:
+    return MemberId(SystemRandom().randrange(1, 1 << 64))
+
+
+def restored_cluster_id(folder: SeatFolder) -> int:
+    """Return the provisional id of a restored cluster of one that needs `draw_ids`; otherwise 0."""
+    if interrupted := folder.id(Ids.RESTORED):
+        return interrupted
+    if folder.id(Ids.CLUSTER) or [path.name for path in folder.snap.glob("*.snap")] != [_FIRST_SNAPSHOT]:
+        return 0
+
+    def check(replay: Replay) -> None:
+        if replay.entries or replay.hard_state.term > BOOTSTRAP_TERM:
+            raise _HasRun
+
+    try:
+        log, replay = WriteAheadLog.open(folder.wal, PosixFileSystem(), (Index(1), BOOTSTRAP_TERM), check=check)
+    except (_HasRun, WalError):  # the start reports damage
+        return 0
+    log.close()
+    return replay.metadata.cluster_id if (folder.member / "db").exists() else 0
+
+
+def draw_ids(folder: SeatFolder, former_id: int) -> int:
+    """Make the restored cluster a successor of *former_id*, and return its id. After a crash, this is repeated."""
+    metadata = Metadata(random_id(), successor_id(former_id, SystemRandom()))
+    with closing(open_leveldb(folder.member / "db")) as backend:
+        restored = _applier(backend, metadata)
+        members = [each._replace(id=MemberId(metadata.node_id)) for each in restored.cluster.members]
+        start = first_entries(members)
+        # A CORRUPT alarm names a member that is gone, and would block all writes.
+        alarms = [
+            (Bucket.ALARM.prefix + key, None)
+            for key, _ in restored.store.bucket_items(Bucket.ALARM)
+            if AlarmMember.FromString(key).alarm == AlarmType.CORRUPT
+        ]
+        folder.keep(Ids.RESTORED, former_id)
+        backend.write([*membership_changes(backend, members, start), *alarms], sync=True)
+        snapshot = _applier(backend, metadata).raft_snapshot()
+    for path in (*folder.wal.glob("*.wal"), *folder.snap.glob("*.snap")):
+        path.unlink()
+    write_log(folder.wal, folder.snap, PosixFileSystem(), metadata, start, snapshot.data)
+    folder.keep(Ids.CLUSTER, metadata.cluster_id)
+    folder.keep(Ids.RESTORED)
+    return metadata.cluster_id
+
+
+def _applier(backend: Backend, metadata: Metadata) -> Applier:
+    headers = ResponseHeaders(metadata.cluster_id, metadata.node_id)
+    return Applier(Store.open(backend), headers, 0, decode_change, NO_QUOTA)

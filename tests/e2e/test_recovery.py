@@ -1,0 +1,207 @@
+"""The ways back of a cluster with the list, one at a time. tests/life/ combines them."""
+
+import shutil
+import time
+from contextlib import closing
+
+import pytest
+
+from actcd.archive import Archive, ArchiveError
+from tests.e2e.corrupt import change_one_byte
+from tests.e2e.forked import ForkedProcess, run_command
+from tests.e2e.harness import actcd, wait_for
+from tests.e2e.seats import PATIENCE_S, Seat, Seats
+from tests.e2e.test_seats import fill
+
+pytestmark = [pytest.mark.e2e, pytest.mark.long, pytest.mark.extended]
+
+
+@pytest.fixture
+def seats(tmp_path):
+    with closing(Seats(tmp_path)) as made:
+        yield made
+
+
+def saved(seats, name="a"):
+    seats.values(name)
+    path = seats.directory / "snapshot"
+    assert run_command(["snapshot", "save", str(path), "--endpoints", seats[name].endpoint], {}).returncode == 0
+    return path
+
+
+def put(seats, key, names=None):
+    with seats.client(names) as client:
+        return client.put(key, "x")
+
+
+def restore_by_hand(seat, snapshot):
+    flags = f"--initial-cluster={seat.name}={seat.peer_url}", f"--initial-advertise-peer-urls={seat.peer_url}"
+    flags += f"--name={seat.name}", f"--data-dir={seat.data_dir}"
+    assert run_command(["snapshot", "restore", str(snapshot), *flags], {}).returncode == 0
+
+
+def with_archive(seats):
+    options = {"to": str(seats.directory / "archive"), "every-s": 0.2}
+    seats.settings["extensions"] = [{"actor": "actcd.extensions.archive:ArchiveActor", "options": options}]
+    return options
+
+
+def wait_until_archived(seats, key, timeline):
+    def is_archived():
+        time.sleep(0.2)
+        try:
+            return Archive(str(seats.directory / "archive"), timeline=timeline).get(key)
+        except ArchiveError:
+            return False
+
+    put(seats, key)
+    wait_for(is_archived, PATIENCE_S, f"{key} is in timeline {timeline}")
+
+
+def test_a_restore_checks_and_asks_first_and_raises_the_revision_each_time(seats, tmp_path):
+    for name in "abc":
+        seats[name].settings["wal-dir"] = str(tmp_path / name / "wal")
+    before = seats.found("abc")
+    values, snapshot = fill(seats), saved(seats)
+    (tmp_path / "torn").write_bytes(snapshot.read_bytes().replace(b"value 0003", b"VALUE 0003"))
+    for arguments, cause in (
+        ([tmp_path / "missing", "--yes"], "neither a snapshot file"),
+        ([tmp_path / "torn", "--yes"], "torn"),
+        ([tmp_path / "a", "--yes"], "contains no archive"),
+        ([snapshot, "--at=now", "--yes"], "--at needs an archive"),
+        ([snapshot], "repeat the command with --yes"),
+    ):
+        refused = seats["b"].command("restore", *map(str, arguments))
+        assert (bool(refused.returncode), cause in refused.stderr) == (True, True), refused.stderr
+    assert "20 keys" in refused.stdout
+    assert seats.complete() == before
+    for name in "bc":
+        revision = put(seats, "later")
+        done = seats[name].command("restore", str(snapshot), "--yes")
+        assert "is served by a, b, c" in done.stdout, done.stderr
+        assert [seats.values(each) for each in "abc"] == [values] * 3
+        assert put(seats, "later") > revision + 10**9
+    assert len(list(tmp_path.glob("?/data/aside/*/member/db"))) == 6
+
+
+@pytest.mark.parametrize(
+    "sign",
+    [
+        "b/data/recovering/*/new",
+        "b/data/member/hold",
+        "b/data/recovered",
+        "b/data/aside",
+        "?/data/member/superseded",
+        "[ac]/data/aside",
+    ],
+)
+def test_a_restore_is_whole_or_undone_if_all_processes_are_killed_at_a_step(seats, tmp_path, sign):
+    seats.found("abc")
+    values, snapshot, seat = fill(seats), saved(seats), seats["b"]
+    put(seats, "later")
+    arguments = ["cluster", "restore", str(snapshot), "--yes", f"--config-file={seat.file}"]
+    command = ForkedProcess(arguments, {}, tmp_path / "output")
+    wait_for(lambda: any(tmp_path.glob(sign)) or command.poll() is not None, PATIENCE_S, sign)
+    for process in (command, *(each.process for each in seats.by_name.values())):
+        process.kill()
+        process.wait(PATIENCE_S)
+    is_decided = (seat.data_dir / "recovered").exists() or (seat.data_dir / "aside").exists()
+    seats.launch("abc")
+    seats.complete()
+    assert [seats.values(name) for name in "abc"] == [values if is_decided else values | {"later": b"x"}] * 3
+
+
+def test_a_late_member_has_no_part_in_a_second_restore_by_hand(seats):
+    """39."""
+    seats.found("e")
+    snapshot = saved(seats, "e")
+    seats["e"].kill()
+    restore_by_hand(seats["a"], snapshot)
+    first = seats.found("abc")
+    fill(seats)
+    seats["c"].kill()
+    for name in "ab":
+        seats[name].wipe()
+    restore_by_hand(seats["a"], snapshot)
+    seats.launch("abc")
+    seats.wait_until(lambda status: status["seats"][1]["role"] == "voter", "b has joined")
+    put(seats, "later", "ab")
+    seats.wait_until(lambda status: "c has the data of another cluster" in status["waitingFor"], "c is named")
+    assert seats["c"].command("rejoin", "--yes").returncode == 0
+    seats.complete(without=first.values())
+    assert seats.values("c") == {"later": b"x"}
+
+
+def test_the_archive_continues_after_a_restore_by_hand_and_an_empty_start(seats):
+    """40."""
+    options = with_archive(seats)
+    seats.found("abc")
+    wait_until_archived(seats, "first", 1)
+    snapshot = saved(seats)
+    for timeline in (2, 3):
+        for name in "abc":
+            seats[name].wipe()
+        if timeline == 2:
+            restore_by_hand(seats["b"], snapshot)
+        else:
+            options["start-anew"] = True
+        seats.found("abc")
+        wait_until_archived(seats, f"in {timeline}", timeline)
+
+
+def test_a_clone_does_not_start_raft(seats, tmp_path):
+    """38."""
+    before = seats.found("abc")
+    original = seats["a"]
+    with closing(Seat(actcd(), tmp_path / "clone", dict(original.settings), "a")) as clone:
+        clone.settings["listen-peer-urls"] = clone.peer_url
+        original.stop()
+        shutil.copytree(original.data_dir, clone.data_dir)
+        original.launch()
+        seats.complete()
+        clone.launch()
+        clone.wait_for_log("may be a clone. Stop this process")
+        assert "another data directory" in clone.command("restore", str(saved(seats)), "--yes").stderr
+        fill(seats)
+        assert not clone.logged("restarting local member")
+        assert seats.complete() == before
+
+
+def test_a_renamed_seat_joins_by_itself(seats):
+    seats.found("abc")
+    values = fill(seats)
+    seat = seats.by_name["d"] = seats.by_name.pop("c")
+    seat.stop()
+    seat.name = "d"
+    seats.write_list("abd")
+    seat.launch()
+    assert seats.complete().keys() == set("abd")
+    assert seats.values("d") == values
+
+
+def test_a_copy_of_a_diverged_leader_does_not_outvote_the_sound_member(seats):
+    """41."""
+    seats.settings["feature-gates"] = "InitialCorruptCheck=false"
+    seats.found("abc")
+    values = fill(seats)
+    for name in "ab":
+        seats.values(name)
+    for name in "bca":
+        seats[name].stop()
+    assert change_one_byte(seats["a"].data_dir, b"value 0003", b"VALUE 0003")
+    seats["c"].wipe()
+    seats["b"].settings["election-timeout"] = 30000
+    seats["b"].settings["initial-election-tick-advance"] = False
+    seats.launch("abc")
+    status = seats.wait_until(lambda status: "hashes of a, b, c differ" in status["waitingFor"], "it waits")
+    assert [seat["role"] for seat in status["seats"]] == ["leader", "voter", "learner"]
+    seats["b"].kill()
+    del seats["b"].settings["feature-gates"], seats["b"].settings["election-timeout"]
+    seats.launch("b")
+    seats["b"].wait_for_log("and not ")
+    for name in "ac":
+        seats[name].kill()
+    seats.wait_until(lambda status: status["leader"] is None, "b is alone")
+    assert not seats["b"].logged("seat-not-member")
+    assert seats["b"].command("recover", "--yes").returncode == 0
+    assert seats.values("b") == values

@@ -1,0 +1,13 @@
+"""Twenty lives, for `make test-lives`."""
+
+import pytest
+
+from tests.life.life import Life
+
+pytestmark = [pytest.mark.e2e, pytest.mark.timeout(1200)]
+
+
+@pytest.mark.parametrize("seed", range(20), ids="seed{:02}".format)
+def test_a_life_of_five_events(seed, tmp_path):
+    with Life(tmp_path, seed) as life:
+        life.run(life.choose(5))
