@@ -164,7 +164,7 @@ build/seaweedfs/bin/weed:
 
 # Runs twenty clusters with everything on, each through five bad days that follow from a seed: make test-lives ONLY=seed07.
 test-lives: $(VENV)/dev.stamp
-	$(BIN)/pytest -n 3 --dist worksteal -o faulthandler_timeout=0 -k '$(ONLY)' tests/life/lives.py
+	$(BIN)/pytest -n 3 --dist worksteal -o faulthandler_timeout=0 -k '$(ONLY)' tests/e2e/life/lives.py
 
 # Installs the chart into Kubernetes' API server and controllers, and runs the members of the Compose file and the systemd
 # unit. No container engine is used. Needs Linux with user namespaces, ip, promtool, systemd-analyze and micromamba, which

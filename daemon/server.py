@@ -41,6 +41,7 @@ from actcd.daemon.process.metrics import process_samples
 from actcd.daemon.process.ticker import Ticker
 from actcd.daemon.process.tracing import NoTracing, start_tracing
 from actcd.daemon.reload import ReloadNow
+from actcd.daemon.tls.expiries import expiries
 from actcd.daemon.tls.load import load_member_tls
 from actcd.daemon.tls.self_signed import SelfSignedError
 from actcd.daemon.wiring.environment import DiskEnv, Environment, Listeners
@@ -281,6 +282,7 @@ def launch(
         new_token_provider(config.auth, clock, SystemRandom(), logger)  # invalid keys must prevent the start early
         root_hash = root_password_hash(config, logger)
         transport = load_member_tls(config, logger)
+        expiries(transport)  # loads a library now, and not on the loop
         fetch = partial(
             fetch_remote_cluster, tls=transport.dialling, local_address=local_address(config), proxies=proxies
         )
@@ -315,6 +317,7 @@ def launch(
             config_file=config_file,
             seat=seat,
             root_password_hash=root_hash,
+            certificates=partial(expiries, transport),
         )
         try:
             node = assemble(config, booted, outside, extensions)

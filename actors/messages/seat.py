@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.actors.messages.common import ConfigUpdate, PeerActivityUpdate, Reply, Tick
-from actcd.actors.messages.metrics import Collect
+from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.serve import DiskSpaceUpdate
 
 if TYPE_CHECKING:
@@ -50,4 +50,4 @@ class Waiting(NamedTuple):
     reason: str
 
 
-SeatMessage = Describe | ConfigUpdate | DiskSpaceUpdate | PeerActivityUpdate | Reply | Tick | Collect
+SeatMessage = Describe | ConfigUpdate | DiskSpaceUpdate | PeerActivityUpdate | Reply | Tick | Collect | Collected

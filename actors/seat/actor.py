@@ -13,6 +13,7 @@ from actcd.actors.pending_replies import PendingReplies
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.seat.member import NO_APPLY, SeatedMember
 from actcd.core.metrics import Sample
+from actcd.core.seats.backup import archive_states
 from actcd.core.seats.leader_step import CompareHashes, leader_step
 from actcd.core.seats.listed import Policy
 from actcd.core.seats.memory import Memory
@@ -31,6 +32,7 @@ if TYPE_CHECKING:
     from actcd.actors.seat.member import MemberRefs
     from actcd.config.schema import SeatSettings
     from actcd.core.clock import Clock
+    from actcd.core.expiry import Expiry
     from actcd.core.seats.listed import Seat
     from actcd.core.seats.report import NoReport, Report
     from actcd.core.seats.status import Status
@@ -60,7 +62,8 @@ class SeatActor(NodeActor[SeatMessage]):
     """Follows the list.
 
     Owns: the list, the running round, and the memory of earlier ones. Tells: the actor with the peer connections, the
-    *process*, and as a member ApplyActor and RaftActor (queries) and MembershipActor. Fails when: never by itself.
+    *process*, and as a member ApplyActor and RaftActor (queries), MembershipActor and ExtensionSupervisor. Fails
+    when: never by itself.
     """
 
     def __init__(
@@ -74,6 +77,7 @@ class SeatActor(NodeActor[SeatMessage]):
         process: Address[Decided | Waiting],
         clock: Clock,
         logger: structlog.stdlib.BoundLogger,
+        certificates: Callable[[], tuple[Expiry, ...]] = tuple,
     ) -> None:
         """*own* has what the start knows of this seat. Without a *member*, that is its whole report."""
         super().__init__(dispatcher)
@@ -83,6 +87,8 @@ class SeatActor(NodeActor[SeatMessage]):
         self._process = process
         self._clock = clock
         self._logger = logger
+        self._certificates = certificates
+        self._extensions = None if member is None else member.extensions
         self._memory = Memory()
         self._replies = PendingReplies(self.actor_ref, NO_APPLY if member is None else member.apply)
         self._member = member and SeatedMember(
@@ -107,6 +113,7 @@ class SeatActor(NodeActor[SeatMessage]):
             case Tick():
                 if self._due_s is not None and message.now_s >= self._due_s:
                     self._due_s = None
+                    self._refresh()
                     self._describe(self._ask_all)
                 if self._member is not None:
                     self._member.tick()
@@ -123,6 +130,14 @@ class SeatActor(NodeActor[SeatMessage]):
                 self._follow(seats.members, policy_of(seats, was_rebuilt=old.was_rebuilt, may_restore=old.may_restore))
             case Collect():
                 message.reply_to.tell(Collected(message.round, self._samples()))
+            case Collected():
+                self._own = self._own._replace(archives=archive_states(message.samples))
+
+    def _refresh(self) -> None:
+        """Update the parts of the report that only people read."""
+        self._own = self._own._replace(certificates=self._certificates())
+        if self._extensions is not None:
+            self._extensions.tell(Collect(0, self.actor_ref))
 
     def _follow(self, listed: tuple[Seat, ...], policy: Policy) -> None:
         if not listed:

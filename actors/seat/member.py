@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from actcd.actors.messages.apply import ApplyMessage, LocalQuery
     from actcd.actors.messages.common import PeerActivityUpdate, Reply
     from actcd.actors.messages.membership import MembershipMessage
+    from actcd.actors.messages.metrics import Collect
     from actcd.actors.messages.peer_transport import PeerTransportMessage
     from actcd.actors.messages.raft import RaftMessage
     from actcd.actors.messages.serve import DiskSpaceUpdate
@@ -53,6 +54,7 @@ class MemberRefs(NamedTuple):
     peers: Address[PeerTransportMessage]
     membership: Address[MembershipMessage]
     space: Address[ObserveDiskSpace]
+    extensions: Address[Collect] | None
 
 
 class _NoApply:

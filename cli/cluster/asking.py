@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
 
 import structlog
@@ -12,14 +13,16 @@ from actcd.cli.tools.offline import NotUsable
 from actcd.core.seats.status import status
 from actcd.core.seats.survey import Survey
 from actcd.daemon.listeners.peer_dialer import peer_client
-from actcd.daemon.tls.load import load_member_tls
+from actcd.daemon.tls.expiries import expiries
+from actcd.daemon.tls.load import MemberTls, load_member_tls
 from actcd.daemon.tls.self_signed import SelfSignedError
 from actcd.net.tls.context import TlsConfigurationError
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterator, Sequence
 
     from actcd.config.schema import Config
+    from actcd.core.expiry import Expiry
     from actcd.core.seats.listed import Seat
     from actcd.core.seats.report import NoReport, Report
     from actcd.core.seats.status import Status
@@ -33,12 +36,28 @@ QUIET: Final[structlog.stdlib.BoundLogger] = structlog.wrap_logger(structlog.Ret
 
 def ask_cluster(config: Config) -> tuple[Survey, Status]:
     """Return the seats' answers and their summary. Raises NotUsable."""
-    needs_tls = any(seat.url.startswith("https:") for seat in config.seats.members)
+    with _tls_errors():
+        tls = _tls(config)
+        client = peer_client(config, None if tls is None else tls.dialling, QUIET)
+    return asyncio.run(_two_rounds(client, config.seats.members))
+
+
+def own_certificates(config: Config) -> tuple[Expiry, ...]:
+    """Return the expiries in this machine's files. With an expired one, no seat answers. Raises NotUsable."""
+    with _tls_errors():
+        return expiries(tls) if (tls := _tls(config)) else ()
+
+
+def _tls(config: Config) -> MemberTls | None:
+    return load_member_tls(config, QUIET) if any(it.url.startswith("https:") for it in config.seats.members) else None
+
+
+@contextmanager
+def _tls_errors() -> Iterator[None]:
     try:
-        client = peer_client(config, load_member_tls(config, QUIET).dialling if needs_tls else None, QUIET)
+        yield
     except (TlsConfigurationError, SelfSignedError, ValueError) as error:
         raise NotUsable(str(error)) from error
-    return asyncio.run(_two_rounds(client, config.seats.members))
 
 
 async def _two_rounds(client: PeerClient, listed: tuple[Seat, ...]) -> tuple[Survey, Status]:

@@ -6,7 +6,7 @@ import sys
 import time
 from typing import TYPE_CHECKING
 
-from actcd.cli.cluster.asking import ask_cluster
+from actcd.cli.cluster.asking import ask_cluster, own_certificates
 from actcd.cli.cluster.repair import REPAIRS
 from actcd.cli.cluster.settings import SHARED, config_of
 from actcd.cli.cluster.showing import status_json, status_text
@@ -34,11 +34,12 @@ _TIMEOUT = duration_option("timeout", "How long to wait; 0 waits without limit",
 
 
 def _status(given: Given) -> None:
-    _, found = ask_cluster(config_of(given))
-    put_line(status_json(found) if given[_WRITE_OUT] == "json" else status_text(found))
+    config = config_of(given)
+    _, found = ask_cluster(config)
+    put_line(status_json(found) if given[_WRITE_OUT] == "json" else status_text(found, own_certificates(config)))
     if found.tolerance < 0:
         sys.stdout.flush()
-        raise NotUsable("the cluster has no healthy majority")
+        raise NotUsable("too few seats have answered" if found.is_unknown else "the cluster has no healthy majority")
 
 
 def _wait(given: Given) -> None:
@@ -70,8 +71,8 @@ CLUSTER = Command(
     commands=(
         Command(
             "status",
-            "Show each seat, how many may fail, and what the cluster waits for.\n\nIt fails without a healthy "
-            "majority.",
+            "Show each seat, how many may fail, and what the cluster waits for.\n\nIt also shows the state of the "
+            "archive, and certificates that expire soon. It fails unless it sees a healthy majority.",
             _status,
             options=(_WRITE_OUT,),
             shared=SHARED,

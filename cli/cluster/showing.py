@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import time
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 from actcd.cli.tools.output import table
@@ -10,20 +12,17 @@ from actcd.core.printable import printable
 from actcd.core.seats.report import Report, State
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from actcd.core.expiry import Expiry
     from actcd.core.seats.status import SeatStatus, Status
 
 _COLUMNS = ("SEAT", "PEER URL", "ROLE", "HEALTHY", "ID", "REVISION", "RELEASE")
 
 
-def status_text(found: Status) -> str:
+def status_text(found: Status, own_certificates: Sequence[Expiry] = ()) -> str:
     rows = [[printable(cell) for cell in _row(each)] for each in found.seats]
-    tolerance = f"{found.tolerance} of {len(found.leader.voters)} voters may fail" if found.leader else ""
-    lines = [
-        f"Failure tolerance: {tolerance if found.tolerance >= 0 else 'none; there is no healthy majority'}.",
-        f"The cluster waits for {found.waiting}."
-        if found.waiting
-        else "The cluster is complete, and waits for nothing.",
-    ]
+    lines = list(_summary(found))
     if found.leader and found.leader.is_full:
         lines.append("A NOSPACE alarm blocks writes. `actcd du` shows what fills the store.")
     for each in found.seats:
@@ -36,7 +35,42 @@ def status_text(found: Status) -> str:
         is_out = isinstance(report, Report) and report.state not in {State.MEMBER, State.EMPTY}
         if isinstance(report, Report) and is_out and report.waiting not in {"", found.waiting}:
             lines.append(f"{report.name} waits for {report.waiting}.")
+        if not isinstance(report, Report) and (found.is_unknown or f"{each.seat.name} does not" not in found.waiting):
+            lines.append(f"{each.seat.name} does not report: {report.reason}.")
+    lines += _expiring(found, own_certificates)
     return "\n".join([table(_COLUMNS, rows, left=(0, 1, 2, 3)), *map(printable, lines)])
+
+
+def _summary(found: Status) -> Iterator[str]:
+    if found.is_unknown:
+        yield "Failure tolerance: unknown; too few seats have answered this command. They may still serve."
+        return
+    tolerance = f"{found.tolerance} of {len(found.leader.voters)} voters may fail" if found.leader else ""
+    yield f"Failure tolerance: {tolerance if found.tolerance >= 0 else 'none; there is no healthy majority'}."
+    if found.waiting:
+        yield f"The cluster waits for {found.waiting}."
+    elif not any(each.fault for each in found.backups):
+        yield "The cluster is complete, and waits for nothing."
+    for each in found.backups:
+        if each.fault:
+            yield f"The backup fails: the archive {each.url} {each.fault}."
+        else:
+            yield f"The archive {each.url} is {each.lag_s} s behind{each.writer and f', and {each.writer} writes it'}."
+
+
+def _expiring(found: Status, own_certificates: Sequence[Expiry]) -> Iterator[str]:
+    holders: dict[Expiry, list[str]] = {each: [] for each in own_certificates}
+    for seat in found.seats:
+        for each in seat.answer.certificates if isinstance(seat.answer, Report) else ():
+            holders.setdefault(each, []).append(seat.seat.name)
+    now_s = time.time()
+    for each, seats in holders.items():
+        if each.is_near(now_s):
+            yield (
+                f"The certificate in {each.setting} of {', '.join(seats) or 'this machine'} "
+                f"{'has expired' if each.until_s < now_s else 'expires'} at "
+                f"{datetime.fromtimestamp(each.until_s, UTC):%Y-%m-%d %H:%M} UTC."
+            )
 
 
 def _row(each: SeatStatus) -> list[str]:
@@ -58,6 +92,9 @@ def status_json(found: Status) -> str:
             "failureTolerance": found.tolerance,
             "waitingFor": found.waiting,
             "noSpace": found.leader and found.leader.is_full,
+            "archives": [
+                {"url": it.url, "writer": it.writer, "lagSeconds": it.lag_s, "fault": it.fault} for it in found.backups
+            ],
             "seats": [_fields(each) for each in found.seats],
         }
     )
@@ -80,6 +117,7 @@ def _fields(each: SeatStatus) -> dict[str, object]:
         "revision": report.revision,
         "release": report.release,
         "diskFull": report.is_disk_full,
+        "certificatesExpire": {each.setting: each.until_s for each in report.certificates},
         "note": report.note,
         "waitingFor": report.waiting,
     }

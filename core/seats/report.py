@@ -6,8 +6,10 @@ import json
 from enum import Enum
 from typing import Any, Final, NamedTuple, TypeVar
 
+from actcd.core.expiry import Expiry
 from actcd.core.membership.member import MalformedMember, Member, member_from_fields
 from actcd.core.membership.version import MalformedVersion, Version
+from actcd.core.seats.backup import ArchiveState
 from actcd.core.seats.listed import Seat
 from actcd.core.types import MemberId
 
@@ -82,6 +84,8 @@ class Report(NamedTuple):
     """The clusters whose data a restore has given up, the latest first. Their seats join without a person."""
     process_id: int = 0
     """Random, so that a seat recognizes its own report. 0 in earlier releases."""
+    archives: tuple[ArchiveState, ...] = ()
+    certificates: tuple[Expiry, ...] = ()
 
     @property
     def is_leader(self) -> bool:
@@ -110,6 +114,8 @@ def encode_report(report: Report) -> bytes:
         "state": report.state.value,
         "members": [member.fields() for member in report.members],
         "log": report.log._asdict(),
+        "archives": [each._asdict() for each in report.archives],
+        "certificates": [each._asdict() for each in report.certificates],
     }
     return json.dumps(fields).encode()
 
@@ -132,6 +138,9 @@ def _decode(fields: dict[str, Any]) -> Report:
 
     def text(name: str) -> str:
         return _of(str, fields[name])
+
+    def records(name: str) -> list[dict[str, Any]]:
+        return [_of(dict, each) for each in _of(list, fields.get(name, []))]
 
     log = _of(dict, fields["log"])
     Version.parse(text("release"))
@@ -158,6 +167,18 @@ def _decode(fields: dict[str, Any]) -> Report:
         is_disk_full=_of(bool, fields.get("is_disk_full", False)),
         replaced=tuple(map(_number, _of(list, fields.get("replaced", [])))),
         process_id=_number(fields.get("process_id", 0)),
+        archives=tuple(
+            ArchiveState(
+                _of(str, it["url"]),
+                _number(it["lag_s"]),
+                *(_of(bool, it[name]) for name in ("is_writer", "is_failing", "needs_choice")),
+            )
+            for it in records("archives")
+        ),
+        certificates=tuple(
+            Expiry(_of(str, it["setting"]), _number(it["since_s"]), _number(it["until_s"]))
+            for it in records("certificates")
+        ),
     )
 
 

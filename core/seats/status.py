@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.core.membership.strict_reconfig import quorum
+from actcd.core.seats.backup import Backup, backups
 from actcd.core.seats.own_step import missing_majority
 from actcd.core.seats.report import NoReport, State
 from actcd.core.seats.survey import place_of, places
@@ -46,6 +47,22 @@ class Status(NamedTuple):
     """How many more voters may fail; -1 without a healthy majority."""
     waiting: str
     """Empty if the members are as listed, and all are healthy."""
+
+    @property
+    def is_unknown(self) -> bool:
+        """Whether a healthy majority was not seen, but may run among the seats that have not answered."""
+        reports = [each.answer for each in self.seats if not isinstance(each.answer, NoReport)]
+        unheard = len(self.seats) - len(reports)
+        led = sum(bool(report.log.leader) for report in reports)
+        may_be_led = led or not any(report.state is State.MEMBER for report in reports)
+        return bool(self.tolerance < 0 and unheard and may_be_led and led + unheard >= quorum(len(self.seats)))
+
+    @property
+    def backups(self) -> tuple[Backup, ...]:
+        """The archives, according to the healthy voters. Others cannot write them."""
+        voters = [it.answer for it in self.seats if it.is_healthy and it.role != "learner"]
+        states = {it.name: it.archives for it in voters if not isinstance(it, NoReport) and it.process_id}
+        return backups(states, is_whole=len(states) == len(self.seats))
 
 
 def status(survey: Survey, earlier: Survey | None) -> Status:

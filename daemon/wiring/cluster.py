@@ -32,6 +32,7 @@ from actcd.net.rafthttp.headers import Identity
 if TYPE_CHECKING:
     from actcd.actors.messages.lease import LeaseMessage
     from actcd.actors.messages.membership import MembershipMessage
+    from actcd.actors.messages.metrics import Collect
     from actcd.actors.messages.peer_transport import PeerTransportMessage
     from actcd.actors.messages.raft import RaftMessage
     from actcd.actors.messages.watch import WatchMessage
@@ -184,7 +185,12 @@ def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
 
 
 def spawn_seat(
-    wiring: Wiring, storage: StorageActors, cluster: ClusterActors, space: Address[ObserveDiskSpace], seat: SeatEnv
+    wiring: Wiring,
+    storage: StorageActors,
+    cluster: ClusterActors,
+    space: Address[ObserveDiskSpace],
+    extensions: Address[Collect] | None,
+    seat: SeatEnv,
 ) -> None:
     """Spawn the actor that follows the list `members`."""
     from actcd.actors.seat.actor import SeatActor  # only needed with the list
@@ -198,11 +204,12 @@ def spawn_seat(
             id=wiring.member_id, cluster_id=booted.metadata.cluster_id, is_blank=not booted.snapshot_index
         ),
         policy=seat.policy,
-        member=MemberRefs(storage.apply, cluster.raft, cluster.peers, cluster.membership, space),
+        member=MemberRefs(storage.apply, cluster.raft, cluster.peers, cluster.membership, space, extensions),
         peers=cluster.peers,
         process=seat.process,
         clock=wiring.env.clock,
         logger=wiring.env.log_of("seat"),
+        certificates=wiring.env.certificates,
     )
 
 

@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address
     from actcd.config.schema import Config
     from actcd.core.clock import Clock
+    from actcd.core.expiry import Expiry
     from actcd.core.metrics import Sample
     from actcd.core.mvcc.view import View
     from actcd.core.seats.listed import Policy
@@ -104,6 +105,8 @@ class Environment(NamedTuple):
     seat: SeatEnv | None = None
     root_password_hash: str = ""
     """With `initial-root-password-file`."""
+    certificates: Callable[[], tuple[Expiry, ...]] = tuple
+    """Returns when the certificates in its files expire.  Called on any thread."""
 
     def log_of(self, actor: str) -> structlog.stdlib.BoundLogger:
         """Return the logger of one actor."""

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from actcd.actors.messages.watch import WatchMessage
     from actcd.actors.runtime.address import Address
     from actcd.config.schema import Config
+    from actcd.core.metrics import Sample
     from actcd.daemon.bootstrap.storage import BootstrappedServer
     from actcd.daemon.reload import ReloadNow
     from actcd.daemon.wiring.extension_loader import Extension
@@ -68,15 +69,19 @@ def assemble(
         outcome.set_running_or_notify_cancel()
     secured = spawn_initial_root(wiring, storage, cluster)
     space = spawn_maintenance(wiring, storage, cluster, published, stranded, may_serve, secured)
-    if env.seat is not None:
-        spawn_seat(wiring, storage, cluster, space, env.seat)
-    metrics = wiring.spawn(MetricsActor, own=env.samples, clock=env.clock)
+
+    def own_samples() -> list[Sample]:
+        return [*env.samples(), *(sample for each in env.certificates() for sample in each.samples())]
+
+    metrics = wiring.spawn(MetricsActor, own=own_samples, clock=env.clock)
     supervisor: Address[SupervisorMessage] | None = None
     additions = NO_ADDITIONS
     if extensions:
         from actcd.daemon.wiring.extensions import spawn_extensions  # only needed with extensions
 
         supervisor, additions = spawn_extensions(wiring, cluster.raft, metrics, extensions)
+    if env.seat is not None:
+        spawn_seat(wiring, storage, cluster, space, supervisor, env.seat)
     usage = wiring.spawn(
         UsageActor,
         limits=config.own.limits,

@@ -40,6 +40,12 @@ FAMILIES: dict[str, Family] = {
     "actcd_archive_writer": Family(
         "gauge", "Whether this process writes the archive; another one may do so.", ("archive",)
     ),
+    "actcd_certificate_expiry_timestamp_seconds": Family(
+        "gauge", "When the certificate in a setting's file expires, in seconds since 1970.", ("setting",)
+    ),
+    "actcd_certificate_validity_seconds": Family(
+        "gauge", "The whole validity of the certificate in a setting's file.", ("setting",)
+    ),
     "actcd_cluster_failure_tolerance": Family(
         "gauge", "With the list members: how many more voters may fail; -1 without a healthy majority."
     ),

@@ -362,6 +362,22 @@ def test_alerts_fire_without_a_majority_and_not_for_one_member_that_is_cut_off(t
         return {"interval": "1m", "input_series": series, "promql_expr_test": [check]}
 
     cases = [case([1, 1, 1], []), case([0, 0, -1], []), case([-1], ["ActcdNoMajority"]), case([], ["ActcdDown"])]
+    check_alerts(cases, tmp_path)
+
+
+def test_an_alert_announces_the_expiry_of_a_certificate(tmp_path):
+    def case(days, left, fires):
+        name = 'actcd_certificate_{}_seconds{{namespace="default",job="actcd-peers",setting="cert-file"}}'
+        values = {"validity": days, "expiry_timestamp": left}
+        series = [{"series": name.format(it), "values": f"{values[it] * 86_400:.0f}+0x10"} for it in values]
+        firing = 'count(ALERTS{alertstate="firing",alertname="ActcdCertificateExpires"})'
+        check = {"expr": firing, "eval_time": "8m", "exp_samples": [{"labels": "{}", "value": 1}] * fires}
+        return {"interval": "1m", "input_series": series, "promql_expr_test": [check]}
+
+    check_alerts([case(365, 15, 0), case(365, 13, 1), case(1, 0.3, 0), case(1, 0.1, 1), case(1, 0, 1)], tmp_path)
+
+
+def check_alerts(cases, tmp_path):
     (tmp_path / "rules.yaml").write_text(yaml.safe_dump(alert_rules("default")))
     (tmp_path / "test.yaml").write_text(yaml.safe_dump({"rule_files": ["rules.yaml"], "tests": cases}))
     run("promtool", "check", "rules", tmp_path / "rules.yaml")

@@ -1,4 +1,4 @@
-"""The ways back of a cluster with the list, one at a time. tests/life/ combines them."""
+"""The ways back of a cluster with the list, one at a time. tests/e2e/life/ combines them."""
 
 import shutil
 import time
@@ -12,6 +12,7 @@ from tests.e2e.forked import ForkedProcess, run_command
 from tests.e2e.harness import actcd, wait_for
 from tests.e2e.seats import PATIENCE_S, Seat, Seats
 from tests.e2e.test_seats import fill
+from tests.pki import Authority
 
 pytestmark = [pytest.mark.e2e, pytest.mark.long, pytest.mark.extended]
 
@@ -147,6 +148,26 @@ def test_the_archive_continues_after_a_restore_by_hand_and_an_empty_start(seats)
             options["start-anew"] = True
         seats.found("abc")
         wait_until_archived(seats, f"in {timeline}", timeline)
+    seats.wait_until(lambda status: "actcd archive adopt" in str(status["archives"]), "it asks for a choice")
+
+
+def test_an_expired_certificate_is_named(seats, tmp_path):
+    authority = Authority(tmp_path)
+    issued = authority.issue("peer")
+    files = {"cert-file": issued.pem, "key-file": issued.key, "trusted-ca-file": authority.pem}
+    seats.settings["peer-transport-security"], seats.scheme = {it: str(files[it]) for it in files}, "https"
+    seats.found("a")
+    put(seats, "key")
+    metric = 'actcd_certificate_expiry_timestamp_seconds{setting="peer-cert-file"}'
+    assert seats["a"].metric(metric) == seats.status()["seats"][0]["certificatesExpire"]["peer-cert-file"] > time.time()
+    authority.issue("peer", valid=False)
+    assert seats["a"].metric(metric) < time.time()
+    shown = seats["a"].command("status")
+    assert "a does not report: " in shown.stdout
+    assert "peer-cert-file of this machine has expired" in shown.stdout
+    assert (shown.returncode, "majority" in shown.stdout + shown.stderr) == (1, False)
+    authority.issue("peer")
+    assert "certificate" not in seats["a"].command("status").stdout
 
 
 def test_a_clone_does_not_start_raft(seats, tmp_path):

@@ -50,3 +50,9 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: "The slowest syncs of the log of {{ $labels.instance }} take {{ $value | humanizeDuration }}."
+  - alert: ActcdCertificateExpires
+    expr: actcd_certificate_expiry_timestamp_seconds{job="actcd"} - time() < clamp_max(0.2 * actcd_certificate_validity_seconds{job="actcd"}, 14 * 86400)
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "The certificate in {{ $labels.setting }} of {{ $labels.instance }} has {{ $value | humanizeDuration }} left. After that, no new connection succeeds."

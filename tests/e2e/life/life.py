@@ -13,9 +13,9 @@ import pytest
 from actcd.archive import Archive, ArchiveError
 from actcd.client.errors import EtcdError
 from tests.e2e.harness import actcd, wait_for
+from tests.e2e.life.site import Site, firing
 from tests.e2e.seats import PATIENCE_S
 from tests.e2e.test_upgrade import release
-from tests.life.site import Site, firing
 
 RELEASED = "a3b54d15"
 
@@ -102,6 +102,10 @@ class Life(ExitStack):
         self.moments.append(Moment(datetime.now(UTC).isoformat(), written, frozenset(self.days)))
         self.site.run("archive", "verify", self.site.archive)
         until(lambda: not firing(self.seats), "no alert fires")
+        if self.listed[0].program == actcd():
+            self.seats.wait_until(
+                lambda status: [it["fault"] for it in status["archives"]] == [""], "it shows no fault"
+            )
 
     def _put_day(self):
         day = f"day/{next(self.numbers)}"
@@ -203,6 +207,7 @@ class Life(ExitStack):
             copy["a"].wait_for_log("actcd cluster restore")
             assert "becomes a copy" in self.site.cluster(copy["a"], "restore", self.site.archive, "--yes")
         copy["a"].wait_for_log("is the archive of cluster")
+        copy.wait_until(lambda status: any(it["fault"] for it in status["archives"]), "its status shows that")
         with self.site.client([copy["a"]]) as client:
             self._check_keys(client.range(prefix=""), self.moments[-1].written)
             client.put("drill", "x")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.life.life import Life
+from tests.e2e.life.life import Life
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(1200)]
 

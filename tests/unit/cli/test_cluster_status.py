@@ -1,0 +1,55 @@
+"""What `actcd cluster status` says beside the members: silent seats, the archive and certificates."""
+
+import time
+
+import pytest
+
+from actcd.archive.options import Status
+from actcd.cli.cluster.showing import status_text
+from actcd.core.expiry import Expiry
+from actcd.core.metrics import Sample
+from actcd.core.seats.backup import archive_states
+from actcd.core.seats.report import LogPosition, decode_answer, encode_report
+from actcd.core.seats.status import status
+from tests.unit.core.seats.test_steps import SILENT, Scene
+
+
+def shown_with(**fields):
+    scene = Scene()
+    scene.change("abc", process_id=1)
+    scene.answers["b"] = decode_answer(200, encode_report(scene.answers["b"]._replace(**fields)))
+    return status_text(status(scene.survey, None))
+
+
+@pytest.mark.parametrize(
+    ("writer", "text"),
+    [
+        (Status(writing=True, lag_s=0.7), "is 1 s behind, and b writes it"),
+        (Status(writing=True, lag_s=90), "lacks the changes of the last 90 s"),
+        (Status(writing=True, needs_choice=True), "restores this cluster only with --timeline"),
+        (Status(failing_count=1), "has errors on b"),
+        (Status(), "has no writer"),
+    ],
+)
+def test_a_cluster_is_complete_only_with_a_working_archive(writer, text):
+    shown = shown_with(archives=archive_states(Sample(*each, ("/backup",)) for each in writer.metrics()))
+    assert f"archive /backup {text}" in shown
+    assert ("complete" in shown) == ("writes it" in text)
+
+
+@pytest.mark.parametrize(
+    ("days", "left", "warns"), [(365, 15, False), (365, 13, True), (1, 0.3, False), (1, 0.1, True)]
+)
+def test_a_short_lived_certificate_gets_a_short_notice(days, left, warns):
+    until_s = int(time.time() + left * 86_400)
+    shown = shown_with(certificates=(Expiry("cert-file", until_s - days * 86_400, until_s),))
+    assert ("cert-file of b expires" in shown) == warns
+
+
+def test_silent_seats_are_a_lost_majority_only_if_a_member_misses_its_leader():
+    scene = Scene()
+    scene.answers |= dict.fromkeys("ab", SILENT)
+    shown = status_text(status(scene.survey, None))
+    assert ("b does not report: connection refused" in shown, "recover" in shown) == (True, False)
+    scene.change("c", log=LogPosition(3, 0, 2, 9, 9, 9))
+    assert "no healthy majority" in status_text(status(scene.survey, None))
