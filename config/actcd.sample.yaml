@@ -259,7 +259,7 @@
 #compact-hash-check-time: 60000000000
 # Number of revisions that a compaction removes per batch (0 means 1000).
 #compaction-batch-limit: 0
-# Pause between two batches of a compaction (0 means 10ms).
+# Pause between two batches of a compaction that keeps up with the writes (0 means 10ms).
 #compaction-sleep-interval: 0
 # Duration above which applying a batch of entries is logged as slow. Default: 100ms.
 #warning-apply-duration: 100000000

@@ -768,7 +768,7 @@ class Features(NamedTuple):
         "compaction-sleep-interval",
         DURATION_S,
         0.0,
-        "Pause between two batches of a compaction (0 means 10ms).",
+        "Pause between two batches of a compaction that keeps up with the writes (0 means 10ms).",
         zero_means=0.01,
         check=checks.not_negative_s("compaction-sleep-interval"),
     )

@@ -173,10 +173,10 @@ class Reads(Protocol):
         """Run the steps that *read* returns for the latest view, and reply to *call* with their result or EtcdError.
 
         The view is pinned if they have to pause.  They are cancelled if the call ends.  A read that follows another one
-        of the same call must not start *at_once*.
+        of the same call must not start *at_once*.  *read* may be called again, to begin anew with a later view.
         """
 
-    def run_in_worker(self, call: ReplyTarget, job: Callable[[], bytes]) -> None:
+    def run_in_worker(self, call: ReplyTarget, job: Callable[[], bytes], size_bytes: int = ...) -> None:
         """Run *job* on another thread, and reply to *call* with its result.  It may raise an EtcdError.
 
         For libraries that cannot work in steps.  If the call ends before the job begins, the job is skipped.

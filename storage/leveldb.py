@@ -35,7 +35,7 @@ from actcd.storage.force_compaction import compaction_markers
 from actcd.storage.hard_links import HardLinks
 from actcd.storage.leveldb_reader import LevelDbSnapshot
 from actcd.storage.leveldb_repair import repair
-from actcd.storage.leveldb_writer import BEHIND_LAST_KEY, LevelDbWriter, disk_full, is_disk_full
+from actcd.storage.leveldb_writer import BEHIND_LAST_KEY, SPARE_BYTES_MIN, LevelDbWriter, disk_full, is_disk_full
 from actcd.storage.listing import Listing
 from actcd.storage.original_files import OriginalFiles
 from actcd.storage.pace import Pace
@@ -92,8 +92,6 @@ _SLOW_GROWTH_BYTES: Final = 512 << 10
 _SLOW_GROWTH_CALLS: Final = 5
 """The log grows slowly if it gains less than this size in this many calls of collect_garbage(), which take a second.
 Smaller tables would slow down a bulk load."""
-_SPARE_BYTES_MIN: Final = 1 << 30
-"""Free space needed to shorten the log, because LevelDB accepts no writes after it has failed to write a table."""
 _REOPEN_BYTES: Final = 2 << 20
 """Free space needed to open LevelDB again, beside that for turning its logs into a table."""
 _REOPEN_FILES: Final = 8
@@ -176,6 +174,7 @@ class LevelDbBackend(LevelDbWriter):
         for batch in self._unwritten:
             batch.move(self._source.write_batch())
         self._cursors.renew(self._iterator)
+        self.openings_count += 1
         self.has_failed = False
 
     def _open_again(self) -> None:
@@ -253,7 +252,7 @@ class LevelDbBackend(LevelDbWriter):
         return max(merged_bytes, min(sum(tables_bytes.values()), _MERGED_MAX_BYTES))
 
     def compact(self, start: bytes | None = None, stop: bytes | None = None) -> None:
-        """Merge the tables of a range, and delete the files that this replaces."""
+        """Merge the tables of a range, and delete the files that this replaces. Raises OSError on a full disk."""
         is_whole = start is None
         start, stop = start or _FIRST_KEY, stop or BEHIND_LAST_KEY  # plyvel does not pass None on to LevelDB correctly
         with self._gate:
@@ -264,7 +263,9 @@ class LevelDbBackend(LevelDbWriter):
             self._delete_rows(iter(markers))
             for first, end in pairwise([start, *markers[_MARKERS_PER_MERGE::_MARKERS_PER_MERGE], stop]):
                 self.check_cancelled()
-                self._source.compact_range(start=first, stop=end)
+                self._merge(first, end)
+                with self._writing:
+                    self._write_rows(self._source.write_batch())  # raises the error of the merge
             if is_whole:
                 self._outwait_snapshots()
             self._write_tables()
@@ -357,7 +358,7 @@ class LevelDbBackend(LevelDbWriter):
         sizes = self._log_sizes
         sizes.append(self._files.size_bytes(".log"))
         is_slow = len(sizes) == sizes.maxlen and max(sizes) - min(sizes) < _SLOW_GROWTH_BYTES
-        if is_slow and sizes[-1] > _REPLAYED_BYTES_MAX and DISK.free_bytes(self._directory) > _SPARE_BYTES_MIN:
+        if is_slow and sizes[-1] > _REPLAYED_BYTES_MAX and DISK.free_bytes(self._directory) > SPARE_BYTES_MIN:
             self._write_tables()
 
     def close(self) -> None:

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 import errno
 import os
-from contextlib import suppress
-from threading import Lock
+from contextlib import nullcontext, suppress
+from threading import RLock
 from typing import TYPE_CHECKING, Any, Final
 
 from actcd.core.mvcc.backend import JobCancelled
@@ -40,6 +40,8 @@ batch's rows."""
 _TABLE_BYTES_MAX: Final = 64 << 20
 """Free space needed to write LevelDB's memory to a table, because LevelDB accepts no writes after it has failed to
 write a table."""
+SPARE_BYTES_MIN: Final = 1 << 30
+"""With this much free space, LevelDB is not expected to fail at writing a table, after which it accepts no writes."""
 _COPIES_OF_A_ROW: Final = 2
 """A row is in LevelDB's log and in its first table at the same time."""
 _SLACK_BYTES: Final = 64 << 10
@@ -99,13 +101,14 @@ class LevelDbWriter(LevelDbReader):
         super().__init__(database)
         self.has_failed = False
         """Whether a write of LevelDB has found the disk full, so that it has to be opened again."""
+        self.openings_count = 1
         self.open_snapshots = OpenSnapshots()
         self._durable = durable
         self._directory = directory
         self._make_room = make_room
         self._gate = Gate()
         self._is_cancelled = False
-        self._writing = Lock()
+        self._writing = RLock()
         """Held during each write, so that the files of the record log and their manifest change together."""
         self._unwritten: set[LevelDbBatch] = set()
         self._unlisted: set[RecordSegment] = set()
@@ -219,8 +222,16 @@ class LevelDbWriter(LevelDbReader):
 
     def _write_tables(self) -> None:
         """Make LevelDB write its log to a table, and delete replaced files that were still in use before."""
-        with self._gate:
-            self._source.compact_range(start=BEHIND_LAST_KEY, stop=BEHIND_LAST_KEY)
+        self._merge(BEHIND_LAST_KEY, BEHIND_LAST_KEY)
+
+    def _merge(self, start: bytes, stop: bytes) -> None:
+        """Make LevelDB write its log to a table, and merge the tables of a range. Only the next write reports errors.
+
+        LevelDB 1.22 and 1.23 crash if they fail to write another log to a table during such a merge (their commit
+        eb31d19 corrects it). So on a disk with little space, writes and other merges wait.
+        """
+        with self._gate, nullcontext() if self._has_room(SPARE_BYTES_MIN) else self._writing:
+            self._source.compact_range(start=start, stop=stop)
 
 
 def is_disk_full(error: Exception) -> bool:

@@ -209,7 +209,7 @@ class FakeNode(EtcdServer, Writes, Reads, Queries):
             view.hold()
             self.jobs.append((call, partial(finish, steps)))
 
-    def run_in_worker(self, call: Any, job: Callable[[], bytes]) -> None:
+    def run_in_worker(self, call: Any, job: Callable[[], bytes], size_bytes=0) -> None:
         self.jobs.append((call, job))
 
     def hash_question(self, revision: int, then: Callable[..., None]) -> None:

@@ -35,7 +35,7 @@ MODULES: Final = {
     "actors/apply": "actor background_compaction snapshot_trigger store_writer subscribers",
     "actors/raft": "actor",
     "actors/runtime": "actor_stats loop_dispatcher scheduler",
-    "actors/serve": "actor authenticator prefix_limits proposal_queue queries reads watch_streams writes",
+    "actors/serve": "actor authenticator long_reads prefix_limits proposal_queue queries reads watch_streams writes",
     "core": "metrics request_id steps tuples types",
     "core/alarms": "alarm_store quota",
     "core/apply": "applier cost effects entry_kinds fast_path header kv lease_moves metrics operations"

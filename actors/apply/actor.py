@@ -252,6 +252,10 @@ class ApplyActor(NodeActor[_Message]):
         """Apply the waiting entries. The job ends with an entry that takes several steps, so that it can be written."""
         entries = self._entries
         while entries and self._next_install is None and self._may_apply():
+            if self._compaction.is_behind():
+                self._announce()
+                yield from self._compaction.catch_up()
+                continue
             entry = entries.popleft()
             if not self._unannounced:
                 self._began_s = self._clock.monotonic_s()

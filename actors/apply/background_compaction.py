@@ -32,6 +32,13 @@ HASHES_WAITING_MAX: Final = 3
 """With more compactions behind the one that is being hashed, the oldest gets no hash. Each keeps a view open."""
 
 
+SCANNED_PER_PUT: Final = 2
+"""A running compaction scans at least this many revisions for each new put: one for the put, one for its deletion."""
+
+OWED_MAX = 4000
+"""Entries wait while a compaction is more revisions behind that pace. Its batches alone keep up with lighter loads."""
+
+
 class CompactionRate(NamedTuple):
     """The batch size and the pause that limit how fast old revisions are removed."""
 
@@ -71,6 +78,25 @@ class BackgroundCompaction:
         """Whether a batch is running, or waits for its pause to end."""
         self._unhashed: deque[tuple[View, ScheduledCompaction, CompactionHashes]] = deque(maxlen=HASHES_WAITING_MAX)
         self._is_hashing = False
+        self._owed_count = self._puts_count = self._scanned_count = 0
+
+    def is_behind(self) -> bool:
+        """Return whether further entries have to wait for `catch_up`. Call it before each one."""
+        compaction = self._applier.store.compaction
+        puts_count, scanned_count = self._applier.operation_counts.puts, compaction.scanned_count
+        if compaction.running:  # the counts begin anew when a snapshot replaces the store
+            owed_count = SCANNED_PER_PUT * (puts_count - self._puts_count) - max(scanned_count - self._scanned_count, 0)
+            self._owed_count = max(self._owed_count + owed_count, 0)
+        else:
+            self._owed_count = 0
+        self._puts_count, self._scanned_count = puts_count, scanned_count
+        return self._owed_count > OWED_MAX
+
+    def catch_up(self) -> Steps[None]:
+        """Remove revisions without pauses. `begin` must have been called for all applied compactions."""
+        while self.is_behind():
+            self._applier.store.compaction_step(self._rate.revisions_per_batch)
+            yield
 
     def resume(self) -> None:
         """Continue with the remaining work, which can be that of a compaction before the start."""

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.actors.messages.common import Reply
 from actcd.actors.messages.disk_space import StoreSizeUpdate
+from actcd.core.errors import NoSpace
 from actcd.files.errors import finds_space
 
 if TYPE_CHECKING:
@@ -41,6 +42,7 @@ class Defragmented(NamedTuple):
 
     before_bytes: int
     after_bytes: int
+    has_found_space: bool = True
 
 
 class StoreMaintenance:
@@ -151,16 +153,18 @@ class StoreMaintenance:
         self._replies.run_in_worker(self._defragmenter, job, self._end_defragment)
 
     def _end_defragment(self, outcome: Defragmented) -> None:
-        self._logger.info(
-            "finished defragmenting directory", before_bytes=outcome.before_bytes, after_bytes=outcome.after_bytes
-        )
+        sizes = {"before_bytes": outcome.before_bytes, "after_bytes": outcome.after_bytes}
+        if outcome.has_found_space:
+            self._logger.info("finished defragmenting directory", **sizes)
+        else:
+            self._logger.warning("the disk has no space to finish the defragmentation", **sizes)
         # Listeners must know the new size before any client is notified.
         self._applier.allocated_bytes = outcome.after_bytes
         self._size_is_old = self._purging
         self._publish()
         ended, self._defragmenting = self._defragmenting, []
         for asked in ended:
-            asked.reply_to.tell(Reply(asked.token, None))
+            asked.reply_to.tell(Reply(asked.token, None if outcome.has_found_space else NoSpace()))
         self._defragment_unless_read()
 
 
@@ -173,5 +177,5 @@ def purge_files(backend: Backend, *, measures: bool) -> int | None:
 def defragment_store(backend: Backend) -> Defragmented:
     """Free the space of everything that was deleted, as far as the disk has room for the rewriting."""
     before_bytes = backend.size_bytes()
-    finds_space(backend.compact)
-    return Defragmented(before_bytes, backend.size_bytes())
+    has_found_space = finds_space(backend.compact)
+    return Defragmented(before_bytes, backend.size_bytes(), has_found_space)

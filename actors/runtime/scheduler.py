@@ -22,7 +22,10 @@ READING: Final = 1
 UPKEEP: Final = 2
 
 SLICE_S: Final = 0.002
-"""Time of a job at its start, and of applying in each turn. Reads get at most half of it, and upkeep a quarter."""
+"""Time of a job at its start. The slices in each turn are derived from it."""
+
+NEW_SLICES_MAX: Final = 10
+"""New jobs get this many slices together between two turns, because thousands may become ready at once."""
 
 RUNNING_PER_CLIENT_MAX: Final = 4
 """This many jobs of a client take turns. Later ones wait for them, because each may gather a large response."""
@@ -40,6 +43,14 @@ class Client(Protocol):
         """Whether the result is no longer needed, which cancels the job."""
 
 
+class Share:
+    """A client for the member's own jobs that get one share together."""
+
+    def __init__(self, name: str) -> None:
+        self.peer = name
+        self.done = False
+
+
 class _Job:
     __slots__ = ("client", "paused", "steps", "then")
 
@@ -50,6 +61,10 @@ class _Job:
         self.then = then
         self.client = client
         self.paused = paused
+
+    @property
+    def is_cancelled(self) -> bool:
+        return self.client is not None and self.client.done
 
 
 class Scheduler:
@@ -64,10 +79,11 @@ class Scheduler:
         """For each priority, the jobs by their client's address. The first client is the next to run."""
         self.counts = [0, 0, 0]
         """The number of queued jobs of each priority."""
-        self._turn_ended_s = 0.0
+        self._woken_s = 0.0
         self._is_woken = False
         self._is_behind = False
-        """Whether a new job has used up its slice since the last turn. Later ones then get a single step."""
+        """Whether new jobs have used up their time since the last turn. Later ones then get a single step."""
+        self._new_s = 0.0
 
     def run(
         self,
@@ -87,34 +103,47 @@ class Scheduler:
         job = _Job(steps, then, client, paused)
         if not at_once:
             self._add(job, priority)
-        elif not self._advance(job, 0.0 if self._is_behind else self._now_s() + self._slice_s):
-            self._is_behind = True
+            return
+        began_s = self._now_s()
+        has_ended = self._advance(job, 0.0 if self._is_behind else began_s + self._slice_s)
+        if not has_ended and not job.is_cancelled:
             self._add(job, priority)
+        if priority != APPLYING:  # it has one job at a time
+            self._new_s += self._now_s() - began_s
+        if not has_ended or self._new_s > NEW_SLICES_MAX * self._slice_s:
+            self._is_behind = True
+            self._wake_once()
 
     def turn(self) -> None:
-        """Give each priority its slice.
-
-        Long reads get no more time than the thread's other work has taken since the last turn. So a light client waits
-        for one step, and under a heavy load they still get their share.
-        """
+        """Give each priority its slice."""
         self._is_woken = self._is_behind = False
-        others_s = self._now_s() - self._turn_ended_s
+        self._new_s = 0.0
+        others_s = self._now_s() - self._woken_s
         for priority in (APPLYING, READING, UPKEEP):
-            slice_s = self._slice_s / (1 << priority)
-            if priority == READING:
-                slice_s = min(slice_s, max(others_s, slice_s / 8))
-            until_s = self._now_s() + slice_s
+            until_s = self._now_s() + self._slice_of(priority, others_s)
             while self.counts[priority]:
                 self._continue_next(priority, until_s)
                 if self._now_s() >= until_s:
                     break
-        self._turn_ended_s = self._now_s()
+        self._woken_s = self._now_s()
         if any(self.counts):
             self._wake_once()
 
     def cancel_all(self) -> None:
         """Drop the queued jobs, without calling their functions."""
         self._queues, self.counts = [{}, {}, {}], [0, 0, 0]
+
+    def _slice_of(self, priority: int, others_s: float) -> float:
+        """Return a slice that follows *others_s*, the time of the thread's other work since the last turn.
+
+        So a light client waits only briefly, and under a heavy load the jobs still get their share.
+        """
+        slice_s = self._slice_s
+        if priority == APPLYING:  # a write takes longer to apply than to receive, and all clients wait for a backlog
+            return max(slice_s, 4 * min(others_s, slice_s))
+        if priority == READING:
+            return max(min(others_s, slice_s / 2), slice_s * min(self.counts[READING] / 16, 1.0))
+        return max(slice_s / 4, min(others_s / 2, slice_s))
 
     def _continue_next(self, priority: int, until_s: float) -> None:
         queue = self._queues[priority]
@@ -124,7 +153,7 @@ class Scheduler:
         if jobs:
             queue[address] = jobs
         self.counts[priority] -= 1
-        if not (job.client is not None and job.client.done) and not self._advance(job, until_s):
+        if not job.is_cancelled and not self._advance(job, until_s):
             self._add(job, priority, RUNNING_PER_CLIENT_MAX - 1)
 
     def _advance(self, job: _Job, until_s: float) -> bool:
@@ -153,7 +182,7 @@ class Scheduler:
 
     def _wake_once(self) -> None:
         if not self._is_woken:
-            self._is_woken = True
+            self._is_woken, self._woken_s = True, self._now_s()
             self._wake()
 
 

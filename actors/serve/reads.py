@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from actcd.actors.read_index import ReadIndexQueue
-from actcd.actors.runtime.scheduler import READING
+from actcd.actors.serve.long_reads import LongReads, answer
 from actcd.core.errors import EtcdError, RequestTimeout, TooManyRequests
 from actcd.core.metrics import Sample
 from actcd.services.errors import status_of
@@ -37,24 +36,8 @@ WAITING_READS_MAX: Final = 50_000
 """Maximum number of this listener's reads that wait for a ReadIndex round."""
 
 JOBS_WAITING_MAX: Final = 1000
-"""Maximum number of jobs that wait for the scheduler, and of this listener's that wait for another thread."""
-
-
-class _LongRead:
-    """A read that may outlast its first slice. It then needs a pinned view, and a place in the scheduler's queue."""
-
-    def __init__(self, call: LongCall, view: View, scheduler: Scheduler) -> None:
-        self._call = call
-        self._view = view
-        self._scheduler = scheduler
-        self._is_queued = False
-
-    def pause(self) -> None:
-        if not self._is_queued:
-            self._is_queued = True
-            self._view.hold()
-            if self._scheduler.counts[READING] >= JOBS_WAITING_MAX:
-                self._call.fail(status_of(TooManyRequests()))
+LARGE_JOB_BYTES: Final = 1 << 20
+"""This many large jobs of a listener may wait for another thread. Smaller ones count by their size."""
 
 
 class ServerReads:
@@ -76,13 +59,13 @@ class ServerReads:
         """Set before the first client connects."""
         self.times = RequestDurations(now_s, self._note_read)
         self._queue: ReadIndexQueue[Read] = ReadIndexQueue(raft, listener)
-        self._scheduler = scheduler
+        self._long = LongReads(scheduler, lambda: self.view)
         self._workers = workers
         self._replies = replies
         self._slow = slow
         self._schedule_flush = schedule_flush
         self._slow_rounds = self._failed_rounds = 0
-        self.jobs_waiting = 0
+        self._jobs_bytes = 0
 
     # -- for services ------------------------------------------------------------------------------------------------
 
@@ -94,24 +77,21 @@ class ServerReads:
         self._queue.next.append((asker, then, since_s))
 
     def run(self, call: LongCall, read: Callable[[View], Steps[bytes]], *, at_once: bool = True) -> None:
-        view = self.view.copy()
-        paused = _LongRead(call, view, self._scheduler).pause
-        if not at_once:
-            paused()
-        self._scheduler.run(read(view), partial(_answer, call), READING, call, paused, at_once=at_once)
+        self._long.run(call, read, at_once)
 
-    def run_in_worker(self, call: ReplyTarget, job: Callable[[], bytes]) -> None:
-        if self.jobs_waiting >= JOBS_WAITING_MAX:
+    def run_in_worker(self, call: ReplyTarget, job: Callable[[], bytes], size_bytes: int = LARGE_JOB_BYTES) -> None:
+        if self._jobs_bytes >= JOBS_WAITING_MAX * LARGE_JOB_BYTES:
             call.fail(status_of(TooManyRequests()))
             return
-        self.jobs_waiting += 1
+        counted_bytes = min(size_bytes, LARGE_JOB_BYTES)
+        self._jobs_bytes += counted_bytes
 
-        def answer(outcome: bytes | EtcdError | None) -> None:
-            self.jobs_waiting -= 1
+        def end(outcome: bytes | EtcdError | None) -> None:
+            self._jobs_bytes -= counted_bytes
             if outcome is not None:
-                _answer(call, outcome)
+                answer(call, outcome)
 
-        self._replies.run_in_worker(self._workers.formatter, lambda: None if call.done else job(), answer)
+        self._replies.run_in_worker(self._workers.formatter, lambda: None if call.done else job(), end)
 
     # -- for the listener --------------------------------------------------------------------------------------------
 
@@ -177,13 +157,6 @@ class ServerReads:
     def _note_read(self, call: Call, took_s: float, now_s: float, request: Message, answer_bytes: int) -> None:
         if took_s > self._slow.threshold_s:
             self._slow.note(call, took_s, now_s, request, answer_bytes)
-
-
-def _answer(call: ReplyTarget, outcome: bytes | EtcdError) -> None:
-    if isinstance(outcome, EtcdError):
-        call.fail(status_of(outcome))
-    elif not call.done:
-        call.reply(outcome)
 
 
 def _is_waited_for(read: Read) -> bool:

@@ -10,7 +10,7 @@ from collections import deque
 from typing import TYPE_CHECKING, Final
 
 from actcd.actors.messages.watch import BATCHED, StreamBlocked, StreamClosed, StreamDrained, WatchRequestReceived
-from actcd.actors.runtime.scheduler import APPLYING
+from actcd.actors.runtime.scheduler import APPLYING, Share
 from actcd.core.mvcc.watch.budget import CROWDED_STREAM_BYTES_MAX, SLOW_STREAMS_MAX, STREAM_BYTES_MAX
 from actcd.core.mvcc.watch.streams import StreamId
 from actcd.core.request_id import OWNERS_MAX
@@ -140,7 +140,7 @@ class WatchStreams:
         if number not in self._resuming:
             self._resuming.add(number)
             job = self._send_queued(number, self._streams[number])
-            self._scheduler.run(job, lambda _: None, APPLYING, at_once=False)
+            self._scheduler.run(job, lambda _: None, APPLYING, Share("watches"), at_once=False)
 
     def _send_queued(self, number: StreamId, stream: Stream) -> Steps[None]:
         send_pieces = piece_sender(stream)

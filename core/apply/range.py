@@ -62,6 +62,8 @@ def range_pieces(view: View, request: RangeRequest, header: bytes, meter: Meter)
     has_filters = _filters(request)
     if not (request.range_end or request.count_only or request.keys_only or has_filters):
         return [get_response(view, request.key, request.revision, header)]  # limit and order have no effect
+    if _is_long(view, request):
+        yield  # a list that has to wait for its turn loses no work
     found = yield from read_range(view, request.key, request.range_end, request.revision, meter)
     pieces = [header]
     if not request.count_only:
@@ -81,6 +83,13 @@ def range_pieces(view: View, request: RangeRequest, header: bytes, meter: Meter)
             pieces.append(MORE)
     pieces.append(count_field(found.count))
     return pieces
+
+
+def _is_long(view: View, request: RangeRequest) -> bool:
+    keys = view.reader.live_keys
+    if keys is None or not request.range_end or request.count_only or 0 < request.limit <= steps.ROWS_PER_STEP:
+        return False
+    return keys.count_range(request.key, request.range_end) > steps.ROWS_PER_STEP
 
 
 def get_response(view: View, key: bytes, revision: int, header: bytes) -> bytes:

@@ -110,6 +110,8 @@ class Backend(Reader, Protocol):
 
     open_snapshots: OpenSnapshots
     """The snapshots that are still in use."""
+    openings_count: int
+    """Rises when reopen() has ended the scans that do not belong to a snapshot."""
 
     def accept(self) -> None:
         """Confirm the start on this store. Until then, no record may be written, and close() undoes all changes."""
@@ -276,6 +278,7 @@ class MemoryBackend(MemoryReader, Backend):
         super().__init__(SortedDict())
         self._durable: SortedDict[bytes, bytes] = SortedDict()
         self._shared = False
+        self.openings_count = 1
         self.open_snapshots = OpenSnapshots()
 
     @override

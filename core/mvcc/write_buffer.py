@@ -10,6 +10,7 @@ Belongs to the store's thread. pin() returns a reader that later changes do not 
 
 from __future__ import annotations
 
+from itertools import repeat
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX, APPLIED_TERM
@@ -50,6 +51,11 @@ class LayeredReader:
     def live_keys(self) -> SortedKeys | None:
         """The keys that have a live row; None until the key index is complete."""
         return self.key_index.live_keys
+
+    @property
+    def openings_count(self) -> int:
+        """Changes when the backend is opened again, which ends the scans of a reader that is not pinned."""
+        return 0
 
     def key_records(self, revision: int) -> dict[bytes, bytes] | None:
         """Return the cache of records without values, if this reader is at *revision*."""
@@ -131,7 +137,11 @@ class LayeredReader:
 
     def scan(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[tuple[bytes, bytes]]:
         """Return keys and values in order. Staged rows replace committed ones."""
-        items = self._committed.scan(start, stop, reverse=reverse)
+        return self._with_staged(self._committed.scan(start, stop, reverse=reverse), start, stop, reverse)
+
+    def _with_staged(
+        self, items: Iterator[tuple[bytes, bytes]], start: bytes, stop: bytes, reverse: bool
+    ) -> Iterator[tuple[bytes, bytes]]:
         for layer in reversed(self._layers):
             staged = layer.space(start)
             keys = staged.between(start, stop)
@@ -143,9 +153,10 @@ class LayeredReader:
 
     def scan_keys(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[bytes]:
         """Return the keys in order, without those whose deletion is staged."""
+        keys = self._committed.scan_keys(start, stop, reverse=reverse)
         if self._touches(start, stop):
-            return _keys(self.scan(start, stop, reverse=reverse))
-        return self._committed.scan_keys(start, stop, reverse=reverse)
+            return _keys(self._with_staged(zip(keys, repeat(b"")), start, stop, reverse))
+        return keys
 
     def scan_values(self, start: bytes, stop: bytes) -> Iterator[bytes]:
         """Return the values in the order of their keys."""
@@ -257,6 +268,10 @@ class WriteBuffer(LayeredReader):
 
     def __len__(self) -> int:
         return len(self.staged)
+
+    @property
+    def openings_count(self) -> int:
+        return self.backend.openings_count
 
     @property
     def staged_bytes(self) -> int:

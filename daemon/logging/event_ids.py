@@ -103,6 +103,7 @@ MESSAGES: Final = {
     "seat-not-member": "this member stops serving, and keeps its data",
     "seat-predecessor-unknown": "cannot see which cluster the new one succeeds",
     "seat-waiting": "still waiting",
+    "defragmentation-lacks-space": "the disk has no space to finish the defragmentation",
     "store-lacks-space": "the disk has no space for the store's changes; they wait in memory",
     "disk-recovered": "the disk responds again",
     "disk-stalled": "the disk does not respond",

@@ -135,7 +135,7 @@ class GatewayCall(GatewayContext):
             self._responder.reply(200, FORWARDED, as_json(self._answer, message))
         else:
             self._node.reads.run_in_worker(
-                HttpReply(self._responder, FORWARDED), lambda: as_json(self._answer, message)
+                HttpReply(self._responder, FORWARDED), lambda: as_json(self._answer, message), len(message)
             )
 
     def fail(self, status: Status) -> None:

@@ -127,7 +127,9 @@ class KvService:
             admission = self._node.admission
             self._reads.run(
                 times.long_range(call, request),
-                lambda own: admission.timed(call, "Range", request.key, range_response(own, request, header)),
+                lambda own: admission.timed(
+                    call, "Range", request.key, range_response(own, request, self._header(own))
+                ),
             )
 
     def _read_only_txn(self, call: Call, request: TxnRequest) -> None:
@@ -142,11 +144,11 @@ class KvService:
             self._answer_txn(call, request)
 
     def _answer_txn(self, call: Call, request: TxnRequest) -> None:
-        _, header = self._newest()
         timed = self._reads.times.long_txn(call, request)
         admission, key = self._node.admission, first_key(request) or b""
         self._reads.run(
-            timed, lambda view: admission.timed(call, "Txn", key, read_only_txn_response(view, request, header))
+            timed,
+            lambda view: admission.timed(call, "Txn", key, read_only_txn_response(view, request, self._header(view))),
         )
 
     def _newest(self) -> tuple[View, bytes]:
@@ -155,7 +157,10 @@ class KvService:
         Call it when the response is created, because identifying the caller may have taken some time.
         """
         view = self._reads.view
-        return view, self._node.headers.encode(view.revision, self._node.term)
+        return view, self._header(view)
+
+    def _header(self, view: View) -> bytes:
+        return self._node.headers.encode(view.revision, self._node.term)
 
 
 def no_lease(_lease: LeaseId) -> tuple[bytes, ...]:

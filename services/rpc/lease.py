@@ -132,7 +132,8 @@ class LeaseService:
         """Reply with all leases.  The steps of *check* run first, and reject the call by raising an EtcdError."""
 
         def answer(header: bytes, expiries: dict[LeaseId, float], _view: View) -> Steps[bytes]:
-            yield from check
+            for _ in check:
+                yield
             return (yield from encode_leases(header, expiries))
 
         def with_expiries(expiries: dict[LeaseId, float]) -> None:

@@ -114,9 +114,12 @@ class MaintenanceService:
             return
         ended = self._health.defragmentation()
 
-        def done(_outcome: object) -> None:
+        def done(outcome: object) -> None:
             ended()
-            call.reply(DefragmentResponse().SerializeToString())
+            if isinstance(outcome, EtcdError):
+                call.fail(status_of(outcome))
+            else:
+                call.reply(DefragmentResponse().SerializeToString())
 
         self._node.queries.defragment(done)
 
@@ -163,9 +166,9 @@ class MaintenanceService:
         """Return a hash of the whole store."""
         if decode(call, HashRequest, payload) is None:
             return
-        header = self._node.header()
 
         def hashed(view: View) -> Steps[bytes]:
+            header = self._node.header()
             made = yield from hash_all(view.pin(), google_crc32c.extend)
             return header + HashResponse(hash=made).SerializeToString()
 

@@ -158,7 +158,8 @@ class RangeStream(ReadWaiter):
 
     def _whole(self, request: RangeRequest, view: View) -> Steps[bytes]:
         """Return the response as a single chunk: a count, or a range that is not sorted by key."""
-        pieces = yield from range_pieces(view, request, self._header, Meter())
+        header = self._node.headers.encode(view.revision, self._node.term)
+        pieces = yield from range_pieces(view, request, header, Meter())
         return (yield from _message(pieces))
 
     def _timed(self, key: bytes, steps: Steps[bytes]) -> Steps[bytes]:

@@ -40,7 +40,7 @@ from actcd.actors.messages.watch import RevisionsApplied
 from actcd.actors.messages.worker import Work
 from actcd.actors.runtime.actor import NodeActor
 from actcd.core.auth.tokens import TokensDropped
-from actcd.core.errors import UserEmpty
+from actcd.core.errors import NoSpace, UserEmpty
 from actcd.core.lease.lease_events import Checkpointed, Granted, LeaseEvent, Promote, Revoked
 from actcd.core.membership.change import add_member_change
 from actcd.core.membership.member import Member
@@ -1058,3 +1058,25 @@ def test_entries_that_were_applied_already_are_passed_over(machine: Machine) -> 
     machine.apply(*entries, machine.log.request(delete_range=DeleteRangeRequest(key=b"a"))[0])
     assert len(machine.of(Completed)[0].outcomes) == 1
     assert machine.applier.store.revision == 4
+
+
+def test_a_compaction_keeps_up_with_puts_even_if_its_batches_get_no_time(machine: Machine, monkeypatch) -> None:
+    monkeypatch.setattr("actcd.actors.apply.background_compaction.OWED_MAX", 10)
+    store = machine.applier.store
+    for _ in range(10):
+        compaction = machine.log.request(compaction=CompactionRequest(revision=store.revision))[0]
+        machine.apply(compaction, *[machine.log.put(b"a") for _ in range(30)])
+        assert not store.compaction.running
+    assert store.compaction.removed_count == 9 * 30 - 1
+
+
+def test_a_defragmentation_that_finds_the_disk_full_fails() -> None:
+    class FullBackend(MemoryBackend):
+        def compact(self, start=None, stop=None):
+            raise OSError(errno.ENOSPC, "full")
+
+    machine, asker = Machine(backend=FullBackend()), FakeMailbox()
+    machine.dispatcher.tell(machine.actor, Defragment(1, asker))
+    [work] = machine.defragmenter.take()
+    machine.dispatcher.tell(machine.actor, Reply(work.token, work.job()))
+    assert [type(reply.outcome) for reply in asker.messages] == [NoSpace]

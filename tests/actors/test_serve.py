@@ -670,7 +670,7 @@ def test_renewals_of_one_turn_share_a_message(listener: Listener) -> None:
 @pytest.mark.parametrize("is_pinned", [False, True])
 def test_a_read_that_pauses_keeps_its_view_and_too_many_are_refused(listener: Listener, monkeypatch, is_pinned) -> None:
     """A read that ends in its first step is never refused, and pins nothing."""
-    monkeypatch.setattr("actcd.actors.serve.reads.JOBS_WAITING_MAX", 1)
+    monkeypatch.setattr("actcd.actors.serve.long_reads.WAITING_MAX", 1)
     listener.dispatcher.pause_after_each_step()
     if is_pinned:
         listener.actor.reads.view.hold()
@@ -679,12 +679,12 @@ def test_a_read_that_pauses_keeps_its_view_and_too_many_are_refused(listener: Li
         yield from [None] * steps_count
         return b"%d" % view.reader.is_pinned
 
-    calls = FakeCall(), FakeCall(), FakeCall()
-    for call, steps_count in zip(calls, (3, 3, 0), strict=True):
+    calls = [FakeCall() for _ in range(7)]
+    for call, steps_count in zip(calls, (3, 3, 3, 3, 3, 3, 0), strict=True):
         listener.actor.reads.run(call, partial(read, steps_count))
     listener.dispatcher.run()
-    assert [call.answer for call in calls] == [b"1", None, b"%d" % is_pinned]
-    assert failure(calls[1]) == (Code.UNKNOWN, "etcdserver: too many requests")
+    assert [call.answer for call in calls] == [b"1"] * 5 + [None, b"%d" % is_pinned]
+    assert failure(calls[5]) == (Code.UNKNOWN, "etcdserver: too many requests")
 
 
 def test_a_workers_result_ends_the_call(listener: Listener) -> None:

@@ -43,13 +43,13 @@ FINISHED = Bucket.META.prefix + b"finishedCompactRev"
 class Compaction:
     """The compact revision, and the state of the removal. Belongs to the store's thread."""
 
-    __slots__ = ("_cursor", "_finished", "_staging", "_targets", "removed_count", "revision")
+    __slots__ = ("_cursor", "_finished", "_staging", "_targets", "removed_count", "revision", "scanned_count")
 
     def __init__(self, staging: WriteBuffer) -> None:
         """Read the marks, and continue a removal that was interrupted by a crash."""
         self._staging = staging
-        self.removed_count = 0
-        """Number of revisions removed since the start."""
+        self.scanned_count = self.removed_count = 0
+        """Number of revisions scanned and removed since the start."""
         scheduled = _read_mark(staging, SCHEDULED)
         self._finished = _read_mark(staging, FINISHED)
         self.revision = max(scheduled, self._finished)
@@ -90,6 +90,7 @@ class Compaction:
                 break
             removed.update(doomed)
             self.removed_count += len(doomed) // 2
+            self.scanned_count += 1
             self._cursor = at + b"\x00"
             meter.spend(1 + len(doomed) // 2, len(kv))
             if meter.ends_step():

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from actcd.core.mvcc.key_encoding import (
     TOMBSTONE,
     Bucket,
+    after,
     history_key,
     history_prefix,
     history_revision,
@@ -19,9 +20,10 @@ from actcd.core.mvcc.key_encoding import (
     revision_at,
 )
 from actcd.core.mvcc.record import key_of, revision_of_row
+from actcd.core.mvcc.record_parts import parts_of
 from actcd.core.mvcc.upkeep.compaction import NEVER
-from actcd.core.mvcc.upkeep.kept_revisions import ROWS_PER_STEP, completed, kept_revisions, live_rows
-from actcd.core.steps import Meter, finish
+from actcd.core.mvcc.upkeep.kept_revisions import completed, kept_revisions, live_rows
+from actcd.core.steps import Meter, finish, next_rows
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -86,29 +88,26 @@ def hash_compaction_steps(view: View, at: int, previous: int, crc32c: Crc32c) ->
 
     Create the view after Store.begin_compaction() and before the first compaction_step().
     """
-    changes = view.reader.scan_keys(record_start(at), record_start(at + 1))
-    return _hash(view, HashKv(0, at, previous), crc32c, keeps_more=any(key.endswith(TOMBSTONE) for key in changes))
+    changes, deletes = view.reader.scan_keys(record_start(at), record_start(at + 1)), False
+    while not deletes and (some := next_rows(changes)):
+        deletes = any(key.endswith(TOMBSTONE) for key in some)
+        yield
+    return (yield from _hash(view, HashKv(0, at, previous), crc32c, keeps_more=deletes))
 
 
 def hash_all(view: View, crc32c: Crc32c) -> Steps[int]:
     """Return the hash of all buckets: the name, keys and values of each, in the order of their names."""
-    buckets: dict[str, Iterator[tuple[bytes, bytes]]] = {_KEY_BUCKET: view.revisions()}
+    buckets: dict[str, Iterator[list[bytes]]] = {_KEY_BUCKET: view.revision_parts()}
     for bucket in Bucket:
-        skipped = _NOT_HASHED if bucket is Bucket.META else frozenset()
-        buckets[bucket.bucket_name] = _without(view.bucket_items(bucket), skipped)
-    crc, meter = 0, Meter()
+        skipped = {bucket.prefix + key for key in _NOT_HASHED if bucket is Bucket.META}
+        buckets[bucket.bucket_name] = parts_of(view.reader.scan(bucket.prefix, after(bucket.prefix)), skipped)
+    crc = 0
     for name in sorted(buckets):
         crc = crc32c(crc, name.encode())
-        for key, value in buckets[name]:
-            crc = crc32c(crc, key + value)
-            meter.spend(1, len(value))
-            if meter.ends_step():
-                yield
+        for parts in buckets[name]:
+            crc = crc32c(crc, b"".join(parts))
+            yield
     return crc
-
-
-def _without(items: Iterator[tuple[bytes, bytes]], skipped: frozenset[bytes]) -> Iterator[tuple[bytes, bytes]]:
-    return filter(lambda item: item[0] not in skipped, items)
 
 
 def _hash(view: View, made: HashKv, crc32c: Crc32c, *, keeps_more: bool) -> Steps[HashKv]:
@@ -147,7 +146,9 @@ def _joined(view: View, parts: list[bytes], kept: KeptRevisions, revision: int) 
 
 
 def _keeps_any(view: View, revision: int) -> Steps[bool]:
-    for count, row in enumerate(live_rows(view, revision), 1):
+    meter = Meter()
+    for row in live_rows(view, revision, meter):
+        meter.spend(1)
         if row:
             main, sub = revision_of_row(row)
             if main != revision:
@@ -155,7 +156,7 @@ def _keeps_any(view: View, revision: int) -> Steps[bool]:
             key = key_of(view.reader.live_kv(row))
             if not _follows_tombstone(view, key, *completed(view, row, main, sub, revision)):
                 return True
-        if count % ROWS_PER_STEP == 0:
+        if meter.ends_step():
             yield
     return False
 

@@ -8,8 +8,10 @@ pinned view, in steps.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from itertools import groupby
+from typing import TYPE_CHECKING, NamedTuple
 
+from actcd.core import steps
 from actcd.core.mvcc.key_encoding import (
     ATTACHED,
     CURRENT,
@@ -50,19 +52,22 @@ def check_integrity_steps(view: View) -> Steps[str]:
     reader = view.reader
     # Records and histories are in different orders, so their sums are compared instead of the items.
     difference = 0
-    for at in reader.scan_keys(record_start(0), after(RECORDS)):
-        difference += weight(*record_revision(at))
-        meter.spend(1)
-        if meter.ends_step():
+    for parts in reader.record_parts(record_start(0), after(RECORDS), []):  # unlike keys, also pauses at removed ones
+        for begin in range(0, len(parts), 2 * steps.ROWS_PER_STEP):
+            keys = parts[begin : begin + 2 * steps.ROWS_PER_STEP : 2]
+            difference += sum([weight(*record_revision(RECORDS + at)) for at in keys])
             yield
+        yield
     leased_count = 0
-    for key, row, history in iter_keys(reader):
-        meter.spend(_ROWS_PER_KEY + len(history), 0 if row is None else reader.records_bytes([row]))
+    for found in iter_keys(reader):
         if meter.ends_step():
             yield
-        for change in history:
-            difference -= weight(*change)
-        newest = history[-1] if history else _NEVER
+        if found is None:
+            meter.spend(1)
+            continue
+        key, row, newest, history_weight = found
+        meter.spend(_ROWS_PER_KEY, len(key) if row is None else reader.records_bytes([row]))
+        difference -= history_weight
         if row is None:
             if not newest[2]:
                 return "it does not serve all of its records"
@@ -94,38 +99,44 @@ def check_integrity_steps(view: View) -> Steps[str]:
 
 _Change = tuple[int, int, bool]
 """Main revision, sub revision, and whether it is a tombstone."""
-_NEVER: _Change = (0, 0, False)
+NO_CHANGE: _Change = (0, 0, False)
 
 
-def iter_keys(reader: Reader) -> Iterator[tuple[bytes, bytes | None, list[_Change]]]:
-    """Yield each key that has a live row or a history, with both."""
-    histories = _histories(reader)
-    other, history = next(histories, (None, []))
-    for at, row in reader.scan(CURRENT, after(CURRENT)):
-        key = at[1:]
-        while other is not None and other < key:
-            yield other, None, history
-            other, history = next(histories, (None, []))
-        if other == key:
-            yield key, row, history
-            other, history = next(histories, (None, []))
+class KeyRows(NamedTuple):
+    """The live row of a key, and a summary of its history."""
+
+    key: bytes
+    row: bytes | None
+    newest: _Change = NO_CHANGE
+    history_weight: int = 0
+
+
+def iter_keys(reader: Reader) -> Iterator[KeyRows | None]:
+    """Yield each key that has a live row or a history, and None for each row of a history, where callers can pause."""
+    live = reader.scan(CURRENT, after(CURRENT))
+    at, row = next(live, (b"", b""))
+    for history in _histories(reader):
+        while history is not None and at and at[1:] < history.key:
+            yield KeyRows(at[1:], row)
+            at, row = next(live, (b"", b""))
+        if history is not None and at == CURRENT + history.key:
+            yield history._replace(row=row)
+            at, row = next(live, (b"", b""))
         else:
-            yield key, row, []
-    while other is not None:
-        yield other, None, history
-        other, history = next(histories, (None, []))
+            yield history
+    while at:
+        yield KeyRows(at[1:], row)
+        at, row = next(live, (b"", b""))
 
 
-def _histories(reader: Reader) -> Iterator[tuple[bytes | None, list[_Change]]]:
-    prefix, history = b"", list[_Change]()
-    for at, mark in reader.scan(HISTORY, after(HISTORY)):
-        if at[:-REVISION_SIZE_BYTES] != prefix:
-            if history:
-                yield unescape(prefix[1:]), history
-            prefix, history = at[:-REVISION_SIZE_BYTES], []
-        history.append((*history_revision(at), mark == TOMBSTONE))
-    if history:
-        yield unescape(prefix[1:]), history
+def _histories(reader: Reader) -> Iterator[KeyRows | None]:
+    for prefix, rows in groupby(reader.scan(HISTORY, after(HISTORY)), lambda row: row[0][:-REVISION_SIZE_BYTES]):
+        newest, history_weight = NO_CHANGE, 0
+        for at, mark in rows:
+            newest = (*history_revision(at), mark == TOMBSTONE)
+            history_weight += weight(*newest)
+            yield None
+        yield KeyRows(unescape(prefix[1:]), None, newest, history_weight)
 
 
 def weight(main: int, sub: int, tombstone: bool) -> int:

@@ -6,7 +6,6 @@ a step for each key of the store, the second for each change since the compactio
 
 from __future__ import annotations
 
-from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.key_encoding import (
@@ -21,6 +20,7 @@ from actcd.core.mvcc.key_encoding import (
 )
 from actcd.core.mvcc.record import POINTER_TAG, key_of, revision_of_row, untagged
 from actcd.core.mvcc.upkeep.revision_set import RevisionSet
+from actcd.core.steps import Meter
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -28,7 +28,6 @@ if TYPE_CHECKING:
     from actcd.core.mvcc.view import View
     from actcd.core.steps import Steps
 
-ROWS_PER_STEP: Final = 500
 _ROWS_PER_LOOKUP: Final = 10
 """A lookup of one key takes about as long as a scan of this many rows."""
 LOOKUPS_MAX = 10_000
@@ -82,53 +81,59 @@ def _count(view: View, first: int, last: int) -> Steps[int]:
 
 def from_history(view: View, revision: int, last: int) -> Steps[KeptRevisions]:
     """Like kept_revisions(): all but tombstones and replaced puts, unless these were replaced after *revision*."""
-    others = RevisionSet()
-    for count, at in enumerate(view.reader.scan_keys(HISTORY, after(HISTORY)), 1):
+    others, meter = RevisionSet(), Meter()
+    for at in view.reader.scan_keys(HISTORY, after(HISTORY)):
+        meter.spend(1, len(at))
         main, sub = history_revision(at)
         if main <= last:
             others.add(main, sub)
-        if count % ROWS_PER_STEP == 0:
+        if meter.ends_step():
             yield
-    for count, (main, sub) in enumerate(_replaced_since(view, revision), 1):
+    for main, sub in _replaced_since(view, revision, meter):
         others.discard(main, sub)
-        if count % (ROWS_PER_STEP // _ROWS_PER_LOOKUP) == 0:
+        if meter.ends_step():
             yield
     return KeptRevisions(others, are_kept=False, first_main=0)
 
 
 def from_live_rows(view: View, revision: int, last: int) -> Steps[KeptRevisions]:
     """Like kept_revisions(), by a scan of all keys."""
-    puts = RevisionSet()
-    for count, row in enumerate(live_rows(view, revision), 1):
+    puts, meter = RevisionSet(), Meter()
+    for row in live_rows(view, revision, meter):
+        meter.spend(1)
         if row:
             main, sub = revision_of_row(row)
             if main <= last:
                 main, sub = completed(view, row, main, sub, revision)
                 puts.add(main, sub)
-        if count % ROWS_PER_STEP == 0:
+        if meter.ends_step():
             yield
     return KeptRevisions(puts, are_kept=True, first_main=puts.first_main(last + 1))
 
 
-def live_rows(view: View, revision: int) -> Iterator[bytes]:
+def live_rows(view: View, revision: int, meter: Meter) -> Iterator[bytes]:
     """Return the rows of the keys that are live at *revision*, some of them repeatedly, and empty ones for pauses."""
     if revision == view.reader.revision:
         return view.reader.scan_values(CURRENT, after(CURRENT))
-    later = view.reader.scan_keys(record_start(revision + 1), after(RECORDS))
-    is_recent = next(islice(later, LOOKUPS_MAX, None), None) is None
-    return _recent_rows(view, revision) if is_recent else _rows_at(view, revision)
+    return _earlier_rows(view, revision, meter)
 
 
-def _recent_rows(view: View, revision: int) -> Iterator[bytes]:
+def _earlier_rows(view: View, revision: int, meter: Meter) -> Iterator[bytes]:
+    for count, _ in enumerate(view.reader.scan_keys(record_start(revision + 1), after(RECORDS))):
+        if count >= LOOKUPS_MAX:
+            yield from _rows_at(view, revision)
+            return
+        yield b""
     for row in view.reader.scan_values(CURRENT, after(CURRENT)):
         yield row if revision_of_row(row)[0] <= revision else b""
-    for main, sub in _replaced_since(view, revision):
+    for main, sub in _replaced_since(view, revision, meter):
         yield POINTER_TAG + record_key(main, sub) if main else b""
 
 
-def _replaced_since(view: View, revision: int) -> Iterator[tuple[int, int]]:
+def _replaced_since(view: View, revision: int, meter: Meter) -> Iterator[tuple[int, int]]:
     """Yield for each later change the revision that its key had at *revision*; (0, 0) if the key was not live."""
     for kv in view.reader.scan_values(record_start(revision + 1), after(RECORDS)):
+        meter.spend(_ROWS_PER_LOOKUP, len(kv))
         change = view.last_change(key_of(kv), revision)
         yield (0, 0) if change is None or change[2] else (change[0], change[1])
 

@@ -20,11 +20,12 @@ from actcd.core.mvcc.key_encoding import (
     after,
     attached_parts,
     history_key,
+    history_prefix,
     record_key_of_history,
     record_revision,
 )
 from actcd.core.mvcc.record import decode_kv, key_of, revision_of_row, untagged
-from actcd.core.mvcc.upkeep.integrity_check import iter_keys, weight
+from actcd.core.mvcc.upkeep.integrity_check import NO_CHANGE, iter_keys, weight
 from actcd.core.mvcc.upkeep.rebuild import REBUILD_MARK, needs_rebuild
 
 if TYPE_CHECKING:
@@ -64,13 +65,12 @@ def remove_revived(backend: Backend) -> int:
 def _find_revived(backend: Reader) -> set[bytes]:
     revived: set[bytes] = set()
     difference = sum(weight(*record_revision(at)) for at in backend.scan_keys(RECORDS, after(RECORDS)))
-    for key, row, history in iter_keys(backend):
-        difference -= sum(weight(*change) for change in history)
-        newest = history[-1] if history else None
-        if row is None and newest is not None and not newest[2]:
+    for key, row, newest, history_weight in filter(None, iter_keys(backend)):
+        difference -= history_weight
+        if row is None and not newest[2]:
             # The deletion of this key was compacted, and so was its whole history.
-            revived.update(history_key(key, main, sub) for main, sub, _ in history)
-        elif row is not None and (newest is None or newest[2] or newest[0] != revision_of_row(row)[0]):
+            revived.update(backend.scan_keys(history_prefix(key), after(history_prefix(key))))
+        elif row is not None and (newest == NO_CHANGE or newest[2] or newest[0] != revision_of_row(row)[0]):
             revived.add(CURRENT + key)
     if difference:
         revived.update(_unpaired(backend))

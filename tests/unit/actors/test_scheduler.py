@@ -56,11 +56,19 @@ def test_only_one_new_job_in_a_turn_gets_a_whole_slice():
     assert (loop.steps, loop.outcomes, loop.wakes_count) == ("a" * 8 + "bc", ["c"], 1)
 
 
+def test_many_short_jobs_do_not_keep_the_thread():
+    loop = Loop()
+    for _ in range(100):
+        loop.run("a", 8)
+    assert len(loop.outcomes) == 11
+
+
 def test_each_priority_gets_its_share_of_every_turn():
     loop = Loop()
     for name, priority in (("u", UPKEEP), ("r", READING), ("a", APPLYING)):
         loop.run(name, 99, priority, at_once=False)
-    assert loop.turn() == loop.turn() == "aaaaaaaarrrruu"
+    assert loop.turn(2) == "aaaaaaaarruu"
+    assert loop.turn(99) == "a" * 32 + "r" * 4 + "u" * 8, "the slices grow with the other work"
     assert loop.wakes_count == 3
 
 

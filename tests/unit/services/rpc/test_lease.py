@@ -176,6 +176,17 @@ def test_the_keys_of_all_leases_are_checked_in_steps():
         denied()
 
 
+def test_a_list_of_leases_that_begins_anew_still_checks_all_keys():
+    node, reads = sign_in(FakeNode()), []
+    node.run = lambda _call, read: reads.append(read)
+    LeaseService(node).leases(FakeCall(), b"")
+    node.answer(iter([*MANY_KEYS, b"other"]))
+    node.answer({5: 20.0})
+    next(reads[0](None))
+    with pytest.raises(PermissionDenied):
+        list(reads[0](None))
+
+
 def test_a_member_that_is_not_primary_says_so() -> None:
     """Only the primary knows the remaining times."""
     call = time_to_live(FakeNode(), NotPrimaryLessor())
