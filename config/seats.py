@@ -59,7 +59,8 @@ def _entries(
     elif isinstance(value, str):
         for entry in re.split(r"[,\n]", value):
             if entry.strip():
-                yield place, *entry.partition("=")[::2]
+                name, _, url = entry.partition("=")
+                yield place, name, url
     else:
         raise BadValue("expected entries such as a=https://a.example.org:2380", place)
 

@@ -25,7 +25,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from actcd.daemon.process.compiled import GROUP, PACKAGES, library_path
-from tools import attribute_stores, weak_references
+from tools import attribute_stores, hazards
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -79,6 +79,17 @@ UNITS: Final = 4
 """Number of parts in which the C code is compiled.  Each part compiles the headers again, and needs some hundred
 megabytes of memory."""
 
+PYKKA_STUB: Final = """
+from typing import Any
+class ThreadingActor:
+    def __getattr__(self, name: str) -> Any: ...
+    def _start_actor_loop(self) -> None: ...
+def __getattr__(name: str) -> Any: ...
+"""
+"""mypyc has to know that the actors' base is a plain class, and Pykka is not installed where a package is built."""
+
+PLAIN: Final = "actcd runs as plain Python, at about half its speed"
+
 ENTRY: Final = "PyMODINIT_FUNC PyInit_{0}(void) {{ extern PyObject *CPyInit_{0}(void); return CPyInit_{0}(); }}\n"
 """C template of a module's PyInit function, which Python calls to import the module from the library."""
 
@@ -92,7 +103,7 @@ def build(root: Path = ROOT) -> Path:
     """Compile the library for the sources below *root* unless it exists; return its path.
 
     Raises CalledProcessError if the compiler fails, and OSError if it is missing or a file cannot be written.  mypyc
-    exits the process if it does not support a module.
+    exits the process if it does not support a module.  Raises UnsafeLibraryError if the result fails a probe.
     """
     with build_lock(root), scratch_folder(root / "build" / "compiled") as folder:
         copy = copy_sources(root, folder)
@@ -104,8 +115,10 @@ def build(root: Path = ROOT) -> Path:
                 shutil.copyfile(cached, unfinished)
             else:
                 log_progress(f"compiling {len(sources())} modules of the hot path, which takes about a minute")
-                compile_units(generate(copy, folder / "generated"), folder, unfinished)
+                shutil.copytree(ROOT / "tools", copy / "tools")
+                compile_units(generate(copy, folder / "generated", hazards.SAMPLES), folder, unfinished)
                 keep(unfinished, cached)
+            hazards.probe(unfinished)
             for old in made.parent.glob(f"hot_path-*{EXTENSION_SUFFIXES[0]}"):
                 old.unlink(missing_ok=True)
             unfinished.replace(made)
@@ -135,7 +148,7 @@ def copy_sources(root: Path, folder: Path) -> Path:
 def cache_folder() -> Path:
     """Return the user's folder for libraries that this compiler makes on this system."""
     maker = f"{version('mypy')} {COMPILER} {platform.libc_ver()} {sources()} ".encode()
-    for file in (__file__, attribute_stores.__file__, weak_references.__file__):
+    for file in (__file__, attribute_stores.__file__, ROOT / hazards.SAMPLES):
         maker += Path(file).read_bytes()
     caches = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
     return caches / "actcd" / blake2b(maker, digest_size=8).hexdigest()
@@ -176,21 +189,32 @@ def scratch_folder(folder: Path) -> Iterator[Path]:
         shutil.rmtree(folder, ignore_errors=True)
 
 
-def generate(copy: Path, generated: Path) -> tuple[list[str], list[str]]:
-    """Translate the modules below *copy* to C; return the C files and the include directories."""
+def generate(copy: Path, generated: Path, *more: str) -> tuple[list[str], list[str]]:
+    """Translate the modules and *more* files below *copy* to C; return the C files and the include directories."""
     from mypyc.build import mypycify  # only installed for compiling
 
+    (copy / "pykka.py").write_text(PYKKA_STUB, encoding="utf-8")
+    files = [*sources(), *more]
     # Other installed packages, such as another actcd, must not affect the result.
     options = ["--config-file=", "--ignore-missing-imports", "--no-site-packages", "--cache-dir", os.devnull]
     with chdir(copy), redirect_stdout(sys.stderr):
-        extension = mypycify([*options, *sources()], multi_file=True, group_name=GROUP, target_dir=str(generated))[0]
+        extension = mypycify([*options, *files], multi_file=True, group_name=GROUP, target_dir=str(generated))[0]
+    (copy / "pykka.py").unlink()
     for file in generated.glob("__native_*.c"):
         code = attribute_stores.store_before_release(file.read_text(encoding="utf-8"))
-        file.write_text(weak_references.clear_instead_of_release(code), encoding="utf-8")
+        file.write_text(without_reuse(code), encoding="utf-8")
     entries = generated / "entries.c"
-    names = (source.removesuffix(".py").replace("/", "___") for source in sources())
+    names = (source.removesuffix(".py").replace("/", "___") for source in files)
     entries.write_text("#include <Python.h>\n" + "".join(map(ENTRY.format, names)), encoding="utf-8")
     return [*extension.sources, str(entries)], [*extension.include_dirs, sysconfig.get_paths()["include"]]
+
+
+def without_reuse(code: str) -> str:
+    """Return the C *code* with the reuse of ended generators and closures turned off, for which mypyc has no option.
+
+    It offers them for reuse before it has released their variables, and then clears those of the new owner.
+    """
+    return code.replace("_free_instance == NULL)", "_free_instance == NULL && 0)")
 
 
 def compile_units(generated: tuple[list[str], list[str]], folder: Path, made: Path) -> None:
@@ -234,10 +258,14 @@ def main(command: str) -> int:
     if os.environ.get("ACTCD_PURE") or (command == "background" and library_path(ROOT / "actcd").exists()):
         return 0
     if reason := missing_requirement():
-        log_progress(f"actcd runs as plain Python, at about half its speed: {reason}")
+        log_progress(f"{PLAIN}: {reason}")
         return int(command == "build")
     if command == "build":
-        print(build())
+        try:
+            print(build())
+        except hazards.UnsafeLibraryError as error:
+            log_progress(f"{PLAIN}: {error}")
+            return 1
     else:
         build_in_background()
     return 0

@@ -1,4 +1,4 @@
-"""Run the quick tests, and restart a killed member, on each installed version of Python.
+"""Compile the hot path, restart a killed member, and run the tests of `make test`, on each installed version of Python.
 
     python -m tools.pythons [PYTHON...]    on these interpreters instead
 
@@ -22,8 +22,10 @@ ROOT: Final = Path(__file__).resolve().parents[1]
 FOLDER: Final = ROOT / "build" / "pythons"
 MINORS: Final = (11, 12, 13, 14)
 TESTS: Final = (
+    ("-m", "tools.compiled", "build"),
     ("tools/try_installed.py",),
-    ("-m", "pytest", "-q", "-n", "2", "--dist", "worksteal", "-m", "not e2e"),
+    ("-m", "pytest", "-q", "-n", "2", "--dist", "worksteal", "-m", "not e2e and not extended"),
+    ("-m", "pytest", "-q", "-n", "5", "--dist", "worksteal", "-m", "e2e and not extended"),
 )
 UV: Final = str(Path(sys.executable).with_name("uv"))
 
@@ -63,7 +65,19 @@ def install(version: str, python: Path, *, oldest: bool) -> str:
         asked = ["--resolution", "lowest-direct", "--python", made, "pyproject.toml", "--output-file", lowest]
         subprocess.run([UV, "pip", "compile", "--quiet", *asked], cwd=ROOT, check=True)
         options = ["--constraint", lowest]
-    command = [UV, "pip", "install", "--quiet", "--python", made, *options, "--editable", ".[test]"]
+    command = [
+        UV,
+        "pip",
+        "install",
+        "--quiet",
+        "--python",
+        made,
+        *options,
+        "--editable",
+        ".[compile,test]",
+        "hatchling",
+        "uv",
+    ]
     subprocess.run(command, cwd=ROOT, env={**os.environ, "ACTCD_PURE": "1"}, check=True)
     return made
 

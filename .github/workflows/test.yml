@@ -16,6 +16,15 @@ jobs:
       - run: make test
       - run: make docs
       - run: make test-extended
+  python-of-the-image:
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v6
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.13"  # as in the Containerfile
+      - run: make .venv/dev.stamp && .venv/bin/python -m tools.compiled build  # make test would go on without it
+      - run: make test
   threads:
     runs-on: ubuntu-24.04
     steps:

@@ -13,7 +13,7 @@ import pytest
 
 from actcd.daemon.process.compiled import PACKAGES, ROOT, library_path
 from tests.tidy.test_layers import EXCEPTIONS, MAY_IMPORT
-from tools import compiled
+from tools import compiled, hazard_samples, hazards
 from tools.compiled import build_in_background, build_lock, missing_requirement, sources
 
 if TYPE_CHECKING:
@@ -96,80 +96,41 @@ def test_the_library_is_used(tree: Path) -> None:
     assert run(program, tree) == "actcd.core.tuples actcd.core.types\n"
 
 
-HOLDER = """
-class Holder:
-    def __init__(self) -> None:
-        self.value: object = None
-        self.pair: tuple[int, object] = (0, None)
-
-    def replace(self, value: object) -> None:
-        self.value = value
-
-    def replace_pair(self, value: object) -> None:
-        self.pair = (1, value)
-"""
-
-REFERRED = """
-
-import argparse
+def build(tree, change="pass"):
+    """Build a library of two modules after a *change* of the tools, and return the exit code."""
+    pytest.importorskip("mypyc", reason="the extra 'compile' is not installed")
+    library_path(tree / "actcd").unlink()
+    program = (
+        "from pathlib import Path; from tools import compiled; compiled.MODULES.clear();"
+        f" compiled.MODULES['core'] = 'tuples types'; compiled.build.__defaults__ = (Path.cwd(),); {change};"
+        " print(compiled.main('build'))"
+    )
+    return int(run(program, tree).split()[-1])
 
 
-class Referred(argparse.Namespace):
-    def __init__(self) -> None:
-        self.itself: object = None
-"""
-
-REPLACES = """
-import actcd.daemon
-from actcd.core.tuples import Holder
-
-class Old:
-    def __del__(self):
-        print(type(holder.value).__name__, type(holder.pair[1]).__name__)
-
-holder = Holder()
-print(type(holder.replace).__name__)
-holder.value = Old()
-holder.replace("new")
-holder.value = Old()
-holder.value = b"new"
-holder.replace_pair(Old())
-holder.replace_pair(1.0)
-
-import gc, sys, weakref
-from actcd.core.tuples import Referred
-
-for has_cycle in (False, True):
-    referred = Referred()
-    referred.itself = referred if has_cycle else None
-    reference = weakref.ref(referred)
-    owners = [reference] * 3
-    count, is_owned = sys.getrefcount(reference), reference in gc.get_referents(referred)
-    del referred
-    gc.collect()
-    print(is_owned, sys.getrefcount(reference) - count, reference())
-"""
+@pytest.mark.parametrize("probe", hazards.PROBES)
+def test_interpreted_code_passes_the_probes(probe):
+    assert probe(hazard_samples)
 
 
 @pytest.mark.long
 @pytest.mark.skipif(bool(missing_requirement()), reason=missing_requirement())
 def test_compiled_objects_expose_no_freed_memory(tree: Path) -> None:
-    """Another thread may read a replaced attribute, like the finalizer here. A weak reference outlives its object."""
-    pytest.importorskip("mypyc", reason="the extra 'compile' is not installed")
-    with (tree / "core" / "tuples.py").open("a") as edited:
-        edited.write(HOLDER + REFERRED)
-    run(
-        "from pathlib import Path; from tools import compiled; compiled.MODULES.clear();"
-        " compiled.MODULES['core'] = 'tuples types'; compiled.build(Path.cwd())",
-        tree,
-    )
-    assert run(REPLACES, tree).splitlines() == [
-        "builtin_function_or_method",
-        "str NoneType",
-        "bytes NoneType",
-        "bytes float",
-        *["False 0 None"] * 2,
-    ]
+    assert build(tree) == 0
+    hazards.probe(library_path(tree / "actcd"))
+
+
+@pytest.mark.extended
+@pytest.mark.skipif(bool(missing_requirement()), reason=missing_requirement())
+@pytest.mark.parametrize(
+    ("correction", "name"),
+    [("without_reuse", "reused generators"), ("attribute_stores.store_before_release", "replaced attributes")],
+)
+def test_a_library_that_fails_a_probe_is_not_installed(tree, capfd, correction, name):
+    """If this fails with a new mypyc, the correction is no longer needed."""
+    assert build(tree, f"compiled.{correction} = str") == 1
+    assert not library_path(tree / "actcd").exists()
+    assert f"{compiled.PLAIN}: compiled code fails the probe of {name}" in capfd.readouterr().err
 
 
 @pytest.mark.extended
