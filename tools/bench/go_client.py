@@ -1,4 +1,4 @@
-"""Loads through etcd's Go client (tests/interop/load): Kubernetes in its steady state, and the client's mutex.
+"""Loads through etcd's Go client (tests/interop/load): Kubernetes' steady state, the mutex, and a fleet's restart.
 
 They need Go. The steady state uses mutual TLS for clients, as kubeadm sets it up.
 """
@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from actcd.override import override
 from tests.e2e.cluster import Cluster, MemberProcess
-from tests.e2e.harness import ROOT, reserve_port
+from tests.e2e.harness import ROOT, Server, reserve_port, running
 from tests.pki import Authority
 from tools.bench.members import MEMBERS_COUNT, SETTINGS
 from tools.bench.rows import SECONDS_MIN, Bench, Row
@@ -36,10 +36,12 @@ MUTEX_UNITS: Final[Mapping[str, str]] = {
     f"mutex of Go's client, {SESSIONS_COUNT} sessions on one lock": "/s",
     f"mutex of Go's client, {SESSIONS_COUNT} sessions with a lock each": "/s",
 }
+FLEET: Final = "restart of a fleet, 5,000 clients list, resume a watch and renew a lease"
+FLEET_UNITS: Final[Mapping[str, str]] = {FLEET: "s", f"{FLEET}: peak memory": "MiB"}
 
 
 def rows() -> list[Row]:
-    return [Row("steady state", STEADY_UNITS, _steady_state), mutex()]
+    return [Row("steady state", STEADY_UNITS, _steady_state), mutex(), Row("restart of a fleet", FLEET_UNITS, _fleet)]
 
 
 def mutex() -> Row:
@@ -51,6 +53,14 @@ def _mutex(bench: Bench) -> Mapping[str, float]:
     flags += ["-seconds", round(max(bench.seconds, SECONDS_MIN))]
     rates = [_load(*flags, "-locks", count)["locks/s"] for count in (1, SESSIONS_COUNT)]
     return dict(zip(MUTEX_UNITS, rates, strict=True))
+
+
+def _fleet(bench: Bench) -> Mapping[str, float]:
+    with running(Server(bench.server.program, bench.directory / "fleet")) as server:
+        figures = _load("-endpoints", server.endpoint, "-phase", "fleet")
+        if figures["failed"]:
+            raise SystemExit(f"{FLEET}: {figures['failed']} have failed")
+        return dict(zip(FLEET_UNITS, (figures["seconds"], server.memory_bytes("VmHWM") / 2**20), strict=True))
 
 
 def _steady_state(bench: Bench) -> Mapping[str, float]:
@@ -110,7 +120,7 @@ def _load(*flags: object) -> Mapping[str, Any]:
 @cache
 def _program() -> Path:
     if shutil.which("go") is None:
-        raise SystemExit("the rows 'steady state' and 'mutex' need Go")
+        raise SystemExit("the rows 'steady state', 'mutex' and 'restart of a fleet' need Go")
     program = ROOT / "build" / "load"
     subprocess.run(["go", "-C", ROOT / "tests" / "interop", "build", "-o", program, "./load"], check=True)
     return program

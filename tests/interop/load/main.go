@@ -2,7 +2,7 @@
 //
 // Its phases "fill" and "run" are a Kubernetes cluster that has been running for a while: objects of some KiB are
 // replaced by compare-and-swap, watched with previous values, listed in pages, and their history is compacted. The phase
-// "mutex" is in mutex.go.
+// "mutex" is in mutex.go, and "fleet" in fleet.go.
 package main
 
 import (
@@ -28,7 +28,7 @@ import (
 var (
 	endpoints = flag.String("endpoints", "127.0.0.1:2379", "members, with commas")
 	certs     = flag.String("certs", "", "folder with ca.pem, node.pem and node.key; empty for no TLS")
-	phase     = flag.String("phase", "run", "fill, run or mutex")
+	phase     = flag.String("phase", "run", "fill, run, mutex or fleet")
 	objects   = flag.Int("objects", 100_000, "number of keys")
 	size      = flag.Int("size", 3000, "mean size of a value in bytes")
 	writers   = flag.Int("writers", 100, "updates in flight")
@@ -146,6 +146,10 @@ func main() {
 	flag.Parse()
 	if *phase == "mutex" {
 		lockAndUnlock()
+		return
+	}
+	if *phase == "fleet" {
+		restartFleet()
 		return
 	}
 	c, background := connect(), context.Background()
