@@ -17,6 +17,7 @@ from actcd.actors.messages.apply import ObserveAuth, ObserveChanges
 from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.serve import AuthUpdate, TokensUsed, WatchFrames
+from actcd.actors.messages.usage import WatchWork
 from actcd.actors.messages.watch import (
     FlushBatch,
     ListBacklogs,
@@ -89,6 +90,7 @@ class WatchActor(NodeActor[WatchMessage | _BatchDue]):
         clock: Clock,
         later: Callable[[float, AnyDelivery], None],
         apply: Address[ApplyMessage],
+        thread_s: Callable[[], float] = lambda: 0.0,
     ) -> None:
         """Each stream's progress interval is *progress_interval_s* plus up to 10 %, which spreads notifications."""
         super().__init__(dispatcher)
@@ -99,8 +101,9 @@ class WatchActor(NodeActor[WatchMessage | _BatchDue]):
         self._clock = clock
         self._later = later
         self._apply = apply
+        self._thread_s = thread_s
         self._hub: WatchHub  # created when the start revision is known
-        self._listeners: dict[StreamId, Address[WatchFrames]] = {}
+        self._listeners: dict[StreamId, Address[WatchFrames | WatchWork]] = {}
         self._batches: dict[StreamId, list[Frame]] = {}
         """The unsent frames of each batched stream."""
         self._is_batching = False
@@ -171,10 +174,21 @@ class WatchActor(NodeActor[WatchMessage | _BatchDue]):
 
     def _catch_up(self) -> Steps[None]:
         while self._hub.unsynced_count:
-            self._send(self._hub.catch_up(self._history(), watchers_max=WATCHERS_PER_ROUND_MAX))
+            began_s = self._thread_s()
+            served: list[Watcher] = []
+            frames = self._hub.catch_up(self._history(), watchers_max=WATCHERS_PER_ROUND_MAX, served=served)
+            self._charge(served, self._thread_s() - began_s)
+            self._send(frames)
             self._send_batches()  # only sent frames can block a stream, which limits their memory
             yield
         self._catching_up = False
+
+    def _charge(self, served: list[Watcher], processor_s: float) -> None:
+        """Charge a round to one of its watchers, for `actcd top`. Over many rounds, each gets its share."""
+        if served and processor_s:
+            payer = self._random.choice(served)
+            if payer.stream in self._listeners:
+                self._listeners[payer.stream].tell(WatchWork(payer.stream, payer.user or "", payer.key, processor_s))
 
     def _history(self) -> History:
         assert self._view is not None
@@ -256,7 +270,7 @@ class WatchActor(NodeActor[WatchMessage | _BatchDue]):
 
     def _send(self, frames: list[Frame]) -> bool:
         """Send *frames* to their listeners. Return False if there are none."""
-        by_listener: dict[Address[WatchFrames], list[Frame]] = {}
+        by_listener: dict[Address[WatchFrames | WatchWork], list[Frame]] = {}
         batches = self._batches
         for frame in frames:
             stream = frame.stream

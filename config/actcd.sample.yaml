@@ -303,8 +303,8 @@
 #dispatcher: loop
 # Extensions to run, as a list of {actor: "package.module:Class", options: {...}}.
 #extensions: []
-# Limits, as a list of {prefix, keys, bytes}, {user, requests-per-second, bytes-per-second}, or the same with address
-# instead of user; each may have report-only. A running member follows changes.
+# Limits, as a list of {prefix, keys, bytes, history-bytes}, {user, requests-per-second, bytes-per-second}, or the
+# same with address instead of user; each may have report-only. A running member follows changes.
 #limits: []
 
 # A cluster that runs itself

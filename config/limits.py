@@ -12,10 +12,11 @@ from actcd.core.usage.limits import ADDRESS, PREFIX, USER, Limit
 
 LIMITS_MAX: Final = 1000
 REPORT_ONLY: Final = "report-only"
+HISTORY_BYTES: Final = "history-bytes"
 _RATES: Final = ("requests-per-second", "bytes-per-second")
 AMOUNTS: Final = {PREFIX: ("keys", "bytes"), USER: _RATES, ADDRESS: _RATES}
 """The keys of count_max and bytes_max for each kind of limit."""
-LIMIT_KEYS: Final = frozenset((*AMOUNTS, *AMOUNTS[PREFIX], *_RATES, REPORT_ONLY))
+LIMIT_KEYS: Final = frozenset((*AMOUNTS, *AMOUNTS[PREFIX], *_RATES, HISTORY_BYTES, REPORT_ONLY))
 
 _SIZE: Final = re.compile(r"(\d{1,19}(?:\.\d{1,9})?)\s*(?:([kmgt])(i?))?b?", re.IGNORECASE)
 _CURLY_QUOTES: Final = tuple("\u201c\u201d\u201e\u2018\u2019")
@@ -44,6 +45,7 @@ def write_limits(limits: tuple[Limit, ...]) -> list[dict[str, object]]:
         {
             limit.kind: limit.subject.decode(errors="backslashreplace"),
             **{key: amount for key, amount in zip(AMOUNTS[limit.kind], limit[2:4], strict=True) if amount is not None},
+            **({} if limit.history_bytes_max is None else {HISTORY_BYTES: limit.history_bytes_max}),
             REPORT_ONLY: limit.report_only,
         }
         for limit in limits
@@ -63,19 +65,20 @@ def _limit(entry: object) -> Limit:
         raise BadValue("expected exactly one of prefix, user and address")
     (kind,) = kinds
     count_key, bytes_key = AMOUNTS[kind]
-    known = {kind, count_key, bytes_key, REPORT_ONLY}
+    amounts = [count_key, bytes_key, *([HISTORY_BYTES] if kind == PREFIX else [])]
+    known = {kind, *amounts, REPORT_ONLY}
     for key in given:
         if key not in known:
             near = nearest(key, known, 0.6)
-            advice = f"did you mean {near}?" if near else f"it has {count_key}, {bytes_key} and {REPORT_ONLY}"
+            advice = f"did you mean {near}?" if near else f"it has {', '.join(amounts)} and {REPORT_ONLY}"
             raise BadValue(f"a limit for this {kind} has no key {key}; {advice}", (key,))
-    if count_key not in given and bytes_key not in given:
-        raise BadValue(f"expected {count_key} or {bytes_key}")
+    if given.keys().isdisjoint(amounts):
+        raise BadValue(f"expected {' or '.join(amounts)}")
     report_only = given.get(REPORT_ONLY, False)
     if not isinstance(report_only, bool):
         raise BadValue(f"{REPORT_ONLY} must be true or false, not {report_only!r}", (REPORT_ONLY,))
-    count_max, bytes_max = (_amount(key, given[key]) if key in given else None for key in (count_key, bytes_key))
-    return Limit(kind, _subject(kind, given[kind]), count_max, bytes_max, report_only)
+    count_max, bytes_max, *history = (_amount(key, given[key]) if key in given else None for key in amounts)
+    return Limit(kind, _subject(kind, given[kind]), count_max, bytes_max, report_only, *history)
 
 
 def _subject(kind: str, value: object) -> bytes:
@@ -108,7 +111,7 @@ def _network(text: str) -> IPv4Network | IPv6Network:
 
 
 def _amount(key: str, value: object) -> float:
-    is_size, is_rate = key.startswith("bytes"), key in _RATES
+    is_size, is_rate = "bytes" in key, key in _RATES
     amount = value
     size = _SIZE.fullmatch(value.strip()) if isinstance(value, str) else None
     if size and (is_size or not size[0].lower().endswith("b")):

@@ -888,7 +888,8 @@ class ActcdOptions(NamedTuple):
         "limits",
         LIMITS,
         (),
-        "Limits, as a list of {prefix, keys, bytes}, {user, requests-per-second, bytes-per-second}, or the same with"
+        "Limits, as a list of {prefix, keys, bytes, history-bytes}, {user, requests-per-second, bytes-per-second},"
+        " or the same with"
         " address instead of user; each may have report-only. A running member follows changes.",
         flag=False,
         reloads=True,

@@ -154,6 +154,7 @@ class BackgroundCompaction:
                     compact_revision=store.compact_revision,
                     took_s=round(now_s - self._metrics.compaction_began_s, 3),
                 )
+                self._subscribers.renew_views()  # the history of limited prefixes is counted again
             self._metrics.compaction_step(took_s, now_s, self._clock.wall_s(), finished=is_done)
         if not is_done:
             self._schedule()

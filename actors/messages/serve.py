@@ -85,7 +85,6 @@ class WatchFrames(NamedTuple):
     """From WatchActor: messages for this listener's streams, in order."""
 
     frames: Sequence[Frame]
-    """Stream number and an encoded WatchResponse."""
 
 
 class DiskSpaceUpdate(NamedTuple):

@@ -10,7 +10,7 @@ from actcd.actors.messages.metrics import Collect
 if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address
     from actcd.core.mvcc.view import View
-    from actcd.core.mvcc.watch.streams import StreamBacklog
+    from actcd.core.mvcc.watch.streams import StreamBacklog, StreamId
     from actcd.core.usage.limits import Limit
     from actcd.core.usage.load import LoadRow
     from actcd.core.usage.quotas import Space
@@ -26,6 +26,10 @@ class SpaceUpdate(NamedTuple):
     """To listeners: the space in use below those limited prefixes whose keys have changed."""
 
     used: tuple[tuple[bytes, Space], ...]
+    revision: int = 0
+    """All changes up to this one are counted."""
+    recounted: frozenset[bytes] = frozenset()
+    """The prefixes whose space may be lower, after a large deletion or a compaction."""
 
 
 class TakeLoad(NamedTuple):
@@ -37,7 +41,16 @@ class TakeLoad(NamedTuple):
     """The watch streams of all listeners."""
 
 
-ListenerUpdate = LimitsUpdate | SpaceUpdate | TakeLoad
+class WatchWork(NamedTuple):
+    """From WatchActor to a listener: the processor time of a round in which a watcher of *key* has caught up."""
+
+    stream: StreamId
+    user: str
+    key: bytes
+    processor_s: float
+
+
+ListenerUpdate = LimitsUpdate | SpaceUpdate | TakeLoad | WatchWork
 
 
 class ObserveLimits(NamedTuple):

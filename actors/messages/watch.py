@@ -13,6 +13,7 @@ if TYPE_CHECKING:
 
     from actcd.actors.messages.common import Reply
     from actcd.actors.messages.serve import WatchFrames
+    from actcd.actors.messages.usage import WatchWork
     from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.mvcc.view import View
     from actcd.core.mvcc.watch.event import RevisionEvents
@@ -41,7 +42,7 @@ class Restored(NamedTuple):
 class WatchRequestReceived(NamedTuple):
     """A client sent a WatchRequest. *request* has been validated."""
 
-    listener: Address[WatchFrames]
+    listener: Address[WatchFrames | WatchWork]
     stream: StreamId
     request: bytes
     user: str | None = None
@@ -61,21 +62,21 @@ class FlushBatch(NamedTuple):
 class StreamClosed(NamedTuple):
     """The stream has ended: remove its watchers."""
 
-    listener: Address[WatchFrames]
+    listener: Address[WatchFrames | WatchWork]
     stream: StreamId
 
 
 class StreamBlocked(NamedTuple):
     """The stream has too much unsent data: send nothing until StreamDrained."""
 
-    listener: Address[WatchFrames]
+    listener: Address[WatchFrames | WatchWork]
     stream: StreamId
 
 
 class StreamDrained(NamedTuple):
     """All data of this stream has been sent."""
 
-    listener: Address[WatchFrames]
+    listener: Address[WatchFrames | WatchWork]
     stream: StreamId
 
 

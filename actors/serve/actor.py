@@ -32,7 +32,7 @@ from actcd.actors.messages.serve import (
     TokensUsed,
     WatchFrames,
 )
-from actcd.actors.messages.usage import LimitsUpdate, ObserveLimits, SpaceUpdate, TakeLoad
+from actcd.actors.messages.usage import LimitsUpdate, ObserveLimits, SpaceUpdate, TakeLoad, WatchWork
 from actcd.actors.pending_replies import PendingReplies
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.scheduler import READING
@@ -54,6 +54,7 @@ from actcd.core.errors import (
 )
 from actcd.core.metrics import Sample
 from actcd.core.types import Index, MemberId, Term
+from actcd.core.usage.load import Origin
 from actcd.net.rpc import Routes
 from actcd.override import override
 from actcd.services.errors import status_of
@@ -172,8 +173,17 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         # Requests of the services, and the clients that wait for them.
         self._replies = PendingReplies(me, refs.apply)
         self._slow = SlowRequests(logger, clock.wall_s, options.slow_request_s, additions.note_slow)
+        self.admission = Admission(self, self._now_s, logger, thread_s)
         self.reads = ServerReads(
-            refs.raft, me, dispatcher.scheduler, workers, self._replies, self._slow, self._now_s, self._schedule_flush
+            refs.raft,
+            me,
+            dispatcher.scheduler,
+            workers,
+            self._replies,
+            self._slow,
+            self.admission.meter,
+            self._now_s,
+            self._schedule_flush,
         )
         self._authenticator = Authenticator(
             tokens,
@@ -184,7 +194,6 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
             client_cert_auth=options.client_cert_auth,
         )
         self._proposals = ProposalQueue(refs.raft, me, self._leadership, self.reads.times, self._slow, self.call_later)
-        self.admission = Admission(self, self._now_s, logger, thread_s)
         prefix_limits = PrefixLimits(self.admission)
         self.writes = ServerWrites(
             refs.raft,
@@ -304,7 +313,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
             case FromExtensions():
                 assert self._extensions is not None
                 self._extensions.take(message.content, self._routes)
-            case SpaceUpdate() | LimitsUpdate() | TakeLoad():
+            case SpaceUpdate() | LimitsUpdate() | TakeLoad() | WatchWork():
                 self._usage.handle(message)
             case StartServing():
                 if not self.is_starting:
@@ -370,12 +379,15 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         hashers = self._workers.hashers
         hasher = hashers[self._hashes_waiting % len(hashers)]
         self._hashes_waiting += 1
+        origin = Origin("", call.peer, call.method.rpartition("/")[2], None)
+        spent_s: list[float] = []
 
         def answer(outcome: object) -> None:
             self._hashes_waiting -= 1
+            self.admission.charge(origin, sum(spent_s))
             then(outcome)
 
-        self._replies.run_in_worker(hasher, job, answer)
+        self._replies.run_in_worker(hasher, partial(self.admission.meter.timed_job, job, spent_s), answer)
 
     # -- others ------------------------------------------------------------------------------------------------------
 

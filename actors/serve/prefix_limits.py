@@ -2,6 +2,7 @@
 
 Apply never checks them, because members with other limits, and etcds, must get the same results. The space of a write
 is reserved until UsageActor has counted it, so that concurrent writes at this listener cannot take the same space.
+A write waits if only reservations are in its way, because their writes may fail, or if its prefix is being recounted.
 """
 
 from __future__ import annotations
@@ -21,8 +22,9 @@ from actcd.services.interceptors.limit_events import REFUSED
 from actcd.services.rpc.kv import no_lease
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
+    from actcd.actors.messages.usage import SpaceUpdate
     from actcd.core.auth.rules import AuthInfo, AuthRules
     from actcd.core.mvcc.view import View
     from actcd.core.usage.limits import Limit
@@ -34,30 +36,39 @@ PROMPT_REFUSALS_PER_TICK: Final = 20
 REFUSAL_DELAY_S: Final = 0.1
 """Further refusals wait this long, because a client that tries again at once would otherwise occupy the listener."""
 
+RETRY_S: Final = 0.02
+WAIT_S_MAX: Final = 2.0
+"""A waiting write is checked at growing intervals, and refused after this time."""
+
 
 class PrefixLimits:
     """Belongs to the listener's thread."""
 
     def __init__(self, admission: Admission) -> None:
-        self.is_active = False
+        self.is_active = self.is_store_nearly_full = False
         self._admission = admission
         self._refused_count = 0
         self._quotas = Quotas()
         self._used: dict[bytes, Space] = {}
         self._reserved: dict[bytes, Space] = {}
         self._reservations: deque[tuple[Call, dict[bytes, Space]]] = deque()
+        self._counted_revision = 0
+        self._recounted: frozenset[bytes] = frozenset()
+        self._waited_s: dict[Call, float] = {}
 
     def set_limits(self, limits: Sequence[Limit]) -> None:
         self._quotas = Quotas(limits)
         self._used = {prefix: self._used.get(prefix, NO_SPACE) for prefix in self._quotas.by_prefix}
         self.is_active = bool(self._used)
 
-    def set_used(self, used: Sequence[tuple[bytes, Space]]) -> None:
-        self._used.update(used)
+    def set_used(self, update: SpaceUpdate) -> None:
+        self._used.update(update.used)
+        self._counted_revision, self._recounted = update.revision, update.recounted
         self._release()
 
     def tick(self) -> None:
         self._refused_count = 0
+        self._waited_s = {call: waited_s for call, waited_s in self._waited_s.items() if not call.done}
         self._release()
 
     def _release(self) -> None:
@@ -68,16 +79,31 @@ class PrefixLimits:
         if not self._reservations:
             self._reserved.clear()
 
-    def admit(self, call: Call, tag: bytes, body: bytes, view: View, rules: AuthRules, identity: AuthInfo) -> bool:
-        """Return whether a valid request may be proposed. If not, reject *call*."""
+    def admit(
+        self,
+        call: Call,
+        tag: bytes,
+        body: bytes,
+        view: View,
+        rules: AuthRules,
+        identity: AuthInfo,
+        retry: Callable[[], None],
+    ) -> bool:
+        """Return whether a valid request may be proposed. If not, reject *call*, or call *retry* later."""
         try:
             growth = self._growth(tag, body, view, rules, identity)
         except EtcdError:
             return True  # apply denies it; until then it must not hold the space of others
+        if self._counted_revision >= view.revision:
+            self._release()
         for prefix, space in growth.items():
-            taken = self._used[prefix].plus(self._reserved.get(prefix, NO_SPACE))
+            used, is_nearly_full = self._used[prefix], self.is_store_nearly_full
+            taken = used.plus(self._reserved.get(prefix, NO_SPACE))
             for limit in self._quotas.by_prefix[prefix]:
-                if exceeds(limit, taken, space):
+                if exceeds(limit, taken, space, is_nearly_full):
+                    may_fit = prefix in self._recounted or not exceeds(limit, used, space, is_nearly_full)
+                    if may_fit and not limit.report_only and self._wait(call, len(body), retry):
+                        return False
                     self._admission.events.note(limit, REFUSED, call, identity.user)
                     if not limit.report_only:
                         self._refuse(call, len(body))
@@ -87,6 +113,14 @@ class PrefixLimits:
             for prefix, space in growth.items():
                 self._reserved[prefix] = self._reserved.get(prefix, NO_SPACE).plus(space)
         return True
+
+    def _wait(self, call: Call, size_bytes: int, retry: Callable[[], None]) -> bool:
+        waited_s = self._waited_s.get(call, 0.0)
+        delay_s = max(RETRY_S, waited_s / 8)
+        self._waited_s[call] = waited_s + delay_s
+        return waited_s < WAIT_S_MAX and self._admission.delay(
+            delay_s, size_bytes, lambda: None if call.done else retry()
+        )
 
     def _refuse(self, call: Call, size_bytes: int) -> None:
         self._refused_count += 1

@@ -9,6 +9,7 @@ from actcd.core.metrics import Sample
 from actcd.core.tuples import make_tuple
 from actcd.core.wire import tags
 from actcd.services.errors import status_of
+from actcd.services.interceptors.metering import MeteredCall
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -151,6 +152,10 @@ class ProposalQueue:
         for request_id in request_ids:
             if request_id in self._waiting:
                 self._deferred[request_id] = self._waiting.pop(request_id)
+                call, _, tag, _ = self._deferred[request_id]
+                if isinstance(call, MeteredCall) and tag != tags.ENTRY_COMPACTION:
+                    call.account(0)
+                    call.is_being_applied = True
 
     def tick(self, now_s: float, timeout_s: float) -> None:
         """Fail calls that have waited for more than *timeout_s*.

@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from actcd.core.mvcc.view import View
     from actcd.core.steps import Steps
     from actcd.net.rpc import Call, Status
+    from actcd.services.interceptors.metering import LoadMeter
     from actcd.services.interceptors.slow_requests import SlowRequests
     from actcd.services.server import LongCall, ReadWaiter, ReplyTarget
 
@@ -51,6 +52,7 @@ class ServerReads:
         workers: Workers,
         replies: PendingReplies,
         slow: SlowRequests,
+        meter: LoadMeter,
         now_s: Callable[[], float],
         schedule_flush: Callable[[], float],
     ) -> None:
@@ -63,6 +65,7 @@ class ServerReads:
         self._workers = workers
         self._replies = replies
         self._slow = slow
+        self._meter = meter
         self._schedule_flush = schedule_flush
         self._slow_rounds = self._failed_rounds = 0
         self._jobs_bytes = 0
@@ -85,13 +88,19 @@ class ServerReads:
             return
         counted_bytes = min(size_bytes, LARGE_JOB_BYTES)
         self._jobs_bytes += counted_bytes
+        payer = self._meter.replying
+        spent_s: list[float] = []
 
         def end(outcome: bytes | EtcdError | None) -> None:
             self._jobs_bytes -= counted_bytes
+            if payer is not None:
+                payer.charge(sum(spent_s))
             if outcome is not None:
                 answer(call, outcome)
 
-        self._replies.run_in_worker(self._workers.formatter, lambda: None if call.done else job(), end)
+        self._replies.run_in_worker(
+            self._workers.formatter, lambda: None if call.done else self._meter.timed_job(job, spent_s), end
+        )
 
     # -- for the listener --------------------------------------------------------------------------------------------
 

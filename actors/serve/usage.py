@@ -5,7 +5,15 @@ from __future__ import annotations
 from heapq import nlargest
 from typing import TYPE_CHECKING
 
-from actcd.actors.messages.usage import LimitsUpdate, LoadReport, MeasureLoad, SpaceUpdate, TakeLoad, WatchersRow
+from actcd.actors.messages.usage import (
+    LimitsUpdate,
+    LoadReport,
+    MeasureLoad,
+    SpaceUpdate,
+    TakeLoad,
+    WatchersRow,
+    WatchWork,
+)
 from actcd.core.usage.disk_usage import NAME_BYTES_MAX
 from actcd.core.usage.load import ROWS_MAX, Origin
 from actcd.services.interceptors.auth import certified_name
@@ -20,7 +28,7 @@ if TYPE_CHECKING:
     from actcd.actors.serve.prefix_limits import PrefixLimits
     from actcd.actors.serve.watch_streams import WatchStreams
     from actcd.core.errors import EtcdError
-    from actcd.core.mvcc.watch.streams import StreamBacklog
+    from actcd.core.mvcc.watch.streams import StreamBacklog, StreamId
     from actcd.net.rpc import Stream
     from actcd.services.interceptors.admission import Admission
 
@@ -46,6 +54,8 @@ class ListenerUsage:
         self._prefixes = prefixes
         self._watches = watches
         self._has_rates = has_rates
+        self._replaying: dict[StreamId, Origin] = {}
+        """Streams that have read the history since the last report. Their watchers may end before the next one."""
 
     def measure(self, duration_s: float, then: Callable[[bytes | EtcdError], None]) -> None:
         """Call *then* with the load of the whole member during *duration_s*."""
@@ -55,11 +65,16 @@ class ListenerUsage:
         admission = self._admission
         match message:
             case SpaceUpdate():
-                self._prefixes.set_used(message.used)
+                self._prefixes.set_used(message)
             case LimitsUpdate():
                 admission.events.set_limits(message.limits)
                 admission.set_rates(message.limits if self._has_rates else ())
                 self._prefixes.set_limits(message.limits)
+            case WatchWork():
+                stream = self._watches.find(message.stream)
+                if stream is not None and admission.is_measuring:
+                    origin = self._replaying[message.stream] = _origin(message, stream)
+                    admission.charge(origin, message.processor_s)
             case TakeLoad():
                 admission.measure(message.keep_s)
                 watchers = self._take_watchers(message.backlogs)
@@ -69,21 +84,22 @@ class ListenerUsage:
         self._prefixes.tick()
         self._admission.tick(now_s)
         if not self._admission.is_measuring:
-            self._watches.sent_bytes = None
+            self._watches.sent_bytes, self._replaying = None, {}
 
     def _take_watchers(self, backlogs: tuple[StreamBacklog, ...]) -> tuple[WatchersRow, ...]:
         """Add the bytes of this listener's watch streams to the load, and return those with the largest backlogs."""
         sent_bytes, self._watches.sent_bytes = self._watches.sent_bytes or {}, {}
         own = [(backlog, stream) for backlog in backlogs if (stream := self._watches.find(backlog.stream)) is not None]
-        for backlog, stream in own:
-            if backlog.stream in sent_bytes:
-                origin = Origin(_user(backlog, stream), stream.peer, "Watch", backlog.key)
-                self._admission.meter.load.add(origin, 0, 0.0, 0, sent_bytes[backlog.stream])
+        origins = {backlog.stream: _origin(backlog, stream) for backlog, stream in own} | self._replaying
+        self._replaying = {}
+        for number, origin in origins.items():
+            if number in sent_bytes:
+                self._admission.meter.load.add(origin, 0, 0.0, 0, sent_bytes[number])
         worst = nlargest(ROWS_MAX, own, key=lambda pair: (pair[0].revisions, pair[1].unsent_bytes, pair[0].watchers))
         return tuple(
             WatchersRow(
                 stream.peer.encode(errors="backslashreplace").decode(),
-                _user(backlog, stream),
+                _origin(backlog, stream).user,
                 backlog.key[:NAME_BYTES_MAX],
                 backlog.watchers,
                 backlog.revisions,
@@ -93,5 +109,5 @@ class ListenerUsage:
         )
 
 
-def _user(backlog: StreamBacklog, stream: Stream) -> str:
-    return backlog.user or certified_name(stream) or ""
+def _origin(watcher: StreamBacklog | WatchWork, stream: Stream) -> Origin:
+    return Origin(watcher.user or certified_name(stream) or "", stream.peer, "Watch", watcher.key)

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from actcd.actors.messages.serve import WatchFrames
+    from actcd.actors.messages.usage import WatchWork
     from actcd.actors.messages.watch import WatchMessage
     from actcd.actors.runtime.address import Address
     from actcd.actors.runtime.scheduler import Scheduler
@@ -39,7 +40,7 @@ class WatchStreams:
     """Implements services.server.WatchStreams. Belongs to the listener's thread."""
 
     def __init__(
-        self, watch: Address[WatchMessage], listener: Address[WatchFrames], owner: int, scheduler: Scheduler
+        self, watch: Address[WatchMessage], listener: Address[WatchFrames | WatchWork], owner: int, scheduler: Scheduler
     ) -> None:
         """*owner* is the listener's number, which makes its stream numbers unique for WatchActor."""
         self._watch = watch

@@ -136,7 +136,7 @@ class ServerWrites:
         self._unapplied_count = unapplied_count
 
     def set_store_bytes(self, allocated_bytes: int) -> None:
-        self._budget.set_store_bytes(allocated_bytes)
+        self._budget.set_store_bytes(allocated_bytes, self._proposals.unwritten_bytes)
 
     def set_disk(self, disk: DiskSpaceUpdate) -> None:
         self._disk = disk
@@ -188,7 +188,9 @@ class ServerWrites:
         self._enqueue(call, tag, request_id, field(tag, body) + header)
 
     def _within_limits(self, call: Call, tag: bytes, body: bytes, identity: AuthInfo) -> bool:
-        return self._prefix_limits.admit(call, tag, body, self._reads.view, self._authenticator.rules, identity)
+        self._prefix_limits.is_store_nearly_full = self._budget.is_nearly_full
+        retry = partial(self.propose, call, tag, body)
+        return self._prefix_limits.admit(call, tag, body, self._reads.view, self._authenticator.rules, identity, retry)
 
     def _reject_anonymous(self, call: Call, tag: bytes, body: bytes) -> None:
         if self._authenticator.rules.enabled:

@@ -14,6 +14,9 @@ from actcd.core.apply.cost import surely_fits_bytes
 DEFAULT_QUOTA_BYTES = 2 << 30
 """The quota if 0 is configured."""
 
+NEARLY_FULL = 0.8
+"""From this part of the quota on, the rest is kept for prefixes whose history is within their limits."""
+
 
 class Quota:
     """The quota of one member.
@@ -51,16 +54,16 @@ class GrowthBudget:
 
     def __init__(self, quota: Quota) -> None:
         self._quota = quota
-        self._store_bytes = 0
+        self._store_bytes = self._unmeasured_bytes = 0
         self._disk_bytes = BOUNDLESS_BYTES
         self.fits_bytes = 0
         """Requests of up to this encoded size always fit. Negative if none does."""
         self._update()
 
-    def set_store_bytes(self, size_bytes: int) -> None:
-        """Set the current size of the store's files."""
+    def set_store_bytes(self, size_bytes: int, unwritten_bytes: int = 0) -> None:
+        """Set the current size of the store's files, and of the changes that they lack."""
         if size_bytes != self._store_bytes:
-            self._store_bytes = size_bytes
+            self._store_bytes, self._unmeasured_bytes = size_bytes, unwritten_bytes
             self._update()
 
     def set_disk_bytes(self, room_bytes: int) -> None:
@@ -70,9 +73,16 @@ class GrowthBudget:
 
     def spend(self, size_bytes: int) -> None:
         """Subtract an accepted entry from the free disk space: there may be many until the next measurement."""
+        self._unmeasured_bytes += size_bytes
         self._disk_bytes -= size_bytes
         if self._disk_bytes < PLENTY_BYTES:
             self._update()
+
+    @property
+    def is_nearly_full(self) -> bool:
+        """Includes the entries since the last measurement, because one client can write 100 MB in between."""
+        limit_bytes = self._quota.limit_bytes
+        return limit_bytes is not None and self._store_bytes + self._unmeasured_bytes >= NEARLY_FULL * limit_bytes
 
     def within_quota(self, cost_bytes: int) -> bool:
         """Return whether a request of this cost is within the quota."""

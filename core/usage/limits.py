@@ -22,6 +22,8 @@ class Limit(NamedTuple):
     bytes_max: float | None
     """Live bytes for a prefix, else bytes per second."""
     report_only: bool = False
+    history_bytes_max: float | None = None
+    """Replaced and deleted versions below a prefix."""
 
     @property
     def name(self) -> str:

@@ -24,6 +24,12 @@ SAMPLES_PER_TICK: Final = 10
 DURATION_S_MIN: Final = 0.1
 DURATION_S_MAX: Final = 60.0
 """Bounds of one measurement."""
+REQUEST_S_MAX: Final = 0.0005
+"""The most processor time that is estimated for a short request: that of a lone put in plain Python."""
+RECEIVED_BYTES_PER_REQUEST: Final = 4 << 10
+SENT_BYTES_PER_REQUEST: Final = 64 << 10
+"""Handling this many bytes counts as another request."""
+UNATTRIBUTED: Final = b"(unattributed)"
 
 
 class LoadRow(NamedTuple):
@@ -39,7 +45,7 @@ class LoadRow(NamedTuple):
     received_bytes: int
     sent_bytes: int
     processor_s: float = 0.0
-    """The processor time of its long reads. `with_other_work` adds that of the other requests."""
+    """The processor time that was measured. `with_other_work` adds an estimate for short requests."""
 
 
 class Origin(NamedTuple):
@@ -134,20 +140,29 @@ class Load:
 
 
 def with_other_work(rows: Sequence[LoadRow], process_s: float) -> list[LoadRow]:
-    """Return *rows* with their parts of the processor time *process_s* that long reads have not taken.
+    """Return *rows* with their parts of the processor time *process_s* that were not measured.
 
-    Short requests are handled in batches, so their time is divided: half by their number, half by their bytes. A row
-    gets no more than its requests have waited, because the process also works for other members and for itself.
+    Short requests are handled in batches, so that time is divided by their number and bytes. What they cannot explain,
+    such as upkeep and the work for other members, becomes a further method, UNATTRIBUTED.
     """
     methods = [row for row in rows if row.table == "methods"]
-    half_s = max(process_s - sum([row.processor_s for row in methods]), 0.0) / 2
-    request_s = half_s / (sum([row.requests for row in methods]) or 1)
-    byte_s = half_s / (sum([row.received_bytes for row in methods]) or 1)
-    found: list[LoadRow] = []
-    for row in rows:
-        part_s = min(row.requests * request_s + row.received_bytes * byte_s, row.time_s)
-        found.append(row._replace(processor_s=row.processor_s + part_s))
+    rest_s = max(process_s - sum([row.processor_s for row in methods]), 0.0)
+    requests = sum([_as_requests(row) for row in methods])
+    explained_s = min(rest_s, requests * REQUEST_S_MAX)
+    request_s = explained_s / (requests or 1.0)
+    found = [
+        row
+        if row.table == "written_keys"
+        else row._replace(processor_s=row.processor_s + _as_requests(row) * request_s)
+        for row in rows
+    ]
+    if rest_s > explained_s:
+        found.append(LoadRow("methods", UNATTRIBUTED, "", 0, 0.0, 0, 0, rest_s - explained_s))
     return found
+
+
+def _as_requests(row: LoadRow) -> float:
+    return row.requests + row.received_bytes / RECEIVED_BYTES_PER_REQUEST + row.sent_bytes / SENT_BYTES_PER_REQUEST
 
 
 def _heaviest(rows: dict[tuple[bytes, str], _Sums]) -> dict[tuple[bytes, str], _Sums]:

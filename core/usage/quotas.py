@@ -1,10 +1,10 @@
-"""Limits of keys and live bytes below a prefix: the space in use, and how changes and requests add to it."""
+"""Limits of keys, bytes and history below a prefix: the space in use, and how changes and requests add to it."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.core.mvcc.record import decode_kv, encode_kv
+from actcd.core.mvcc.record import decode_kv, encode_key_only, encode_kv
 from actcd.core.mvcc.watch.event import EventType
 from actcd.core.usage.limits import PREFIX, Limit
 from actcd.core.wire.varint import varint
@@ -18,19 +18,24 @@ if TYPE_CHECKING:
 
 
 class Space(NamedTuple):
-    """Live keys and their bytes, or a change of them."""
+    """Live keys, their bytes, and the bytes of replaced and deleted versions; or a change of them."""
 
     keys: int = 0
     size_bytes: int = 0
+    history_bytes: int = 0
 
     def plus(self, other: Space) -> Space:
-        return Space(self.keys + other.keys, self.size_bytes + other.size_bytes)
+        return Space(
+            self.keys + other.keys, self.size_bytes + other.size_bytes, self.history_bytes + other.history_bytes
+        )
 
     def minus(self, other: Space) -> Space:
-        return Space(self.keys - other.keys, self.size_bytes - other.size_bytes)
+        return Space(
+            self.keys - other.keys, self.size_bytes - other.size_bytes, self.history_bytes - other.history_bytes
+        )
 
     def at_least(self, other: Space) -> Space:
-        return Space(max(self.keys, other.keys), max(self.size_bytes, other.size_bytes))
+        return Space(*map(max, self, other))
 
 
 NO_SPACE = Space()
@@ -52,10 +57,15 @@ class Quotas:
     def changes(self, events: list[Event]) -> dict[bytes, Space]:
         """Return the effect of the *events* of one revision, by prefix."""
         changes: dict[bytes, Space] = {}
-        for event in {event.key: event for event in events}.values():  # prev_kv is from before the revision
-            for prefix in self.prefixes_of(event.key):
-                after = Space(1, len(event.kv)) if event.type is EventType.PUT else NO_SPACE
-                changes[prefix] = changes.get(prefix, NO_SPACE).plus(after).minus(_space_of(event.prev_kv))
+        live: dict[bytes, bytes | None] = {}  # prev_kv is from before the revision
+        for kind, key, kv, prev_kv in events:
+            for prefix in self.prefixes_of(key):
+                change = Space(1, len(kv)) if kind is EventType.PUT else Space(0, 0, len(encode_key_only(key)))
+                before = live.get(key, prev_kv)
+                if before is not None:
+                    change = change.plus(Space(-1, -len(before), len(before)))
+                changes[prefix] = changes.get(prefix, NO_SPACE).plus(change)
+            live[key] = kv if kind is EventType.PUT else None
         return changes
 
     def put_growth(self, view: View, put: PutRequest) -> dict[bytes, Space]:
@@ -69,7 +79,9 @@ class Quotas:
             revision = varint(view.revision + 1)
             growth = Space(1, len(encode_kv(key, revision, revision, 1, put.value, put.lease)))
         else:  # without the longer revisions, so that a value of the same size always fits
-            growth = Space(0, 0 if put.ignore_value else max(len(put.value) - len(decode_kv(before).value), 0))
+            growth = Space(
+                0, 0 if put.ignore_value else max(len(put.value) - len(decode_kv(before).value), 0), len(before)
+            )
         return dict.fromkeys(prefixes, growth)
 
     def txn_growth(self, view: View, txn: TxnRequest) -> dict[bytes, Space]:
@@ -89,13 +101,18 @@ class Quotas:
         return most
 
 
-def exceeds(limit: Limit, used: Space, growth: Space) -> bool:
-    """Whether *growth* does not fit. A write that adds nothing always fits, even if the limit was lowered."""
-    keys, size_bytes = used.plus(growth)
-    if growth.keys and limit.count_max is not None and keys > limit.count_max:
-        return True
-    return bool(growth.size_bytes) and limit.bytes_max is not None and size_bytes > limit.bytes_max
+def exceeds(limit: Limit, used: Space, growth: Space, is_store_nearly_full: bool = False) -> bool:
+    """Whether the *growth* by some puts does not fit.
 
-
-def _space_of(kv: bytes | None) -> Space:
-    return NO_SPACE if kv is None else Space(1, len(kv))
+    Those that add no keys or live bytes fit these limits, even lowered ones. But too much history refuses all, because
+    each version becomes history. In a nearly full store, the limit of live bytes is the default for that of history.
+    """
+    keys, size_bytes, history_bytes = used.plus(growth)
+    history_bytes_max = limit.history_bytes_max
+    if history_bytes_max is None and is_store_nearly_full:
+        history_bytes_max = limit.bytes_max
+    return (
+        (growth.keys > 0 and limit.count_max is not None and keys > limit.count_max)
+        or (growth.size_bytes > 0 and limit.bytes_max is not None and size_bytes > limit.bytes_max)
+        or (history_bytes_max is not None and history_bytes > history_bytes_max)
+    )

@@ -36,6 +36,10 @@ class Rate:
             max(self._requests_paid_s + min(self._request_s, BURST_S), self._bytes_paid_s) - now_s - BURST_S, 0.0
         )
 
+    def is_overdrawn(self, now_s: float) -> bool:
+        """Return whether the bytes so far would have refused a request, which was admitted before they were known."""
+        return not self.limit.report_only and self._bytes_paid_s - now_s - BURST_S > DELAY_S_MAX
+
     def spend(self, now_s: float, requests: int, size_bytes: int) -> None:
         self._requests_paid_s = max(self._requests_paid_s, now_s) + requests * self._request_s
         self._bytes_paid_s = max(self._bytes_paid_s, now_s) + size_bytes * self._byte_s

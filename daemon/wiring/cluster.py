@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from concurrent.futures import Future
 from math import inf
 from random import Random
@@ -121,6 +122,7 @@ def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
         clock=env.clock,
         later=env.ticker.after,
         apply=storage.apply,
+        thread_s=time.thread_time,
     )
     lease = wiring.spawn(
         LeaseActor,

@@ -19,7 +19,7 @@ from actcd.net.rpc import Code, Status
 from actcd.services.interceptors.auth import certified_name
 from actcd.services.interceptors.limit_events import DELAYED, REFUSED, LimitEvents
 from actcd.services.interceptors.metering import LoadMeter, MeteredCall
-from actcd.services.interceptors.request_keys import is_deletion, keys_of
+from actcd.services.interceptors.request_keys import is_deletion, is_read, keys_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 LIMITED_METHODS: Final = frozenset(
     (
         *("Range", "RangeStream", "Put", "Txn", "LeaseGrant", "LeaseTimeToLive", "LeaseLeases"),
-        *("Lock", "Campaign", "Proclaim", "Leader"),
+        *("Lock", "Campaign", "Proclaim", "Leader", "Authenticate"),
     )
 )
 """All others keep leases alive, free space, or repair and administer the cluster."""
@@ -63,7 +63,7 @@ class Admission:
         self._thread_s = thread_s
         self.is_active = self.is_measuring = self.has_rates = False
         self.rates = Rates()
-        self.meter = LoadMeter(now_s)
+        self.meter = LoadMeter(now_s, thread_s)
         self.events = LimitEvents(now_s, logger)
         self._measure_until_s = 0.0
         self._random = Random(0)
@@ -82,9 +82,9 @@ class Admission:
         self.is_active = self.is_measuring = True
 
     def tick(self, now_s: float) -> None:
+        self.meter.tick()
         if not self.is_measuring:
             return
-        self.meter.tick()
         for sampler in self._samplers:
             sampler.tick()
         if now_s >= self._measure_until_s:
@@ -108,24 +108,30 @@ class Admission:
         A read that ends within its first step is short, and counts like other requests.
         """
         users: list[str] = []
-        is_asked = False
+        is_asked = is_long = False
         while True:
             is_measured = self.is_measuring
             began_s = self._thread_s() if is_measured else 0.0
+            response: bytes | None = None
             try:
                 next(steps)
+                is_long = True
             except StopIteration as stop:
-                response: bytes = stop.value
-                return response
-            if is_measured:
+                response = stop.value
+            if is_measured and is_long:
                 spent_s = self._thread_s() - began_s
                 if not is_asked:
                     is_asked = True
                     self.with_user(context, users.append)
                 if users:
-                    origin = Origin(users[0], context.peer, method, key[:NAME_BYTES_MAX] or None)
-                    self.meter.load.add(origin, 0, 0.0, 0, 0, spent_s)
+                    self.charge(Origin(users[0], context.peer, method, key[:NAME_BYTES_MAX] or None), spent_s)
+            if response is not None:
+                return response
             yield
+
+    def charge(self, origin: Origin, processor_s: float) -> None:
+        if self.is_measuring:
+            self.meter.load.add(origin, 0, 0.0, 0, 0, processor_s)
 
     def delay(self, delay_s: float, size_bytes: int, then: Callable[[], None]) -> bool:
         """Call *then* later, which holds *size_bytes*. Return False if too much waits already."""
@@ -212,14 +218,24 @@ class Entrance:
         if call.done:
             return
         meter = self._admission.meter
+        metered = MeteredCall(call, meter, rates)
+        byte_rates = [rate for rate in rates if rate.limit.bytes_max]
+        if byte_rates and is_read(self._name, payload):
+            for rate in byte_rates:
+                if rate.is_overdrawn(self._admission.now_s()):
+                    self._refuse_read(metered, user, rate)
+                    return
+                meter.open_reads.setdefault(rate, {})[metered] = partial(self._refuse_read, metered, user)
         if weight and self._admission.is_measuring:
             key, written = keys_of(self._name, payload)
             for each, size_bytes in written:
                 meter.load.add_write(each, weight, size_bytes)
-            metered = MeteredCall(call, meter, rates)
             metered.measure(Origin(user, call.peer, self._name, key), weight, len(payload))
             if self._name in WAITING_METHODS:
                 metered.end(0)
-            method(metered, payload)
-        else:
-            method(MeteredCall(call, meter, rates) if rates else call, payload)
+        method(metered if weight or rates else call, payload)
+
+    def _refuse_read(self, call: Call, user: str, rate: Rate) -> None:
+        """Refuse a read because the responses to others have used up its *rate* since it was admitted."""
+        self._admission.events.note(rate.limit, REFUSED, call, user)
+        call.fail(OVER_RATE)

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from itertools import chain
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from actcd.core.usage.load import Load
 from actcd.override import override
@@ -15,14 +16,29 @@ if TYPE_CHECKING:
     from actcd.core.usage.rates import Rate
     from actcd.net.rpc import Call, Status, Stream, StreamHandler, StreamMethod, UnaryMethod
 
+T = TypeVar("T")
+
 
 class LoadMeter:
-    """The load since the last report. *now_s* returns monotonic seconds."""
+    """The load since the last report. *now_s* returns monotonic seconds, and *thread_s* a thread's processor time."""
 
-    def __init__(self, now_s: Callable[[], float]) -> None:
+    def __init__(self, now_s: Callable[[], float], thread_s: Callable[[], float] = lambda: 0.0) -> None:
+        self.thread_s = thread_s
         self.now_s = now_s
         self.load = Load()
         self.in_flight: dict[MeteredCall, None] = {}
+        self.replying: MeteredCall | None = None
+        """The measured call whose response is being sent. It pays for the job that formats this response."""
+        self.open_reads: dict[Rate, dict[MeteredCall, Callable[[Rate], None]]] = {}
+        """The reads that have sent nothing yet, by their rates of bytes, each with the function that refuses it."""
+
+    def timed_job(self, job: Callable[[], T], spent_s: list[float]) -> T:
+        """Run *job* on any thread, and append its processor time to *spent_s*."""
+        began_s = self.thread_s()
+        try:
+            return job()
+        finally:
+            spent_s.append(self.thread_s() - began_s)
 
     def take(self) -> tuple[LoadRow, ...]:
         """Return the load, including that of unfinished calls so far, and begin anew."""
@@ -33,7 +49,7 @@ class LoadMeter:
 
     def tick(self) -> None:
         """End the calls whose clients have left."""
-        for call in [call for call in self.in_flight if call.done]:
+        for call in [call for call in chain(self.in_flight, *self.open_reads.values()) if call.done]:
             call.end(0)
 
     def stop(self) -> None:
@@ -47,6 +63,8 @@ class MeteredCall(CallWrapper):
         self._call = call
         self._meter = meter
         self._rates = rates
+        self.is_being_applied = False
+        """Whether it is a large write, whose time from now on is that of the processor."""
 
     def measure(self, origin: Origin, weight: int, received_bytes: int) -> None:
         """Count this call *weight* times."""
@@ -62,19 +80,44 @@ class MeteredCall(CallWrapper):
         now_s = meter.now_s()
         for rate in self._rates:
             rate.spend(now_s, 0, sent_bytes)
+        if sent_bytes:
+            self._close_read()
+            for rate in self._rates:
+                if rate.is_overdrawn(now_s):
+                    for refuse in meter.open_reads.pop(rate, {}).values():
+                        refuse(rate)
         if self in meter.in_flight:
             count, weight, time_s = self._new_count, self._weight, now_s - self._since_s
             meter.load.add(self._origin, count, time_s * weight, self._received_bytes * count, sent_bytes * weight)
             self._new_count, self._since_s = 0, now_s
+            if self.is_being_applied:
+                self.charge(time_s)
+
+    def charge(self, processor_s: float) -> None:
+        """Add processor time to a measured call."""
+        self._meter.load.add(self._origin, 0, 0.0, 0, 0, processor_s * self._weight)
+
+    def _close_read(self) -> None:
+        for rate in self._rates:
+            self._meter.open_reads.get(rate, {}).pop(self, None)
 
     def end(self, sent_bytes: int) -> None:
         self.account(sent_bytes)
+        self._close_read()
         self._meter.in_flight.pop(self, None)
 
     @override
     def reply(self, message: bytes) -> None:
-        self.end(len(message))
-        self._call.reply(message)
+        meter = self._meter
+        is_measured = self in meter.in_flight
+        self.end(0 if self.done else len(message))
+        if is_measured:
+            meter.replying, began_s = self, meter.thread_s()
+            self._call.reply(message)
+            meter.replying = None
+            self.charge(meter.thread_s() - began_s)
+        else:
+            self._call.reply(message)
 
     @override
     def fail(self, status: Status) -> None:
@@ -91,7 +134,10 @@ class StreamedCall:
         self._metered: MeteredCall | None = None
         self._has_request = self.done = False
         self._handler: StreamHandler = method(self)
-        self.fail = stream.finish
+
+    def fail(self, status: Status) -> None:
+        self.done = True
+        self._stream.finish(status)
 
     def __getattr__(self, name: str) -> Any:  # the rest of Context and Stream
         return getattr(self._stream, name)
@@ -106,7 +152,7 @@ class StreamedCall:
         self._handler.on_message(message)
 
     def send(self, message: bytes) -> None:
-        if self._metered is not None:
+        if self._metered is not None and not self.done:
             self._metered.account(len(message))
         self._stream.send(message)
 

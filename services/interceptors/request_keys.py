@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 from google.protobuf.message import DecodeError
 
+from actcd.core.apply.validation import is_read_only
 from actcd.core.usage.disk_usage import NAME_BYTES_MAX
 from actcd.core.wire import tags
 from actcd.core.wire.varint import read_varint
@@ -43,6 +44,11 @@ def is_deletion(payload: bytes) -> bool:
     gets = [op for op in ops if op.HasField("request_range") and not op.request_range.range_end]
     deletions = [op for op in ops if op.HasField("request_delete_range")]
     return bool(deletions) and len(deletions) + len(gets) == len(ops)
+
+
+def is_read(method: str, payload: bytes) -> bool:
+    """Whether a request only reads keys, so that it can be refused at any time."""
+    return is_read_only(_txn(payload)) if method == "Txn" else method in {"Range", "RangeStream"}
 
 
 def _txn(payload: bytes) -> TxnRequest:

@@ -1,5 +1,6 @@
 """UsageActor counts the space below limited prefixes, and a listener checks writes against it."""
 
+from functools import partial
 from random import Random
 
 import pytest
@@ -74,11 +75,16 @@ def test_the_space_is_exact_after_changes_during_counts(seed, monkeypatch):
             member.limit(*(prefixes if number == 150 else random.sample(prefixes, 3)))
         if number == 120:
             member.actor.actor_ref.tell(Restored(member.applier.store.view(), 1))
+        if number in {70, 170}:
+            member.dispatcher.run()
+            member.applier.store.begin_compaction(member.applier.store.revision - 3)
+        for _ in range(30):
+            member.applier.store.compaction_step(1000)
         member.change(random_txn(random, keys))
         for _ in range(random.randrange(5)):
             member.dispatcher.deliver_one()
     records = list(member.applier.store.view().revisions())
-    assert member.used() == {prefix: Space(*counted(records, prefix)[prefix][2:4]) for prefix in prefixes}
+    assert member.used() == {prefix: Space(*counted(records, prefix)[prefix][2:5]) for prefix in prefixes}
 
 
 def test_changes_are_observed_only_while_a_prefix_is_limited():
@@ -121,12 +127,21 @@ class Listener:
         self.node = FakeNode()
         self.limits = PrefixLimits(Admission(self.node, lambda: 0.0, self.dispatcher.logger))
         self.limits.set_limits([limit])
-        self.limits.set_used([(limit.subject, used)])
+        self.limits.set_used(SpaceUpdate(((limit.subject, used),), 2))
+        self.admitted = []
 
     def admits(self, request, call=None, rules=NO_RULES, identity=ANONYMOUS):
         tag = tags.ENTRY_PUT if isinstance(request, pb.PutRequest) else tags.ENTRY_TXN
         view = self.applier.store.view()
-        return self.limits.admit(call or FakeCall(), tag, request.SerializeToString(), view, rules, identity)
+        call = call or FakeCall()
+        retry = partial(self.admits, request, call)
+        if self.limits.admit(call, tag, request.SerializeToString(), view, rules, identity, retry):
+            self.admitted.append(call)
+        return call in self.admitted
+
+    def end_delays(self):
+        while self.node.deadlines:
+            self.node.deadlines.pop(0)[1]()
 
 
 def put(key, size=0):
@@ -141,9 +156,9 @@ def test_writes_in_flight_reserve_their_space_until_they_end():
     listener, first, second = Listener(Limit("prefix", b"/a/", 3, None), Space(1, 0)), FakeCall(), FakeCall()
     assert listener.admits(pb.TxnRequest(success=branch(b"/a/1", b"/a/2"), failure=branch(b"/a/3")), first)
     assert not listener.admits(put(b"/a/4"), second)
+    listener.end_delays()
     assert second.status.message == "etcdserver: mvcc: database space exceeded"
     first.leave()
-    listener.limits.tick()
     nested = pb.RequestOp(request_txn=pb.TxnRequest(failure=branch(b"/a/1", b"/a/2")))
     assert not listener.admits(pb.TxnRequest(success=[nested, *branch(b"/a/3")]))
     assert listener.admits(put(b"/a/4"))
@@ -177,3 +192,48 @@ def test_a_user_without_permission_reserves_nothing():
     for request in (put(b"/a/1"), pb.TxnRequest(success=branch(b"/a/2"))):
         assert listener.admits(request, rules=rules, identity=AuthInfo("stranger", 1))
     assert listener.admits(put(b"/a/3"))
+
+
+def test_a_write_waits_for_the_reservation_of_one_that_fails():
+    listener, first, second = Listener(Limit("prefix", b"/a/", 2, None), Space(1, 0)), FakeCall(), FakeCall()
+    assert [listener.admits(put(b"/a/new"), call) for call in (first, second)] == [True, False]
+    first.reply(b"")
+    listener.end_delays()
+    assert listener.admitted == [first, second]
+
+
+@pytest.mark.parametrize("left_count", [1, 2])
+def test_a_write_to_a_full_prefix_waits_for_its_recount(left_count):
+    listener, call = Listener(Limit("prefix", b"/a/", 2, None), Space(2, 0)), FakeCall()
+    listener.limits.set_used(SpaceUpdate((), 2, frozenset([b"/a/"])))
+    assert not listener.admits(put(b"/a/new"), call)
+    listener.limits.set_used(SpaceUpdate(((b"/a/", Space(left_count, 0)),), 2))
+    listener.end_delays()
+    assert (call in listener.admitted, call.done) == (left_count == 1, left_count == 2)
+
+
+def test_a_recount_never_reports_less_than_is_stored(monkeypatch):
+    monkeypatch.setattr(steps, "ROWS_PER_STEP", 2)
+    monkeypatch.setattr(event, "EVENTS_AT_A_TIME", 2)
+    member = Member()
+    member.limit(b"a")
+    member.change(pb.TxnRequest(success=branch(*(b"a%02d" % number for number in range(30)))))
+    member.used()
+    member.listeners[0].take()
+    member.change(pb.TxnRequest(success=[{"request_delete_range": {"key": b"a0", "range_end": b"a1"}}]))
+    member.dispatcher.run()
+    updates = member.listeners[0].of(SpaceUpdate)
+    assert [(each.recounted, [space.keys for _, space in each.used]) for each in updates] == [
+        ({b"a"}, []),
+        (set(), [20]),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("history_bytes_max", "is_nearly_full", "fits"),
+    [(None, False, True), (None, True, False), (400, False, False), (600, True, True)],
+)
+def test_too_much_history_refuses_all_puts_of_its_prefix(history_bytes_max, is_nearly_full, fits):
+    listener = Listener(Limit("prefix", b"/a/", None, 100, False, history_bytes_max), Space(1, 30, 500))
+    listener.limits.is_store_nearly_full = is_nearly_full
+    assert [listener.admits(put(key)) for key in (b"/a/old", b"/a/new", b"/b")] == [fits, fits, True]

@@ -6,7 +6,7 @@ import signal
 import threading
 from base64 import b64decode, b64encode
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from http.client import HTTPConnection
 from random import Random
 
@@ -229,3 +229,54 @@ def test_the_alarm_names_the_largest_prefixes(filled_by, make_server):
     assert [each["name"] for each in line["largest_prefixes"]] == [
         f"/registry/{kind}/" for kind in ("events", "pods", "secrets")
     ]
+
+
+def test_a_prefix_with_too_much_history_is_refused_until_a_compaction(make_server):
+    limits = [{"prefix": "a", "history-bytes": "1MB"}, {"prefix": "b", "bytes": "1MB"}]
+    server = make_server(None, {**FAST, "limits": limits, "quota-backend-bytes": 16 << 20})
+
+    def rewrite(key):
+        for count in range(200):
+            try:
+                client.put(key, bytes(190_000))
+            except errors.NoSpace:
+                return count
+        return None
+
+    with Client(server.endpoint, timeout=60) as client:
+        assert rewrite("a") == 6
+        assert rewrite("b") > 10
+        client.put("other", "")
+        assert not client.admin.alarms()
+        client.compact(client.revision(), physical=True)
+        assert rewrite("a") == 5
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("method", ["Watch", "Range"])
+def test_top_charges_replays_and_json_to_their_client(make_server, command, method):
+    server, ended = make_server(None, FAST), threading.Event()
+
+    def load():
+        while not ended.is_set():
+            client.put("/light/key", "")
+            if method == "Watch":
+                with client.watch("/heavy/4999", start_revision=1) as watch:
+                    watch.next(timeout=60)
+            else:
+                with closing(HTTPConnection("127.0.0.1", server.client_port)) as connection:
+                    fields = {"key": b64encode(b"/heavy/").decode(), "range_end": b64encode(b"/i").decode()}
+                    connection.request("POST", "/v3/kv/range", json.dumps(fields))
+                    connection.getresponse().read()
+
+    with Client(server.endpoint, timeout=60) as client, ThreadPoolExecutor(1) as pool:
+        for first in range(0, 5000, 100):
+            puts = [{"request_put": {"key": b"/heavy/%d" % number}} for number in range(first, first + 100)]
+            client.call("Txn", pb.TxnRequest(success=puts))
+        pool.submit(load)
+        try:
+            tables = command(server, "top", "--interval=3s").split("\n\n")
+        finally:
+            ended.set()
+    for title, first_row in (("PREFIX", "/heavy/"), ("METHOD", method)):
+        assert first_row in next(table for table in tables if title in table).splitlines()[1]

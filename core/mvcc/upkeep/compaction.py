@@ -50,8 +50,8 @@ class Compaction:
         self._staging = staging
         self.scanned_count = self.removed_count = 0
         """Number of revisions scanned and removed since the start."""
-        scheduled = _read_mark(staging, SCHEDULED)
-        self._finished = _read_mark(staging, FINISHED)
+        scheduled = read_mark(staging, SCHEDULED)
+        self._finished = read_mark(staging, FINISHED)
         self.revision = max(scheduled, self._finished)
         self._targets: deque[int] = deque([scheduled] if scheduled > self._finished else [])
         self._cursor = record_start(max(self._finished, 0))
@@ -165,6 +165,6 @@ def _mark(revision: int) -> bytes:
     return record_key(revision, 0)[len(RECORDS) :]
 
 
-def _read_mark(reader: Reader, key: bytes) -> int:
+def read_mark(reader: Reader, key: bytes) -> int:
     mark = reader.get(key)
     return NEVER if mark is None else int.from_bytes(mark[:8], "big")

@@ -230,14 +230,17 @@ class WatchHub:
                 self._release(watcher, frames)
         return frames
 
-    def catch_up(self, history: EventHistory, *, watchers_max: int) -> list[Frame]:
+    def catch_up(self, history: EventHistory, *, watchers_max: int, served: list[Watcher] | None = None) -> list[Frame]:
         """Run one round: a step of the oldest large revision, and one read of the history for all watchers there.
 
         About *watchers_max* watchers at most become synced or end. Call it again while `unsynced_count` is not 0.
+        The watchers of the round are appended to *served*.
         """
         self._update_current(history)
         frames: list[Frame] = []
+        served = [] if served is None else served
         if self._deliveries:
+            served += self._deliveries[0].watchers
             self._continue_delivery(frames)
         if not self._unsynced.watchers:
             return frames
@@ -250,6 +253,7 @@ class WatchHub:
             elif len(frames) < watchers_max:
                 frames.append(self._compacted(watcher, history.compact_revision))
         if readers:
+            served += readers
             self._replay(readers, history, watchers_max, frames)
         return frames
 

@@ -43,8 +43,9 @@ def test_a_scanner_has_more_processor_time_than_the_writers_that_wait_for_it():
 
 def test_a_single_client_is_not_charged_with_the_work_for_other_members():
     load = Load()
-    load.add(Origin("probe", "a:1", "Range", None), 1, 0.002, 9, 9)
-    assert {row.processor_s for row in with_other_work(load.rows(), 0.9)} == {0.002}
+    load.add(Origin("probe", "a:1", "Range", None), 1, 0.5, 9, 9)
+    methods = {row.name: row.processor_s for row in with_other_work(load.rows(), 0.9) if row.table == "methods"}
+    assert methods == pytest.approx({b"Range": 0, b"(unattributed)": 0.9}, abs=0.001)
 
 
 def test_a_key_in_a_single_sample_counts_as_written_once():

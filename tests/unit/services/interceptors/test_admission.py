@@ -107,6 +107,7 @@ def test_a_user_pays_for_responses_also_of_streams():
         ("Txn", [DELETE, pb.RequestOp(request_range=pb.RangeRequest(key=b"a", range_end=b"z"))], False),
         ("Txn", [DELETE, pb.RequestOp(request_put=pb.PutRequest(key=b"b"))], False),
         ("LeaseGrant", [], False),
+        ("Authenticate", [], False),
     ],
 )
 def test_requests_that_free_space_are_never_limited(method, ops, is_served):
@@ -132,7 +133,7 @@ def test_unfinished_and_abandoned_calls_are_measured_until_nobody_looks():
     assert rows["written_keys"][:3] == (b"/a/b/c", "", 2)
     node.clock.pass_s(4)
     node.served[1].reply(b"123")
-    assert admission.meter.take()[0][3:] == (0, 4.0, 0, 3, 0.0)
+    assert admission.meter.take()[0][3:] == (0, 4.0, 0, 3, 1.0)
     admission.tick(node.clock.now_s)
     assert not admission.is_active
 
@@ -164,7 +165,7 @@ def test_a_read_that_began_before_the_measurement_is_charged_from_then_on():
     next(timed)
     admission.measure(5)
     assert steps.finish(timed) == b"response"
-    assert {(row.requests, row.processor_s) for row in admission.meter.take()} == {(0, 3)}
+    assert {(row.requests, row.processor_s) for row in admission.meter.take()} == {(0, 4)}
 
 
 @pytest.mark.parametrize("payload", [b"", b"\x0a", b"\x0a\xff\xff\xff\xff\xff\xff", b"\x0a\x09a", b"\x12\x00", b"\xff"])
@@ -176,3 +177,17 @@ def test_a_malformed_request_reaches_its_method(method, payload):
     node.send(method, payload)
     assert len(node.served) == 2
     assert node.admission.meter.take()
+
+
+def test_a_response_that_uses_up_a_rate_ends_the_other_reads_but_no_write():
+    node = Listener(TEN_A_SECOND._replace(count_max=None, bytes_max=1000))
+    read, write = (pb.TxnRequest(success=[{kind: {"key": b"a"}}]) for kind in ("request_range", "request_put"))
+    calls = [node.send("Range", b"") for _ in range(20)] + [node.send("Txn", read.SerializeToString())]
+    writes = node.send(), node.send("Txn", write.SerializeToString())
+    for served in node.served[:21]:
+        served.reply(bytes(1500))
+    assert [call.status == OVER_RATE for call in calls] == [False] * 2 + [True] * 19
+    assert not any(call.done for call in writes)
+    node.clock.pass_s(3)
+    node.send()
+    assert len(node.served) == 24
