@@ -34,9 +34,7 @@ def probe(library: Path) -> None:
     """Raise UnsafeLibraryError if *library* fails a probe.  They have a process of their own, which they may crash."""
     environment = {**os.environ, "ACTCD_PURE": "1", "PYTHONMALLOC": "debug"}
     command = [sys.executable, "-m", "tools.hazards", str(library.resolve())]
-    ended = subprocess.run(
-        command, cwd=ROOT, env=environment, stdout=subprocess.PIPE, text=True, check=False
-    )
+    ended = subprocess.run(command, cwd=ROOT, env=environment, stdout=subprocess.PIPE, text=True, check=False)
     if ended.returncode:
         name = ["loading", *ended.stdout.splitlines()][-1]
         raise UnsafeLibraryError(f"compiled code fails the probe of {name} on Python {sys.version.split()[0]}")

@@ -38,7 +38,6 @@ class LongReads:
         self._waiting_count = 0
 
     def run(self, call: LongCall, read: Callable[[View], Steps[bytes]], at_once: bool) -> None:
-        """See Reads.run."""
         job = _Read(self, call, read)
         if at_once or self.place(job):
             self._begin(job, at_once)

@@ -52,6 +52,8 @@ class PrefixLimits:
         self._used: dict[bytes, Space] = {}
         self._reserved: dict[bytes, Space] = {}
         self._reservations: deque[tuple[Call, dict[bytes, Space]]] = deque()
+        self._ended: deque[tuple[int, dict[bytes, Space]]] = deque()
+        """The reservations of writes that have ended, each with a revision that includes the write."""
         self._counted_revision = 0
         self._recounted: frozenset[bytes] = frozenset()
         self._waited_s: dict[Call, float] = {}
@@ -64,19 +66,19 @@ class PrefixLimits:
     def set_used(self, update: SpaceUpdate) -> None:
         self._used.update(update.used)
         self._counted_revision, self._recounted = update.revision, update.recounted
-        self._release()
 
     def tick(self) -> None:
         self._refused_count = 0
         self._waited_s = {call: waited_s for call, waited_s in self._waited_s.items() if not call.done}
-        self._release()
 
-    def _release(self) -> None:
-        """Release the space of the writes that have ended."""
+    def _release(self, revision: int) -> None:
+        """Release the space of the writes that have ended and are counted. *revision* is the latest one."""
         while self._reservations and self._reservations[0][0].done:
-            for prefix, space in self._reservations.popleft()[1].items():
+            self._ended.append((revision, self._reservations.popleft()[1]))
+        while self._ended and self._ended[0][0] <= self._counted_revision:
+            for prefix, space in self._ended.popleft()[1].items():
                 self._reserved[prefix] = self._reserved[prefix].minus(space)
-        if not self._reservations:
+        if not self._reservations and not self._ended:
             self._reserved.clear()
 
     def admit(
@@ -94,8 +96,7 @@ class PrefixLimits:
             growth = self._growth(tag, body, view, rules, identity)
         except EtcdError:
             return True  # apply denies it; until then it must not hold the space of others
-        if self._counted_revision >= view.revision:
-            self._release()
+        self._release(view.revision)
         for prefix, space in growth.items():
             used, is_nearly_full = self._used[prefix], self.is_store_nearly_full
             taken = used.plus(self._reserved.get(prefix, NO_SPACE))

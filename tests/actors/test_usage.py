@@ -237,3 +237,12 @@ def test_too_much_history_refuses_all_puts_of_its_prefix(history_bytes_max, is_n
     listener = Listener(Limit("prefix", b"/a/", None, 100, False, history_bytes_max), Space(1, 30, 500))
     listener.limits.is_store_nearly_full = is_nearly_full
     assert [listener.admits(put(key)) for key in (b"/a/old", b"/a/new", b"/b")] == [fits, fits, True]
+
+
+def test_a_write_that_has_ended_keeps_its_space_until_it_is_counted():
+    listener, first = Listener(Limit("prefix", b"/a/", 2, None), Space(1, 0)), FakeCall()
+    assert listener.admits(put(b"/a/1"), first)
+    first.reply(b"")
+    listener.limits.set_used(SpaceUpdate((), listener.applier.store.revision - 1))
+    listener.limits.tick()
+    assert not listener.admits(put(b"/a/2"))

@@ -13,7 +13,7 @@ import pytest
 
 from actcd.actors.apply.actor import ApplyActor
 from actcd.actors.apply.store_writer import StoreWriter
-from actcd.actors.serve.reads import _LongRead
+from actcd.actors.serve.long_reads import _Read
 from actcd.core.mvcc.write_buffer import WriteBuffer
 from tests.samples import sampled
 from tests.sim.cluster import run
@@ -60,7 +60,7 @@ def test_most_seeds_reach_long_work(monkeypatch: pytest.MonkeyPatch) -> None:
     """Reads pause, entries pause, and deletions are divided, although the simulated clients use few keys."""
     assert sum(from_seed(seed).rows_per_step > 0 for seed in range(100)) > 70
     reached = Counter()
-    for owner, name in ((_LongRead, "pause"), (ApplyActor, "_pause_within_entry"), (WriteBuffer, "divide")):
+    for owner, name in ((_Read, "pause"), (ApplyActor, "_pause_within_entry"), (WriteBuffer, "divide")):
 
         def counted(*args, name=name, method=getattr(owner, name), **kwargs):  # noqa: B008
             reached[name] += 1
