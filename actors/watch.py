@@ -42,6 +42,7 @@ from actcd.core.mvcc.watch.hub import WatchHub
 from actcd.core.mvcc.watch.replay import MESSAGE_BYTES_MAX
 from actcd.core.mvcc.watch.streams import StreamId, WatchCreate
 from actcd.core.types import Term
+from actcd.core.usage.load import DURATION_S_MAX
 from actcd.override import override
 from actcd.proto.rpc_pb2 import WatchRequest
 from actcd.services.errors import go_text, status_of
@@ -102,6 +103,7 @@ class WatchActor(NodeActor[WatchMessage | _BatchDue]):
         self._later = later
         self._apply = apply
         self._thread_s = thread_s
+        self._measured_until_s = 0.0
         self._hub: WatchHub  # created when the start revision is known
         self._listeners: dict[StreamId, Address[WatchFrames | WatchWork]] = {}
         self._batches: dict[StreamId, list[Frame]] = {}
@@ -164,7 +166,8 @@ class WatchActor(NodeActor[WatchMessage | _BatchDue]):
                 started_s = self._clock.monotonic_s()
                 if self._send(hub.tick(message.now_s)):
                     self._progress_times.observe(self._clock.monotonic_s() - started_s)
-            case ListBacklogs():
+            case ListBacklogs():  # each measurement of the load begins with it
+                self._measured_until_s = self._clock.monotonic_s() + DURATION_S_MAX
                 message.reply_to.tell(Reply(message.token, hub.backlogs()))
             case Collect():
                 message.reply_to.tell(Collected(message.round, self._samples()))
@@ -185,7 +188,7 @@ class WatchActor(NodeActor[WatchMessage | _BatchDue]):
 
     def _charge(self, served: list[Watcher], processor_s: float) -> None:
         """Charge a round to one of its watchers, for `actcd top`. Over many rounds, each gets its share."""
-        if served and processor_s:
+        if served and self._clock.monotonic_s() < self._measured_until_s:
             payer = self._random.choice(served)
             if payer.stream in self._listeners:
                 self._listeners[payer.stream].tell(WatchWork(payer.stream, payer.user or "", payer.key, processor_s))
