@@ -31,6 +31,8 @@ class WatchStream:
         self._number = self._watches.open(stream)
         self._closed = False
         self._judging = False
+        self._is_forwarding = False
+        """Whether `_go_on` is running.  Calling it again for each request would exceed Python's recursion limit."""
         self._later: deque[tuple[bytes, WatchRequest]] = deque()
 
     def on_message(self, message: bytes) -> None:
@@ -61,6 +63,7 @@ class WatchStream:
 
     def _go_on(self) -> None:
         """Forward requests in their order.  A create request waits until the caller is identified."""
+        self._is_forwarding = True
         while self._later and not self._judging:
             message, request = self._later.popleft()
             if not request.HasField("create_request"):
@@ -72,6 +75,7 @@ class WatchStream:
                 partial(self._judge, message, request.create_request),
                 partial(self._end_judging, message, ANONYMOUS),
             )
+        self._is_forwarding = False
 
     def _judge(self, message: bytes, create: WatchCreateRequest, identity: AuthInfo) -> None:
         # Check the range as it was sent: an open end requires a permission with an open end.
@@ -87,4 +91,5 @@ class WatchStream:
         if not self._closed:
             reason = "" if refusal is None else go_text(status_of(refusal))
             self._watches.request(self._number, message, identity.user, reason)
-            self._go_on()
+            if not self._is_forwarding:
+                self._go_on()

@@ -28,6 +28,7 @@ from actcd.proto.rpc_pb2 import (
     WatchCreateRequest,
     WatchRequest,
 )
+from actcd.services.rpc.watch import WatchStream
 from tests.actors.test_apply import Machine
 from tests.actors.test_lease import A, Leases
 from tests.actors.test_serve import OWNER, TIMEOUT_S, Listener, failure
@@ -155,6 +156,17 @@ def test_a_token_beyond_the_committed_log_is_rejected_when_that_is_applied(liste
     listener.publish(applied=7, commit=7)
     assert failure(stale) == INVALID_TOKEN
     assert listener.headers() == [("joe", 5)]
+
+
+def test_many_watches_can_wait_for_one_token(listener: Guarded) -> None:
+    """Clients may send all their create requests at once."""
+    stream = call("new.6")
+    handler = WatchStream(listener.actor, stream)
+    create = WatchRequest(create_request=WatchCreateRequest(key=b"a")).SerializeToString()
+    listener.turn(lambda: [handler.on_message(create) for _ in range(2000)])
+    listener.tell(AuthUpdate(rules(), [TokenAssigned("new.6", "joe")]))
+    listener.publish(applied=7, commit=7)
+    assert len(listener.watch.of(WatchRequestReceived)) == 2000
 
 
 def test_a_token_with_an_invented_index_times_out(listener: Guarded) -> None:
