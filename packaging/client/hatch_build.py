@@ -37,11 +37,14 @@ class SourcesHook(BuildHookInterface):  # type: ignore[type-arg]  # the hook has
 
     PLUGIN_NAME = "custom"
 
-    def initialize(self, version: str, build_data: dict[str, Any]) -> None:  # noqa: ARG002 - hatchling's interface
+    def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         """List the files of the repository, and their places in the distribution."""
         if Path(self.root, LIB).is_dir():
             return
         repository = Path(self.root).resolve().parents[1]
+        if version == "editable":
+            build_data["force_include_editable"][str(self._link(repository))] = "actcd_client.pth"
+            return
         build_data["force_include"][str(repository / "LICENSE")] = "actcd_client/LICENSE"
         for pattern in MODULES:
             paths = sorted(repository.glob(pattern))
@@ -50,3 +53,16 @@ class SourcesHook(BuildHookInterface):  # type: ignore[type-arg]  # the hook has
             for path in paths:
                 name = path.relative_to(repository).as_posix().removeprefix("actcd/")
                 build_data["force_include"][str(path)] = f"{LIB}/{name}"
+
+    def _link(self, repository: Path) -> Path:
+        """Return a .pth file for a folder with a link to the package.
+
+        The repository itself must not be on Python's path: its folders, such as config, would hide those of programs.
+        """
+        folder = Path(self.root, ".editable").resolve()
+        folder.mkdir(exist_ok=True)
+        (folder / ".gitignore").write_text("*\n")
+        (folder / "actcd").unlink(missing_ok=True)
+        (folder / "actcd").symlink_to(repository / "actcd", target_is_directory=True)
+        (folder / "path").write_text(f"{folder}\n")
+        return folder / "path"

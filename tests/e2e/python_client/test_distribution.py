@@ -90,6 +90,12 @@ def test_the_client_installs_alone_from_a_git_url(environment, secured):  # noqa
     assert environment.run(SECURED, secured.endpoint, secured.authority.pem, ours.pem, ours.key) == "refused"
 
 
+def test_an_editable_installation_uses_the_checkout(environment, secured):  # noqa: F811
+    environment.pip("install", "--editable", SOURCE)
+    assert Path(environment.run(USE, secured.plain)).samefile(ROOT / "actcd" / "__init__.py")
+    assert environment.run("import actcd_client, importlib.util; print(importlib.util.find_spec('config'))") == "None"
+
+
 def test_either_distribution_survives_the_removal_of_the_other(environment, secured):  # noqa: F811
     for removed, remaining in (("actcd", "actcd_client/lib/actcd"), ("actcd-client", "site-packages/actcd")):
         environment.pip("install", "--no-deps", "--no-compile", ROOT, SOURCE, "hpack", "protobuf")
