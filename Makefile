@@ -146,7 +146,7 @@ build/torch/bin/torchrun:
 # Tests the Python client as it is deployed: with clusters behind nginx and HAProxy (Debian's packages), under gevent and
 # eventlet, and installed as actcd-client. After "make reference" it uses the newest etcd.
 test-client: $(VENV)/dev.stamp
-	$(BIN)/uv pip install --quiet --python $(BIN)/python --target build/green eventlet gevent
+	$(BIN)/uv pip install --quiet --python $(BIN)/python --target build/green eventlet gevent nest_asyncio
 	ACTCD_TEST_CLIENT=1 $(BIN)/pytest -n 2 -m 'not reference' -k '$(ONLY)' tests/e2e/python_client
 
 # Tests archives in a bucket, while it and the members are killed. micromamba, which must be installed, installs the S3

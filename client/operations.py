@@ -29,11 +29,15 @@ _SORT_TARGETS: Final = {
 }
 
 
+class _Omitted(bytes):
+    """The empty value of a Put that was given none."""
+
+
 class Put(NamedTuple):
-    """Put a value.  The result is None; with *previous*, the former Item if there was one."""
+    """Put a value, by default an empty one.  The result is None; with *previous*, the former Item if there was one."""
 
     key: Text
-    value: Value | None = None
+    value: Value | None = _Omitted()
     lease: SupportsIndex = 0
     previous: bool = False
     keep_lease: bool = False
@@ -48,7 +52,7 @@ def put_request(
     key: Text, value: Value | None, lease: SupportsIndex, previous: bool, keep_lease: bool, keep_value: bool
 ) -> rpc.PutRequest:
     """Return the request of a put; raises TypeError and ValueError."""
-    if value is None and not keep_value:
+    if (value is None or (keep_lease and isinstance(value, _Omitted))) and not keep_value:
         raise TypeError("a put needs a value, or keep_value=True")
     request = rpc.PutRequest(key=encode(key), value=b"" if value is None else encode(value), lease=index(lease))
     if previous or keep_lease or keep_value:

@@ -77,28 +77,31 @@ class WatchRouter:
         """Whether the server answers progress requests only after all earlier events; None until that is known."""
         self._watchers: dict[int, Watcher] = {}
         self._queue: deque[Watcher] = deque()
-        """Watchers that are not confirmed yet.  Only the first one is requested, because etcd's gRPC proxy assigns its
-        own ids, and confirms in any order."""
+        """Watchers that are not requested yet."""
+        self._requested: dict[int, Watcher] = {}
+        """Watchers that are not confirmed yet, by the id in their request, the oldest first."""
         self._requests_count = 0
-        self._checked_requests_count = 0
+        self._oldest_checked_id = 0
         self._unanswered_progress_count = 0
         self._has_answered_progress = False
-        self._assigns_ids = False
+        self._keeps_ids: bool | None = None
+        """Whether the server uses the ids in the requests.  Until that is known, watchers are requested one by one,
+        because etcd's gRPC proxy assigns its own ids, and confirms in any order."""
 
     @property
     def is_empty(self) -> bool:
         """Whether the call has no watcher."""
-        return not self._watchers and not self._queue
+        return not self._watchers and not self._requested
 
     @property
     def ignores_progress(self) -> bool:
         """Whether the server seems to be etcd's gRPC proxy, which logs an error for each progress request."""
-        return self._assigns_ids and not self._has_answered_progress and self._unanswered_progress_count >= 3
+        return self._keeps_ids is False and not self._has_answered_progress and self._unanswered_progress_count >= 3
 
     @property
     def is_backlogged(self) -> bool:
         """Whether all watchers have so many unread responses that the server should wait."""
-        if self._queue or not self._watchers:
+        if self._requested or not self._watchers:
             return False
         return all(watcher.held_bytes >= CALL_WINDOW_BYTES // 2 for watcher in self._watchers.values())
 
@@ -113,8 +116,7 @@ class WatchRouter:
             self._end(watcher, self.call.outcome)
             return
         self._queue.append(watcher)
-        if len(self._queue) == 1:
-            self._request_next()
+        self._request_next()
         self.grant()
 
     def remove(self, watcher: Watcher) -> None:
@@ -130,14 +132,14 @@ class WatchRouter:
         self._send(_PROGRESS_REQUEST)
 
     def check(self) -> None:
-        """Remove abandoned watchers.  End the call if it has none, or if a creation is pending since the last check."""
+        """Remove abandoned watchers.  End the call if it has none, or if creations are stuck since the last check."""
         for watcher in [each for each in self._watchers.values() if each.is_abandoned]:
             self.remove(watcher)
         if self.is_empty:
             self.close()
-        elif self._queue and self._requests_count == self._checked_requests_count:
+        elif self._oldest_checked_id in self._requested:
             self.close(_UNANSWERED)
-        self._checked_requests_count = self._requests_count
+        self._oldest_checked_id = next(iter(self._requested), 0)
 
     def close(self, outcome: Outcome = RESUME) -> None:
         """End the call, and all watchers with *outcome*."""
@@ -164,8 +166,9 @@ class WatchRouter:
         except DecodeError as error:
             raise WireError(f"cannot decode a response to a watch: {error}") from error
         if response.created:
-            if self._queue:
-                self._confirm(self._queue.popleft(), response, message)
+            if self._requested:  # rejections have no id, and arrive in the order of the requests
+                asked_id = response.watch_id if response.watch_id in self._requested else next(iter(self._requested))
+                self._confirm(self._requested.pop(asked_id), response, message)
                 self._request_next()
         elif response.watch_id == ALL_WATCHERS:
             self._take_progress(response.header)
@@ -182,7 +185,8 @@ class WatchRouter:
             self.is_open = False  # after it has denied a watch, etcd 3.4 reads no further requests
         else:
             watcher.id = response.watch_id
-            self._assigns_ids |= watcher.id != self._requests_count
+            if self._keeps_ids is None:
+                self._keeps_ids = watcher.id == watcher.request.create_request.watch_id
             self._watchers[watcher.id] = watcher
             watcher.progress_revision_min = response.header.revision
             watcher.early_answers_count = self._unanswered_progress_count
@@ -212,13 +216,13 @@ class WatchRouter:
             self._connection.progressed.append(watcher)
 
     def _request_next(self) -> None:
-        while self._queue and self._queue[0].outcome is not None:
-            self._queue.popleft()
-        if self._queue:
-            self._requests_count += 1
-            request = self._queue[0].request
-            request.create_request.watch_id = self._requests_count  # not 0: etcd 3.5.1 rejects watches under that id
-            self._send(request.SerializeToString())
+        while self._queue and (self._keeps_ids or not self._requested):
+            watcher = self._queue.popleft()
+            if watcher.outcome is None:
+                self._requests_count += 1  # never 0: etcd 3.5.1 rejects watches under that id
+                watcher.request.create_request.watch_id = self._requests_count
+                self._requested[self._requests_count] = watcher
+                self._send(watcher.request.SerializeToString())
 
     def _send(self, message: bytes) -> None:
         self._connection.send(self.call, message)
@@ -230,9 +234,10 @@ class WatchRouter:
 
     def _end_all(self, outcome: Outcome) -> None:
         self.is_open = False
-        for watcher in (*self._watchers.values(), *self._queue):
+        for watcher in (*self._watchers.values(), *self._requested.values(), *self._queue):
             self._end(watcher, outcome)
         self._watchers.clear()
+        self._requested.clear()
         self._queue.clear()
 
 

@@ -104,7 +104,8 @@ class AsyncDoubleBarrier:
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        await self.leave()
+        """Leave.  A block that is cancelled or interrupted does not wait for the other clients."""
+        await self.leave(None if error is None or isinstance(error, Exception) else 0)
 
     async def _wait_for_round(self, connections: Connections, mine: bytes) -> int:
         """Return the revision at which the round of the key *mine* was complete; 0 after the timeout."""

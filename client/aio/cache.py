@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.client.aio.callbacks import notify
 from actcd.client.aio.watch import AsyncWatch
-from actcd.client.drivers.aio import Background, Signal, Startable, interrupts_client, now
+from actcd.client.drivers.aio import Background, Lock, Signal, Startable, interrupts_client, now
 from actcd.client.errors import Closed, EtcdError, TimedOut
 from actcd.client.forks import note_fork
 from actcd.client.items import Event, Item, Reload, decode, name_of
@@ -41,13 +41,17 @@ class AsyncCache(Startable, Mapping[str, Item]):
         self._on_change = on_change
         self._items: dict[str, Item] = {}
         self._changed = Signal()
+        self._starting = Lock()
         self._watch: AsyncWatch[Event | Reload] | None = None
         self._background: Background | None = None
 
     async def start(self) -> None:
         """Load all keys, and follow their changes from then on."""
-        if self._watch is not None:
-            return
+        async with self._starting:
+            if self._watch is None:
+                await self._load()
+
+    async def _load(self) -> None:
         watch: AsyncWatch[Event | Reload] = AsyncWatch(self._connections, self._watched, 1, reloads=True)
         await watch.load()
         first = await watch.next()

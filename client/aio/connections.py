@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self
 from actcd.client.aio.caller import Caller
 from actcd.client.aio.lease import AsyncLease
 from actcd.client.aio.membership import Membership
-from actcd.client.aio.renewer import Renewer
+from actcd.client.aio.renewer import REVOKE_TIMEOUT_S, Renewer
 from actcd.client.aio.watch import AsyncWatch
 from actcd.client.aio.watch_streams import WatchStreams
 from actcd.client.aio.workers import Workers
-from actcd.client.drivers.aio import now
+from actcd.client.drivers.aio import Shield, now
 from actcd.client.methods import RANGE, REPEATABLE_TXN, TXN
 
 if TYPE_CHECKING:
@@ -119,10 +119,15 @@ class Connections(NamedTuple):
 
     async def close(self) -> None:
         """Revoke the leases, and end watches, connections and background tasks."""
+        self.calls.shield.check_loop()
+        await Shield().start(self._close, must_finish=True).result()
+        await self.workers.join()
+
+    async def _close(self) -> None:
         try:
             await self.renewer.close()
+            await self.calls.shield.settle(REVOKE_TIMEOUT_S)
         finally:
             await self.watches.close()
             self.streams.close()
             await self.calls.close()
-        await self.workers.join()

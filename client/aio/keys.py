@@ -7,13 +7,13 @@ from contextlib import suppress
 from operator import index
 from typing import TYPE_CHECKING, Literal, TypeVar, overload
 
-from actcd.client.aio.lease import renew_once
+from actcd.client.aio.lease import grant, renew_once, revoke
 from actcd.client.aio.ranges import AsyncRange, Pages
 from actcd.client.aio.transaction import run
 from actcd.client.conditions import Key
 from actcd.client.errors import Conflict, EtcdError, LeaseNotFound, PermissionDenied
 from actcd.client.items import Item, LeaseInfo, PutResult, decode, encode, interval, item_of, name_of
-from actcd.client.methods import COMPACT, DELETE, GRANT, LOCAL_RANGE, METHODS, PUT, RANGE, REVOKE, TIME_TO_LIVE
+from actcd.client.methods import COMPACT, DELETE, GRANT, LOCAL_RANGE, METHODS, PUT, RANGE, TIME_TO_LIVE
 from actcd.client.operations import (
     Delete,
     Get,
@@ -111,13 +111,19 @@ class AsyncKeys:
         timeout: float | None = None,
     ) -> int | None:
         """Put *value* if there is no such key; return the store's new revision, or None if there is one."""
-        if ttl is not None:
-            lease = await self._expiring(ttl, timeout, has_lease=bool(index(lease)))
-        done = await self.txn(when=[Key(key).is_missing], then=[Put(key, value, lease)], timeout=timeout)
-        if ttl is not None and not done:
-            with suppress(EtcdError):  # then it expires
-                await self.revoke_lease(lease, timeout=timeout)
-        return done.revision if done else None
+        if ttl is None:
+            done = await self.txn(when=[Key(key).is_missing], then=[Put(key, value, lease)], timeout=timeout)
+            return done.revision if done else None
+        own = await self._expiring(ttl, timeout, has_lease=bool(index(lease)))
+
+        async def create_or_revoke() -> int | None:
+            revision = await self.create(key, value, lease=own, timeout=timeout)
+            if revision is None:
+                with suppress(EtcdError):  # then it expires
+                    await self.revoke_lease(own, timeout=timeout)
+            return revision
+
+        return await self._connections.calls.shield.start(create_or_revoke).result()
 
     async def _expiring(self, ttl: float, timeout_s: float | None, *, has_lease: bool) -> int:
         if has_lease:
@@ -284,9 +290,10 @@ class AsyncKeys:
         seconds = float(ttl)
         if not 0 < seconds < math.inf:
             raise ValueError(f"ttl must be a positive number of seconds, not {ttl!r}")
+        if not lease_id:
+            return (await grant(self._connections, math.ceil(seconds), timeout)).ID
         request = rpc.LeaseGrantRequest(TTL=math.ceil(seconds), ID=lease_id)
-        method = GRANT._replace(repeatable=not lease_id)
-        return int((await self._connections.call(method, request, timeout_s=timeout)).ID)
+        return int((await self._connections.call(GRANT._replace(repeatable=False), request, timeout_s=timeout)).ID)
 
     async def renew_lease(self, lease: SupportsIndex, *, timeout: float | None = None) -> int:
         """Renew a lease once, and return its seconds; raises LeaseNotFound."""
@@ -294,9 +301,7 @@ class AsyncKeys:
 
     async def revoke_lease(self, lease: SupportsIndex, *, timeout: float | None = None) -> None:
         """End a lease and delete its keys.  Does nothing if it has ended."""
-        request = rpc.LeaseRevokeRequest(ID=index(lease))
-        with suppress(LeaseNotFound):
-            await self._connections.call(REVOKE, request, b"%x" % request.ID, b"", timeout)
+        await revoke(self._connections, index(lease), timeout)
 
     async def lease_info(self, lease: SupportsIndex, *, timeout: float | None = None) -> LeaseInfo | None:
         """Return the remaining time and the keys of a lease; None if it has ended."""

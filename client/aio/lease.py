@@ -5,14 +5,15 @@ from __future__ import annotations
 import math
 import os
 import sys
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from actcd.client.aio.renewer import Renewal
-from actcd.client.drivers.aio import Startable, now
+from actcd.client.drivers.aio import Lock, Startable, now
 from actcd.client.errors import LeaseLost, LeaseNotFound
 from actcd.client.lease_clock import LeaseClock
 from actcd.client.log import logger
-from actcd.client.methods import GRANT, KEEP_ALIVE
+from actcd.client.methods import GRANT, KEEP_ALIVE, REVOKE
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
@@ -40,6 +41,7 @@ class AsyncLease(Startable):
         self._renewal: Renewal | None = None
         self._process_id = 0
         self._has_keys = False
+        self._starting = Lock()
 
     def __index__(self) -> int:
         if not self.id:  # 0 would put a key that never expires
@@ -74,16 +76,20 @@ class AsyncLease(Startable):
 
     async def start(self) -> None:
         """Request the lease, unless it is already granted."""
-        if self.id:
-            return
+        async with self._starting:
+            if not self.id:
+                await self._request()
+
+    async def _request(self) -> None:
         connections = self._connections
         deadline_s = now() + connections.timeout_s
+        answer: rpc.LeaseKeepAliveResponse | rpc.LeaseGrantResponse
         while True:
             sent_s = now()
             if self._existing_id:
                 answer = await renew_once(connections, self._existing_id, None)
             else:
-                answer = await connections.call(GRANT, rpc.LeaseGrantRequest(TTL=max(1, math.ceil(self.ttl))))
+                answer = await grant(connections, max(1, math.ceil(self.ttl)), None)
             # After a failover, much of the time to live may have passed.  That lease has no keys, and expires.
             if now() - sent_s < answer.TTL / 2 or now() >= deadline_s:
                 break
@@ -104,6 +110,21 @@ class AsyncLease(Startable):
         if self._renewal is not None and self._process_id == os.getpid():
             self._process_id = 0
             self._connections.renewer.remove(self._renewal)
+
+
+async def grant(connections: Connections, ttl_s: int, timeout_s: float | None) -> rpc.LeaseGrantResponse:
+    """Request a new lease.  It is revoked if the call is cancelled, because the program never learns its id."""
+    answer: rpc.LeaseGrantResponse = await connections.calls.shield.start(
+        lambda: connections.call(GRANT, rpc.LeaseGrantRequest(TTL=ttl_s), timeout_s=timeout_s),
+        undo=lambda granted: revoke(connections, granted.ID, None),
+    ).result()
+    return answer
+
+
+async def revoke(connections: Connections, lease_id: int, timeout_s: float | None) -> None:
+    """End a lease, unless it has ended."""
+    with suppress(LeaseNotFound):
+        await connections.call(REVOKE, rpc.LeaseRevokeRequest(ID=lease_id), b"%x" % lease_id, b"", timeout_s)
 
 
 async def renew_once(connections: Connections, lease_id: int, timeout_s: float | None) -> rpc.LeaseKeepAliveResponse:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import time
-from typing import TYPE_CHECKING
+from functools import partial
+from typing import TYPE_CHECKING, Final
 
 from actcd.client.cursor import Watched
 from actcd.client.errors import Compacted
@@ -13,10 +14,14 @@ from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
     from actcd.client.aio.connections import Connections
+    from actcd.client.drivers.aio import Shielded
     from actcd.client.items import Text, Value
+    from actcd.proto.kv_pb2 import KeyValue
 
 CLAIMED_AT_ONCE = 16
 """Number of values per read, so that several clients can take different ones at the same time."""
+FINISH_S_MAX: Final = 30.0
+"""Longest time for taking a value, and for putting it back.  The end of the program may have to wait for both."""
 
 
 class AsyncQueue:
@@ -27,12 +32,17 @@ class AsyncQueue:
     def __init__(self, connections: Connections, name: Text) -> None:
         self._connections = connections
         self._prefix = encode(name) + b"/"
+        self._abandoned: list[Shielded[KeyValue | None]] = []
+        """The claims of cancelled calls."""
 
     async def put(self, value: Value) -> None:
         """Add *value* at the end."""
+        await self._append(self._connections, self._prefix[:-1], encode(value))
+
+    async def _append(self, connections: Connections, prefix: bytes, value: bytes) -> None:
         while True:
-            key = self._prefix + b"%d" % time.time_ns()
-            if (await self._connections.txn(create(key, encode(value)), repeatable=False)).succeeded:
+            key = prefix + b"/%d" % time.time_ns()
+            if (await connections.txn(create(key, value), repeatable=False)).succeeded:
                 return
 
     async def get(self, timeout: float | None = None) -> bytes | None:
@@ -41,6 +51,10 @@ class AsyncQueue:
         After an OutcomeUnknown, the value may be taken.
         """
         connections = self._connections.within(timeout)
+        while self._abandoned:  # taking one over keeps the order of the values
+            claiming = self._abandoned.pop(0)
+            if claiming.is_abandoned and (value := await self._value_of(claiming)) is not None:
+                return value
         end = prefix_end(self._prefix)
         request = rpc.RangeRequest(
             key=self._prefix,
@@ -52,8 +66,9 @@ class AsyncQueue:
         while True:
             answer = await connections.read(request)
             for kv in answer.kvs:
-                if (await self._connections.txn(claim(kv.key, kv.mod_revision), repeatable=False)).succeeded:
-                    return bytes(kv.value)
+                claiming = connections.calls.shield.start(partial(self._claim, kv), self._put_back, must_finish=True)
+                if (value := await self._value_of(claiming)) is not None:
+                    return value
             if answer.kvs:
                 continue  # others were quicker
             watched = Watched(self._prefix, end, without_deletes=True)
@@ -65,6 +80,25 @@ class AsyncQueue:
             if event is None and not connections.left_s:
                 return None
 
+    async def _value_of(self, claiming: Shielded[KeyValue | None]) -> bytes | None:
+        try:
+            kv = await claiming.result()
+        finally:
+            if claiming.is_abandoned:
+                self._abandoned.append(claiming)
+        return None if kv is None else bytes(kv.value)
+
+    async def _claim(self, kv: KeyValue) -> KeyValue | None:
+        answer = await self._connections.within(FINISH_S_MAX).txn(claim(kv.key, kv.mod_revision), repeatable=False)
+        return kv if answer.succeeded else None
+
+    async def _put_back(self, kv: KeyValue | None) -> None:
+        """Create the key of a claimed value again."""
+        if kv is not None:
+            answer = await self._connections.txn(create(kv.key, kv.value), repeatable=False, timeout_s=FINISH_S_MAX)
+            if not answer.succeeded:  # a newer value has that key
+                await self._append(self._connections.within(FINISH_S_MAX), kv.key.rpartition(b"/")[0], kv.value)
+
 
 class AsyncPriorityQueue(AsyncQueue):
     """A queue whose value with the lowest number is taken first, and of several ones the oldest."""
@@ -75,9 +109,10 @@ class AsyncPriorityQueue(AsyncQueue):
         """Add *value* behind all whose *priority*, from 0 to 65535, is lower or the same."""
         if not 0 <= priority <= 0xFFFF:
             raise ValueError(f"a priority is a number from 0 to 65535, not {priority}")
-        prefix = self._prefix + b"%05d" % priority
+        await self._append(self._connections, self._prefix + b"%05d" % priority, encode(value))
+
+    async def _append(self, connections: Connections, prefix: bytes, value: bytes) -> None:
         while True:
-            last = await self._connections.read(last_key(prefix))
-            attempt = next_in_sequence(prefix, last, encode(value))
-            if (await self._connections.txn(attempt, repeatable=False)).succeeded:
+            last = await connections.read(last_key(prefix))
+            if (await connections.txn(next_in_sequence(prefix, last, value), repeatable=False)).succeeded:
                 return

@@ -79,6 +79,9 @@ class Renewer:
     async def revoke(self, lease: Renewal) -> None:
         """Revoke *lease*.  If that takes long, continue in the background: others may wait for it, as for a lock."""
         self.remove(lease)
+        await self._calls.shield.start(lambda: self._revoke_now_or_later(lease), must_finish=True).result()
+
+    async def _revoke_now_or_later(self, lease: Renewal) -> None:
         try:
             await self._revoke(lease, REVOKE_TIMEOUT_S)
         except Unavailable:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Self
 
-from actcd.client.drivers.aio import Startable
+from actcd.client.drivers.aio import Lock, Startable
 from actcd.client.errors import Closed
 from actcd.client.outcome import Outcome
 
@@ -31,14 +31,18 @@ class AsyncStream(Startable):
         self._call: tuple[Line, Exchange] | None = None
         self._may_repeat = True
         self._is_closed = False
+        self._starting, self._reading = Lock(), Lock()
 
     async def start(self) -> None:
         """Send the first request, unless that has happened."""
-        if self._call is None and not self._is_closed:
-            method = self._method
-            self._call = await self._caller.open(
-                method, self._request, self._opening_deadline_s, method.verb, last=not method.has_request_stream
-            )
+        async with self._starting:
+            if self._call is None and not self._is_closed:
+                method = self._method
+                self._call = await self._caller.open(
+                    method, self._request, self._opening_deadline_s, method.verb, last=not method.has_request_stream
+                )
+            if self._is_closed:  # perhaps by another task meanwhile
+                await self.close()
 
     async def send(self, request: Message) -> None:
         """Send a further request, if the method has a stream of them."""
@@ -60,6 +64,10 @@ class AsyncStream(Startable):
         return self
 
     async def __anext__(self) -> Any:  # of the method's type
+        async with self._reading:
+            return await self._receive()
+
+    async def _receive(self) -> Any:
         failures_count, method = 0, self._method
         while True:
             await self.start()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, TypeVar
 
+from actcd.client.drivers.aio import Lock
 from actcd.client.errors import Compacted, Conflict
 from actcd.client.items import Item, decode, encode, item_of
 from actcd.client.methods import RANGE
@@ -27,21 +28,29 @@ class AsyncTransaction:
     def __init__(self, connections: Connections) -> None:
         self._connections = connections
         self._revision = 0
+        self._first_read = Lock()
+        """Concurrent reads wait for the first one, which determines the revision."""
         self._read: dict[bytes, Item | None] = {}
         self._written: dict[bytes, rpc.PutRequest | None] = {}
 
     async def get(self, key: Text) -> Item | None:
         """Read *key* within this transaction."""
         name = encode(key)
-        if name in self._written:
+        if name not in self._written:
+            async with self._first_read:
+                if not self._revision:
+                    await self._fetch(name)
+            if name not in self._read:
+                await self._fetch(name)
+        if name in self._written:  # also by another task meanwhile
             put = self._written[name]
             return None if put is None else Item(decode(name), put.value, 0, 0, 0, put.lease)
-        if name not in self._read:
-            request = rpc.RangeRequest(key=name, revision=self._revision)
-            answer = await self._connections.call(RANGE, request, name)
-            self._revision = self._revision or answer.header.revision
-            self._read[name] = item_of(answer.kvs[0]) if answer.kvs else None
         return self._read[name]
+
+    async def _fetch(self, name: bytes) -> None:
+        answer = await self._connections.call(RANGE, rpc.RangeRequest(key=name, revision=self._revision), name)
+        self._revision = self._revision or answer.header.revision
+        self._read[name] = item_of(answer.kvs[0]) if answer.kvs else None
 
     def put(self, key: Text, value: Value, *, lease: SupportsIndex = 0) -> None:
         """Put *value*, once the function has returned."""
@@ -76,6 +85,10 @@ async def run(connections: Connections, function: Callable[[AsyncTransaction], A
             result = await function(attempt)
         except Compacted:
             continue  # it took longer than the history that the server keeps
+        except ExceptionGroup as group:  # of concurrent reads
+            if group.split(Compacted)[1] is not None:
+                raise
+            continue
         request = attempt.request()
         if request is None or (await connections.txn(request, repeatable=False)).succeeded:
             return result

@@ -105,7 +105,8 @@ class DoubleBarrier:
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        self.leave()
+        """Leave.  A block that is cancelled or interrupted does not wait for the other clients."""
+        self.leave(None if error is None or isinstance(error, Exception) else 0)
 
     def _wait_for_round(self, connections: Connections, mine: bytes) -> int:
         """Return the revision at which the round of the key *mine* was complete; 0 after the timeout."""

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.client.blocking.callbacks import notify
 from actcd.client.blocking.watch import Watch
-from actcd.client.drivers.blocking import Background, Signal, Startable, interrupts_client, now
+from actcd.client.drivers.blocking import Background, Lock, Signal, Startable, interrupts_client, now
 from actcd.client.errors import Closed, EtcdError, TimedOut
 from actcd.client.forks import note_fork
 from actcd.client.items import Event, Item, Reload, decode, name_of
@@ -42,13 +42,17 @@ class Cache(Startable, Mapping[str, Item]):
         self._on_change = on_change
         self._items: dict[str, Item] = {}
         self._changed = Signal()
+        self._starting = Lock()
         self._watch: Watch[Event | Reload] | None = None
         self._background: Background | None = None
 
     def start(self) -> None:
         """Load all keys, and follow their changes from then on."""
-        if self._watch is not None:
-            return
+        with self._starting:
+            if self._watch is None:
+                self._load()
+
+    def _load(self) -> None:
         watch: Watch[Event | Reload] = Watch(self._connections, self._watched, 1, reloads=True)
         watch.load()
         first = watch.next()

@@ -10,10 +10,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final
 
 from actcd.client.blocking.line import LOST, Exchange, Line, Login
-from actcd.client.drivers.blocking import Channel, Lock, Signal, now, run_blocking
+from actcd.client.drivers.blocking import Cancelled, Channel, Lock, Shield, Signal, now, run_blocking
 from actcd.client.endpoints import Candidates, Endpoint
 from actcd.client.errors import (
     Closed,
+    EtcdError,
     Next,
     TimedOut,
     Unavailable,
@@ -43,6 +44,8 @@ CONNECT_S_MIN: Final = 0.1
 IDLE_S_MAX: Final = 30.0
 """Seconds without a call after which a connection is replaced.  Firewalls and load balancers drop idle connections
 without a word, and the outcome of a write to such a connection would be unknown."""
+UNANSWERED_S_MAX: Final = 1.0
+"""Seconds without any answer after which a cancelled call counts as timed out, as with asyncio.wait_for()."""
 CONNECT_WAIT_S_MAX: Final = 1e6
 """Longest single wait for a connection, in seconds. Timeouts of locks overflow at larger values."""
 
@@ -64,12 +67,13 @@ class Caller:
         """The connection for the next call."""
         self._called_s = now()
         self._connecting = Lock()
+        self.shield = Shield()
         note_fork(self)
 
     def after_fork(self) -> None:
         """Start without connections: they belong to the parent process, as does the thread that may hold the lock."""
         self._channels, self._present = [], None
-        self._connecting = Lock()
+        self._connecting, self.shield = Lock(), Shield()
         if not self.closing.count:
             self.closing = Signal()
 
@@ -90,11 +94,19 @@ class Caller:
         failures_count = 0
         called_s, self._called_s = self._called_s, now()
         if self._called_s - called_s > IDLE_S_MAX and (idle := self._present) is not None:
+            self.shield.check_loop()
             self._present = None
             idle.channel.retire()
         while True:
             line = self.line or self.connect(deadline_s, describe(method, key, end))
-            answer = line.ask(method, payload, deadline_s)
+            sent_s = now()
+            try:
+                answer = line.ask(method, payload, deadline_s)
+            except Cancelled:
+                line.unanswered_since_s = min(line.unanswered_since_s, sent_s)
+                if now() - line.unanswered_since_s >= UNANSWERED_S_MAX:
+                    self.avoid(line, f"{describe(method, key, end)}: cancelled without an answer", is_silent=True)
+                raise
             if isinstance(answer, bytes):
                 return method.response.FromString(answer)
             failures_count += 1
@@ -163,27 +175,16 @@ class Caller:
         self._present = None
         for channel in list(self._channels):
             channel.close()
+        self.shield.close()
 
     def connect(self, deadline_s: float, about: str) -> Line:
         """Return a connection to the first endpoint that serves; raises Unavailable, Unauthenticated and Closed."""
         rounds_count = 0
         reasons: dict[str, str] = {}
         while True:
-            try:  # includes acquire(), because a KeyboardInterrupt can be raised as soon as it returns
-                wait_s = min(max(deadline_s - now(), CONNECT_S_MIN), CONNECT_WAIT_S_MAX)
-                if not self._connecting.acquire(timeout=wait_s):
-                    first = next(iter(self.candidates.all), self.settings.srv_domain)
-                    raise TimedOut(f"{about}: no connection to {first} within the time for the call")
-                if self.settings.srv_domain and (rounds_count or not self.candidates.all):
-                    self._discover(reasons)
-                line, may_pass = self._try_endpoints(deadline_s, reasons)
-                if line is not None:
-                    return line
-            finally:
-                try:  # noqa: SIM105 - suppress() could be interrupted before the release
-                    self._connecting.release()
-                except RuntimeError:  # not acquired
-                    pass
+            line, may_pass = self._round(deadline_s, about, reasons, is_repeated=rounds_count > 0)
+            if line is not None:
+                return line
             pause_s = pause_after(rounds_count)
             if not may_pass or now() + pause_s >= deadline_s:
                 tried = "; ".join(f"{endpoint}: {reason}" for endpoint, reason in reasons.items())
@@ -192,6 +193,34 @@ class Caller:
                 raise unavailable
             self.pause(pause_s, deadline_s)
             rounds_count += 1
+
+    def _round(
+        self, deadline_s: float, about: str, reasons: dict[str, str], *, is_repeated: bool
+    ) -> tuple[Line | None, bool]:
+        """Try the endpoints, when no other thread does.  A round that has begun outlasts a cancelled call."""
+        is_wanted = True
+
+        def run() -> tuple[Line | None, bool]:
+            try:  # includes acquire(), because a KeyboardInterrupt can be raised as soon as it returns
+                wait_s = min(max(deadline_s - now(), CONNECT_S_MIN), CONNECT_WAIT_S_MAX)
+                if not self._connecting.acquire(timeout=wait_s):
+                    first = next(iter(self.candidates.all), self.settings.srv_domain)
+                    raise TimedOut(f"{about}: no connection to {first} within the time for the call")
+                if not is_wanted:
+                    return None, True
+                if self.settings.srv_domain and (is_repeated or not self.candidates.all):
+                    self._discover(reasons)
+                return self._try_endpoints(deadline_s, reasons)
+            finally:
+                try:  # noqa: SIM105 - suppress() could be interrupted before the release
+                    self._connecting.release()
+                except RuntimeError:  # not acquired
+                    pass
+
+        try:
+            return self.shield.start(run).result()
+        finally:
+            is_wanted = False
 
     def _discover(self, reasons: dict[str, str]) -> None:
         from actcd.client.srv import look_up
@@ -225,6 +254,11 @@ class Caller:
                 if str(endpoint) not in reasons or not isinstance(error, TimeoutError):  # last attempts are short
                     reasons[str(endpoint)] = reason_of(error)
                 may_pass |= not isinstance(error, MismatchError | ValueError)
+            except EtcdError:
+                raise
+            except Cancelled:  # by a timeout of gevent, for example, against which there is no shield
+                self.candidates.skip(endpoint)
+                raise
             else:
                 self.candidates.prefer(endpoint)
                 return line, True

@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self
 from actcd.client.blocking.caller import Caller
 from actcd.client.blocking.lease import Lease
 from actcd.client.blocking.membership import Membership
-from actcd.client.blocking.renewer import Renewer
+from actcd.client.blocking.renewer import REVOKE_TIMEOUT_S, Renewer
 from actcd.client.blocking.watch import Watch
 from actcd.client.blocking.watch_streams import WatchStreams
 from actcd.client.blocking.workers import Workers
-from actcd.client.drivers.blocking import now
+from actcd.client.drivers.blocking import Shield, now
 from actcd.client.methods import RANGE, REPEATABLE_TXN, TXN
 
 if TYPE_CHECKING:
@@ -118,10 +118,15 @@ class Connections(NamedTuple):
 
     def close(self) -> None:
         """Revoke the leases, and end watches, connections and background threads."""
+        self.calls.shield.check_loop()
+        Shield().start(self._close, must_finish=True).result()
+        self.workers.join()
+
+    def _close(self) -> None:
         try:
             self.renewer.close()
+            self.calls.shield.settle(REVOKE_TIMEOUT_S)
         finally:
             self.watches.close()
             self.streams.close()
             self.calls.close()
-        self.workers.join()

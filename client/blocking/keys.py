@@ -8,13 +8,13 @@ from contextlib import suppress
 from operator import index
 from typing import TYPE_CHECKING, Literal, TypeVar, overload
 
-from actcd.client.blocking.lease import renew_once
+from actcd.client.blocking.lease import grant, renew_once, revoke
 from actcd.client.blocking.ranges import Pages, Range
 from actcd.client.blocking.transaction import run
 from actcd.client.conditions import Key
 from actcd.client.errors import Conflict, EtcdError, LeaseNotFound, PermissionDenied
 from actcd.client.items import Item, LeaseInfo, PutResult, decode, encode, interval, item_of, name_of
-from actcd.client.methods import COMPACT, DELETE, GRANT, LOCAL_RANGE, METHODS, PUT, RANGE, REVOKE, TIME_TO_LIVE
+from actcd.client.methods import COMPACT, DELETE, GRANT, LOCAL_RANGE, METHODS, PUT, RANGE, TIME_TO_LIVE
 from actcd.client.operations import (
     Delete,
     Get,
@@ -112,13 +112,19 @@ class Keys:
         timeout: float | None = None,
     ) -> int | None:
         """Put *value* if there is no such key; return the store's new revision, or None if there is one."""
-        if ttl is not None:
-            lease = self._expiring(ttl, timeout, has_lease=bool(index(lease)))
-        done = self.txn(when=[Key(key).is_missing], then=[Put(key, value, lease)], timeout=timeout)
-        if ttl is not None and not done:
-            with suppress(EtcdError):  # then it expires
-                self.revoke_lease(lease, timeout=timeout)
-        return done.revision if done else None
+        if ttl is None:
+            done = self.txn(when=[Key(key).is_missing], then=[Put(key, value, lease)], timeout=timeout)
+            return done.revision if done else None
+        own = self._expiring(ttl, timeout, has_lease=bool(index(lease)))
+
+        def create_or_revoke() -> int | None:
+            revision = self.create(key, value, lease=own, timeout=timeout)
+            if revision is None:
+                with suppress(EtcdError):  # then it expires
+                    self.revoke_lease(own, timeout=timeout)
+            return revision
+
+        return self._connections.calls.shield.start(create_or_revoke).result()
 
     def _expiring(self, ttl: float, timeout_s: float | None, *, has_lease: bool) -> int:
         if has_lease:
@@ -283,9 +289,10 @@ class Keys:
         seconds = float(ttl)
         if not 0 < seconds < math.inf:
             raise ValueError(f"ttl must be a positive number of seconds, not {ttl!r}")
+        if not lease_id:
+            return (grant(self._connections, math.ceil(seconds), timeout)).ID
         request = rpc.LeaseGrantRequest(TTL=math.ceil(seconds), ID=lease_id)
-        method = GRANT._replace(repeatable=not lease_id)
-        return int((self._connections.call(method, request, timeout_s=timeout)).ID)
+        return int((self._connections.call(GRANT._replace(repeatable=False), request, timeout_s=timeout)).ID)
 
     def renew_lease(self, lease: SupportsIndex, *, timeout: float | None = None) -> int:
         """Renew a lease once, and return its seconds; raises LeaseNotFound."""
@@ -293,9 +300,7 @@ class Keys:
 
     def revoke_lease(self, lease: SupportsIndex, *, timeout: float | None = None) -> None:
         """End a lease and delete its keys.  Does nothing if it has ended."""
-        request = rpc.LeaseRevokeRequest(ID=index(lease))
-        with suppress(LeaseNotFound):
-            self._connections.call(REVOKE, request, b"%x" % request.ID, b"", timeout)
+        revoke(self._connections, index(lease), timeout)
 
     def lease_info(self, lease: SupportsIndex, *, timeout: float | None = None) -> LeaseInfo | None:
         """Return the remaining time and the keys of a lease; None if it has ended."""

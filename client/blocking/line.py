@@ -3,11 +3,12 @@
 
 from __future__ import annotations
 
+import math
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.client.drivers.blocking import Channel, complete, now
-from actcd.client.errors import EtcdError, Unauthenticated, Unavailable, error_of
+from actcd.client.errors import EtcdError, TooManyRequests, Unauthenticated, Unavailable, error_of
 from actcd.client.headers import checked_fields, request_block
 from actcd.client.methods import AUTHENTICATE
 from actcd.client.outcome import Outcome, WireError
@@ -71,6 +72,10 @@ class Line:
         self.channel = channel
         self.settings = settings
         self.token = token
+        self.has_answered = False
+        """Whether a call with this token has succeeded."""
+        self.unanswered_since_s = math.inf
+        """When the first call began that was cancelled since the last answer."""
         self._blocks: dict[tuple[str, bool], bytes] = {}
 
     def ask(self, method: Method, payload: bytes, deadline_s: float) -> bytes | Outcome:
@@ -118,7 +123,11 @@ class Line:
         except BaseException:
             channel.cancel(call)
             raise
-        return Exchange(channel, call).outcome if answer is None else answer
+        self.unanswered_since_s = math.inf
+        if answer is None:
+            return Exchange(channel, call).outcome
+        self.has_answered = True
+        return answer
 
     def _block(self, method: Method) -> bytes:
         found = self._blocks.get((method.path, method.needs_leader))
@@ -146,9 +155,10 @@ class Login:
     def doubt(self, line: Line) -> None:
         """Log in again after a timeout on *line*: etcd never answers a token from before a restore.
 
-        If that login gets no answer, the old token is used again, because local reads need no quorum.
+        A token that has worked on this connection is kept, so that a slow disk does not make all clients log in.
+        If the login cannot be served, the old token is used again, because local reads need no quorum.
         """
-        if self.token and self.token == line.token and line.settings.logs_in:
+        if self.token and self.token == line.token and line.settings.logs_in and not line.has_answered:
             self._doubted, self.token = self.token, None
 
     def current(self, line: Line, deadline_s: float) -> str:
@@ -161,6 +171,9 @@ class Login:
                 except WireError:
                     self.token, self._doubted = self.token or self._doubted, None
                     raise
+                except TooManyRequests:
+                    if (token := self._doubted) is None:
+                        raise
             else:
                 token = checked_token(_revealed(settings.token, "token"))
             self.token, self._doubted = token, None

@@ -4,7 +4,8 @@
 from __future__ import annotations
 
 import time
-from typing import TYPE_CHECKING
+from functools import partial
+from typing import TYPE_CHECKING, Final
 
 from actcd.client.cursor import Watched
 from actcd.client.errors import Compacted
@@ -14,10 +15,14 @@ from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
     from actcd.client.blocking.connections import Connections
+    from actcd.client.drivers.blocking import Shielded
     from actcd.client.items import Text, Value
+    from actcd.proto.kv_pb2 import KeyValue
 
 CLAIMED_AT_ONCE = 16
 """Number of values per read, so that several clients can take different ones at the same time."""
+FINISH_S_MAX: Final = 30.0
+"""Longest time for taking a value, and for putting it back.  The end of the program may have to wait for both."""
 
 
 class Queue:
@@ -28,12 +33,17 @@ class Queue:
     def __init__(self, connections: Connections, name: Text) -> None:
         self._connections = connections
         self._prefix = encode(name) + b"/"
+        self._abandoned: list[Shielded[KeyValue | None]] = []
+        """The claims of cancelled calls."""
 
     def put(self, value: Value) -> None:
         """Add *value* at the end."""
+        self._append(self._connections, self._prefix[:-1], encode(value))
+
+    def _append(self, connections: Connections, prefix: bytes, value: bytes) -> None:
         while True:
-            key = self._prefix + b"%d" % time.time_ns()
-            if (self._connections.txn(create(key, encode(value)), repeatable=False)).succeeded:
+            key = prefix + b"/%d" % time.time_ns()
+            if (connections.txn(create(key, value), repeatable=False)).succeeded:
                 return
 
     def get(self, timeout: float | None = None) -> bytes | None:
@@ -42,6 +52,10 @@ class Queue:
         After an OutcomeUnknown, the value may be taken.
         """
         connections = self._connections.within(timeout)
+        while self._abandoned:  # taking one over keeps the order of the values
+            claiming = self._abandoned.pop(0)
+            if claiming.is_abandoned and (value := self._value_of(claiming)) is not None:
+                return value
         end = prefix_end(self._prefix)
         request = rpc.RangeRequest(
             key=self._prefix,
@@ -53,8 +67,9 @@ class Queue:
         while True:
             answer = connections.read(request)
             for kv in answer.kvs:
-                if (self._connections.txn(claim(kv.key, kv.mod_revision), repeatable=False)).succeeded:
-                    return bytes(kv.value)
+                claiming = connections.calls.shield.start(partial(self._claim, kv), self._put_back, must_finish=True)
+                if (value := self._value_of(claiming)) is not None:
+                    return value
             if answer.kvs:
                 continue  # others were quicker
             watched = Watched(self._prefix, end, without_deletes=True)
@@ -66,6 +81,25 @@ class Queue:
             if event is None and not connections.left_s:
                 return None
 
+    def _value_of(self, claiming: Shielded[KeyValue | None]) -> bytes | None:
+        try:
+            kv = claiming.result()
+        finally:
+            if claiming.is_abandoned:
+                self._abandoned.append(claiming)
+        return None if kv is None else bytes(kv.value)
+
+    def _claim(self, kv: KeyValue) -> KeyValue | None:
+        answer = self._connections.within(FINISH_S_MAX).txn(claim(kv.key, kv.mod_revision), repeatable=False)
+        return kv if answer.succeeded else None
+
+    def _put_back(self, kv: KeyValue | None) -> None:
+        """Create the key of a claimed value again."""
+        if kv is not None:
+            answer = self._connections.txn(create(kv.key, kv.value), repeatable=False, timeout_s=FINISH_S_MAX)
+            if not answer.succeeded:  # a newer value has that key
+                self._append(self._connections.within(FINISH_S_MAX), kv.key.rpartition(b"/")[0], kv.value)
+
 
 class PriorityQueue(Queue):
     """A queue whose value with the lowest number is taken first, and of several ones the oldest."""
@@ -76,9 +110,10 @@ class PriorityQueue(Queue):
         """Add *value* behind all whose *priority*, from 0 to 65535, is lower or the same."""
         if not 0 <= priority <= 0xFFFF:
             raise ValueError(f"a priority is a number from 0 to 65535, not {priority}")
-        prefix = self._prefix + b"%05d" % priority
+        self._append(self._connections, self._prefix + b"%05d" % priority, encode(value))
+
+    def _append(self, connections: Connections, prefix: bytes, value: bytes) -> None:
         while True:
-            last = self._connections.read(last_key(prefix))
-            attempt = next_in_sequence(prefix, last, encode(value))
-            if (self._connections.txn(attempt, repeatable=False)).succeeded:
+            last = connections.read(last_key(prefix))
+            if (connections.txn(next_in_sequence(prefix, last, value), repeatable=False)).succeeded:
                 return

@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections import deque
 from typing import TYPE_CHECKING, Final, NamedTuple, Self
 
-from actcd.client.drivers.blocking import Startable, opened
+from actcd.client.drivers.blocking import Lock, Startable, opened
 from actcd.client.items import Item, item_of
 from actcd.client.methods import LOCAL_RANGE, RANGE
 from actcd.proto import rpc_pb2 as rpc
@@ -72,6 +72,8 @@ class Range(Startable):
         self._pages = pages
         self._first: Page | None = None
         self._items: deque[Item] = deque()
+        self._reading = Lock()
+        self._is_closed = False
 
     @property
     def revision(self) -> int:
@@ -85,14 +87,12 @@ class Range(Startable):
 
     def start(self) -> None:
         """Read the first page, unless that has happened."""
-        if self._first is None and self._pages.has_next:
-            page = self._pages.read()
-            self._items.extend(page.items)
-            self._first = page._replace(items=[])
+        if self._first is None:
+            self._fill()
 
     def close(self) -> None:
         """End the iteration."""
-        self._pages.has_next = False
+        self._is_closed = True
         self._items.clear()
 
     def __iter__(self) -> Self:
@@ -100,13 +100,18 @@ class Range(Startable):
 
     def __next__(self) -> Item:
         while not self._items:
-            if not self._pages.has_next:
+            if self._is_closed or not self._pages.has_next:
                 raise StopIteration
-            if self._first is None:
-                self.start()
-            else:
-                self._items.extend((self._pages.read()).items)
+            self._fill()
         return self._items.popleft()
+
+    def _fill(self) -> None:
+        """Read the next page, unless another thread has done so meanwhile."""
+        with self._reading:
+            if self._pages.has_next and not (self._items or self._is_closed):
+                page = self._pages.read()
+                self._first = self._first or page._replace(items=[])
+                self._items.extend(() if self._is_closed else page.items)
 
     def _first_page(self) -> Page:
         opened(self)

@@ -80,6 +80,9 @@ class Renewer:
     def revoke(self, lease: Renewal) -> None:
         """Revoke *lease*.  If that takes long, continue in the background: others may wait for it, as for a lock."""
         self.remove(lease)
+        self._calls.shield.start(lambda: self._revoke_now_or_later(lease), must_finish=True).result()
+
+    def _revoke_now_or_later(self, lease: Renewal) -> None:
         try:
             self._revoke(lease, REVOKE_TIMEOUT_S)
         except Unavailable:

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Self
 
-from actcd.client.drivers.blocking import Startable
+from actcd.client.drivers.blocking import Lock, Startable
 from actcd.client.errors import Closed
 from actcd.client.outcome import Outcome
 
@@ -32,14 +32,18 @@ class Stream(Startable):
         self._call: tuple[Line, Exchange] | None = None
         self._may_repeat = True
         self._is_closed = False
+        self._starting, self._reading = Lock(), Lock()
 
     def start(self) -> None:
         """Send the first request, unless that has happened."""
-        if self._call is None and not self._is_closed:
-            method = self._method
-            self._call = self._caller.open(
-                method, self._request, self._opening_deadline_s, method.verb, last=not method.has_request_stream
-            )
+        with self._starting:
+            if self._call is None and not self._is_closed:
+                method = self._method
+                self._call = self._caller.open(
+                    method, self._request, self._opening_deadline_s, method.verb, last=not method.has_request_stream
+                )
+            if self._is_closed:  # perhaps by another thread meanwhile
+                self.close()
 
     def send(self, request: Message) -> None:
         """Send a further request, if the method has a stream of them."""
@@ -61,6 +65,10 @@ class Stream(Startable):
         return self
 
     def __next__(self) -> Any:  # of the method's type
+        with self._reading:
+            return self._receive()
+
+    def _receive(self) -> Any:
         failures_count, method = 0, self._method
         while True:
             self.start()

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final, Generic, Self, TypeVar
 from actcd.client.blocking.ranges import read_pages
 from actcd.client.columns import RESPONSE_BYTES_MIN, uniform_batches
 from actcd.client.cursor import Cursor, Watched, ended
-from actcd.client.drivers.blocking import Startable, now
+from actcd.client.drivers.blocking import Cancelled, Lock, Startable, now
 from actcd.client.errors import Closed, Compacted, HistoryLost, InvalidRequest, Unavailable, error_of
 from actcd.client.items import Event, Reload, decode, encode, events_of, name_of
 from actcd.client.outcome import Outcome
@@ -31,6 +31,8 @@ ATTEMPT_S: Final = 3.0
 """Seconds that a disconnected watch looks for a member before it checks whether it was closed."""
 GRACE_S: Final = 0.05
 """Minimum seconds for an attempt to resume, so that next(timeout=0) resumes, too.  Doubled while it is too short."""
+TURN_S_MAX: Final = 1e6
+"""Longest single wait for another reader, in seconds. Timeouts of locks overflow at larger values."""
 
 PERMISSION_DENIED: Final = 7
 EXPIRED_TOKEN: Final = Outcome(16, "etcdserver: invalid auth token")
@@ -42,7 +44,7 @@ class Watch(Startable, Generic[E]):
     """An iterator over the changes of a key or a prefix, until close().
 
     It survives lost connections, restarted members and changes of endpoint.  The client buffers a few megabytes of
-    unread events; the server keeps the rest.  One thread at a time may read; any thread may call close().
+    unread events; the server keeps the rest.  If several threads read, each event goes to one of them.
     """
 
     def __init__(self, connections: Connections, watched: Watched, start_revision: int, *, reloads: bool) -> None:
@@ -53,6 +55,7 @@ class Watch(Startable, Generic[E]):
         self._about = f"watch {name_of(watched.key, watched.end)}"
         self._subscription: Subscription | None = None
         self._is_started = False
+        self._reading = Lock()
         self._events: deque[E] = deque()
         self._batches: Iterator[list[Event]] | None = None
         """The rest of a long response, which the cursor has not passed yet."""
@@ -74,7 +77,15 @@ class Watch(Startable, Generic[E]):
         if watched.end not in {b"", b"\0"} and watched.end <= watched.key:
             raise InvalidRequest(f"{self._about}: the range is empty, because its end is not after its start")
         deadline_s = now() + self._connections.timeout_s
-        while not (self._is_started or self._is_closed or self._needs_load):
+        if not self._has_begun():
+            with self._reading:
+                self._create(deadline_s)
+
+    def _has_begun(self) -> bool:
+        return self._is_started or self._is_closed or self._needs_load
+
+    def _create(self, deadline_s: float) -> None:
+        while not self._has_begun():
             line, _, watcher = subscription = self._subscription or self._subscribe(deadline_s)
             try:
                 try:
@@ -114,7 +125,7 @@ class Watch(Startable, Generic[E]):
         while not self._events:
             if self._is_closed:
                 raise StopIteration
-            self._receive(None)
+            self._receive_in_turn(None)
         return self._events.popleft()
 
     def next(self, timeout: float | None = None) -> E | None:
@@ -124,7 +135,7 @@ class Watch(Startable, Generic[E]):
             if self._is_closed:
                 return None
             try:
-                self._receive(deadline_s)
+                self._receive_in_turn(deadline_s)
             except TimeoutError:
                 return None
         return self._events.popleft()
@@ -136,6 +147,21 @@ class Watch(Startable, Generic[E]):
             while self._events and self._events[0].revision == event.revision:
                 together.append(self._events.popleft())
             yield together
+
+    def _receive_in_turn(self, deadline_s: float | None) -> None:
+        """Receive, unless another thread has done so meanwhile; raises TimeoutError."""
+        try:  # includes acquire(), because a KeyboardInterrupt can be raised as soon as it returns
+            wait_s = TURN_S_MAX if deadline_s is None else min(max(deadline_s - now(), 0.0), TURN_S_MAX)
+            if not self._reading.acquire(timeout=wait_s):
+                if wait_s < TURN_S_MAX:
+                    raise TimeoutError
+            elif not (self._events or self._is_closed):
+                self._receive(deadline_s)
+        finally:
+            try:  # noqa: SIM105 - suppress() could be interrupted before the release
+                self._reading.release()
+            except RuntimeError:  # not acquired
+                pass
 
     def _receive(self, deadline_s: float | None) -> None:
         """Process one response, or one batch of its events, or reconnect; raises TimeoutError."""
@@ -193,6 +219,9 @@ class Watch(Startable, Generic[E]):
                 raise
             self._needs_load = True
             return
+        except Cancelled:
+            self._drop()  # the history has not been checked
+            raise
         self._is_denied = self._is_denied and response.canceled
         if response.canceled:
             self._recover(subscription, ended(response), deadline_s)

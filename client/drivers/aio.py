@@ -5,10 +5,13 @@ from __future__ import annotations
 import asyncio
 import inspect
 import sys
+from collections import OrderedDict
+from contextlib import suppress
 from functools import wraps
 from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, cast
 
 from actcd.client.drivers.aio_channel import Channel
+from actcd.client.drivers.aio_shield import Shield, Shielded
 from actcd.client.drivers.system import now
 
 if TYPE_CHECKING:
@@ -20,6 +23,8 @@ __all__ = [
     "Cancelled",
     "Channel",
     "Lock",
+    "Shield",
+    "Shielded",
     "Signal",
     "Startable",
     "complete",
@@ -138,53 +143,73 @@ class Signal:
         """Wake all waiting tasks."""
         self.count += 1
         for each in self._waiting:
-            if not each.done():
-                each.set_result(None)
+            _wake(each)
         self._waiting.clear()
 
     async def wait(self, seen_count: int, timeout_s: float | None = None) -> bool:
-        """Wait until it is set more often than *seen_count*; return False if it was not in time."""
-        while self.count <= seen_count:
-            turn = asyncio.get_running_loop().create_future()
+        """Wait until it is set more often than *seen_count*; return False if it was not in time.
+
+        It does not use asyncio.timeout(), which works by a cancellation that shielded work may ignore.
+        """
+        if self.count <= seen_count:
+            loop = asyncio.get_running_loop()
+            turn = loop.create_future()
             self._waiting.add(turn)
+            timer = None if timeout_s is None else loop.call_later(timeout_s, _wake, turn)
             try:
-                async with asyncio.timeout(timeout_s):
-                    await turn
-            except TimeoutError:
-                return False
+                await turn
             finally:
                 self._waiting.discard(turn)
-        return True
+                if timer is not None:
+                    timer.cancel()
+        return self.count > seen_count
+
+
+def _wake(turn: asyncio.Future[None]) -> None:
+    if not turn.done() and not turn.get_loop().is_closed():
+        turn.set_result(None)
 
 
 class Lock:
-    """A lock with the methods of threading's.  Unlike asyncio's, it can be used in one loop after another."""
+    """A fair lock with the methods of threading's.  Unlike asyncio's, it can be used in one loop after another."""
 
     def __init__(self) -> None:
         self._owner: asyncio.Task[Any] | None = None
-        self._released = Signal()
+        self._waiting: OrderedDict[asyncio.Task[Any] | None, Signal] = OrderedDict()
 
     async def acquire(self, timeout: float | None = None) -> bool:  # noqa: ASYNC109 - as threading.Lock has it
         """Return False if the lock was not free within *timeout* seconds."""
-        deadline_s = None if timeout is None else now() + timeout
-        while self._owner is not None:
-            if not await self._released.wait(self._released.count, None if deadline_s is None else deadline_s - now()):
-                return False
-        self._owner = asyncio.current_task()
-        return True
+        task = asyncio.current_task()
+        if self._owner is None or not self._owner.get_loop().is_running():
+            self._owner = task
+            self._waiting.clear()  # the tasks of a former loop
+            return True
+        turn = self._waiting[task] = Signal()
+        try:
+            await turn.wait(0, timeout)
+        except asyncio.CancelledError:
+            if self._owner is task:
+                self.release()
+            raise
+        finally:
+            self._waiting.pop(task, None)
+        return self._owner is task
 
     def release(self) -> None:
-        """Release the lock; raises RuntimeError if the current task does not hold it."""
+        """Pass the lock on to the next task; raises RuntimeError if the current task does not hold it."""
         if self._owner is None or self._owner is not asyncio.current_task():
             raise RuntimeError("the lock is not held by this task")
         self._owner = None
-        self._released.set()
+        if self._waiting:
+            self._owner, turn = self._waiting.popitem(last=False)
+            turn.set()
 
     async def __aenter__(self) -> None:
         await self.acquire()
 
     async def __aexit__(self, *error: object) -> None:
-        self.release()
+        with suppress(RuntimeError):  # the coroutine is destroyed after the end of its loop
+            self.release()
 
 
 class Background:

@@ -98,6 +98,7 @@ class Channel:
         self._look: asyncio.TimerHandle | None = None
         self._drain_end: asyncio.TimerHandle | None = None
         self._is_draining = False
+        self._resumes_at_once = True
         self._started_s = now()
         note_fork(self)
 
@@ -175,6 +176,8 @@ class Channel:
     async def receive(self, call: Inbox, deadline_s: float | None) -> bytes | None:
         """Return the next message of *call*, or None when it is over; raises TimeoutError."""
         while not call.messages and call.outcome is None:
+            if self._resumes_at_once and hasattr(self._loop, "_nest_patched"):
+                self._allow_nested_runs()
             turn = self._waiting[call] = _Turn(self._loop)
             timer = None
             if deadline_s is not None:
@@ -226,6 +229,11 @@ class Channel:
         self.http2.close("the process has forked")
         self._socket.close()
 
+    def _allow_nested_runs(self) -> None:
+        """Under nest_asyncio, a task that is resumed within _read() may run the loop, which cannot reenter _read()."""
+        self._resumes_at_once = False
+        self._loop.add_reader(self._socket, self._read)  # with a new context, in case that is happening now
+
     def _read(self) -> bool:
         """Process received bytes, and return whether there were any.  While tasks wait, only the loop calls it."""
         try:
@@ -251,7 +259,7 @@ class Channel:
         if not self.http2.is_open:
             self._leave()
         if self.http2.progressed:
-            self._notify(at_once=True)
+            self._notify(at_once=self._resumes_at_once)
         return True
 
     def _keep_alive(self) -> None:

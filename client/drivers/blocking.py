@@ -8,6 +8,7 @@ from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
 from actcd.client.drivers.blocking_channel import WAIT_S_MAX, Channel
+from actcd.client.drivers.blocking_shield import Shield, Shielded
 from actcd.client.drivers.system import now
 
 if TYPE_CHECKING:
@@ -19,6 +20,8 @@ __all__ = [
     "Cancelled",
     "Channel",
     "Lock",
+    "Shield",
+    "Shielded",
     "Signal",
     "Startable",
     "complete",

@@ -9,6 +9,8 @@ import anyio
 import pytest
 
 from actcd.client import AsyncClient, AsyncLock, Closed
+from tests.e2e.harness import ROOT
+from tests.e2e.python_client.balancers import thorough
 
 pytestmark = pytest.mark.e2e
 
@@ -62,6 +64,47 @@ def test_leases_are_renewed_in_one_loop_after_another(member, monkeypatch):
     asyncio.run(main())
     asyncio.run(main())
     asyncio.run(client.close())
+
+
+def test_a_second_running_loop_is_refused_and_the_first_one_continues(member):
+    async def main():
+        async with AsyncClient(member.endpoint) as client:
+            await client.revision()
+            for method in (client.revision, client.close):
+                with pytest.raises(RuntimeError, match="another event loop"):
+                    await asyncio.to_thread(asyncio.run, method())
+            assert await client.revision()
+
+    asyncio.run(main())
+
+
+NESTED = """
+import asyncio, sys
+sys.path.append(sys.argv[2])
+import nest_asyncio
+from actcd import AsyncClient
+
+async def locked(client):
+    async with client.lock("nested"):
+        return await client.put("nested", 1)
+
+async def main():
+    async with AsyncClient(sys.argv[1]) as client, client.watch("nested") as watch:
+        for _ in range(3):
+            await client.revision()
+            nest_asyncio.apply()
+            assert asyncio.run(locked(client)) == asyncio.run(watch.next(10)).revision
+
+asyncio.run(main())
+"""
+
+
+@thorough
+@pytest.mark.skipif(sys.version_info >= (3, 14), reason="nest_asyncio does not support it")
+@pytest.mark.parametrize("first", ["", "nest_asyncio.apply()\n"])
+def test_the_loop_can_be_reentered_under_nest_asyncio(member, first):
+    program = NESTED.replace("asyncio.run(main())", f"{first}asyncio.run(main())")
+    subprocess.run([sys.executable, "-c", program, member.endpoint, ROOT / "build" / "green"], timeout=60, check=True)
 
 
 FORK = """

@@ -175,7 +175,11 @@ def test_an_empty_range_cannot_be_watched(client):
         client.watch("b", end="a")
 
 
-def test_a_put_in_a_transaction_needs_a_value(client):
+def test_a_put_in_a_transaction_is_empty_by_default_unless_it_keeps_the_lease(client):
+    lease = client.grant_lease(60)
+    done = client.txn(then=[Put("a"), Put("b", lease=lease), Get(prefix="")])
+    assert [(each.value, each.lease) for each in done.items(2)] == [(b"", 0), (b"", lease)]
+    client.revoke_lease(lease)
     client.put("a", "kept")
     with pytest.raises(TypeError, match="needs a value"):
         client.txn(then=[Put("a", keep_lease=True)])

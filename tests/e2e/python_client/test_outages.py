@@ -1,5 +1,6 @@
 """Calls, leases and watches while the way to a member is silent or broken."""
 
+import asyncio
 import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -7,7 +8,7 @@ from contextlib import closing, suppress
 
 import pytest
 
-from actcd.client import Client, Reload, TimedOut, Unavailable
+from actcd.client import AsyncClient, Client, Reload, TimedOut, Unavailable
 from actcd.client.http2 import LIMITS
 from actcd.testing import Node
 from tests.e2e.harness import wait_for
@@ -128,3 +129,23 @@ def test_a_token_from_before_a_restore_is_replaced(make_client, member, make_ser
     with suppress(TimedOut):
         client.get("a", timeout=0.2)
     assert client.put("a", "b")
+
+
+@pytest.mark.parametrize("is_connected", [False, True])
+def test_calls_that_are_cancelled_early_get_past_a_silent_member(is_connected, node, relay, no_pings, monkeypatch):
+    """Each call is cancelled before the client's own time limits."""
+    monkeypatch.setattr("actcd.client.aio.caller.UNANSWERED_S_MAX", 0.5)
+
+    async def main(first):
+        client = AsyncClient([first, node.endpoint], ordered=True, connect_timeout=30 if is_connected else 0.5)
+        async with client:
+            if is_connected:
+                await client.revision()
+                relay.silence()
+            for _ in range(200):
+                with suppress(TimeoutError):
+                    return await asyncio.wait_for(client.revision(), 0.2)
+        return None
+
+    with socket.create_server(("127.0.0.1", 0)) as frozen:
+        assert asyncio.run(main(relay.endpoint if is_connected else f"127.0.0.1:{frozen.getsockname()[1]}"))

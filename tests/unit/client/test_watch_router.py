@@ -58,6 +58,21 @@ def test_watchers_are_created_one_by_one_with_the_servers_ids(ids):
     assert [revisions(each) for each in watchers] == [[5, 7], [5, 6]]
 
 
+def test_watchers_are_requested_together_once_the_server_has_kept_an_id():
+    """A rejection has no id, and belongs to the oldest request."""
+    stream = Stream()
+    watchers = [stream.add() for _ in range(4)]
+    assert stream.sent() == ["create_request"]
+    stream.receive(response(5, created=True, watch_id=1))
+    assert stream.sent() == ["create_request"] * 3
+    stream.router.check()
+    stream.receive(response(6, created=True, canceled=True, watch_id=-1))
+    stream.router.check()
+    stream.receive(response(8, created=True, watch_id=4))
+    stream.receive(response(7, created=True, watch_id=3))
+    assert [revisions(each) for each in watchers] == [[5], [6], [7], [8]]
+
+
 def test_watchers_that_are_removed_early_or_abandoned_are_cancelled():
     stream = Stream()
     abandoned, early = stream.created(1), stream.add()
