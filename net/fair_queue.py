@@ -19,6 +19,10 @@ TURN_S: Final = 0.002
 """Time for clients' input in one turn of the event loop.  A piece that has begun is finished, and at least one waiting
 connection is served in each turn."""
 
+FLOOD_WEIGHT: Final = 8
+"""A piece after which its connection has more input counts this many times for the turn.  Requests cause several times
+the work of reading them, and a light client waits for that work in each of the turns that its own request takes."""
+
 CLAIM_S: Final = 0.005
 """Credit of a new or idle connection: it starts at most this far below the average use."""
 
@@ -102,7 +106,7 @@ class FairQueue:
             raise
         finally:
             took_s = self._now() - began_s
-            self._spent_s += took_s
+            self._spent_s += took_s * FLOOD_WEIGHT if more else took_s
             self._fair_share_s += took_s / (len(self._waiting) + 1)
             reader.used_s += took_s
         if more:
