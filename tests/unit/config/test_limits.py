@@ -18,6 +18,7 @@ def test_each_kind_of_limit():
         - {prefix: /a/, bytes: 1.5 GB, keys: 1e4}
         - {Prefix: /a/, bytes: 64Mi, Report-Only: yes}
         - {prefix: "", keys: 0}
+        - {prefix: /h/, History-Bytes: 2 gb}
         - {user: bätch, requests-per-second: 0.5, bytes-per-second: "10kb"}
         - {address: " 10.1.2.3/16", requests-per-second: "20"}
         - {address: "0::1", bytes-per-second: 1000}
@@ -28,6 +29,7 @@ def test_each_kind_of_limit():
         Limit("prefix", b"/a/", 10_000, 1_500_000_000),
         Limit("prefix", b"/a/", None, 64 << 20, report_only=True),
         Limit("prefix", b"", 0, None),
+        Limit("prefix", b"/h/", None, None, history_bytes_max=2_000_000_000),
         Limit("user", "bätch".encode(), 0.5, 10_000),
         Limit("address", b"10.1.0.0/16", 20, None),
         Limit("address", b"::1", None, 1000),
@@ -41,6 +43,9 @@ def test_each_kind_of_limit():
 @pytest.mark.parametrize(
     ("entry", "cause", "line"),
     [
+        ("prefix: /b/\n  history: 5", "did you mean history-bytes?", 4),
+        ("prefix: /b/\n  history-bytes: -1", "history-bytes must be a size", 4),
+        ("user: ann\n  history-bytes: 5", "has no key history-bytes", 4),
         ("/b/", "expected keys and values", 3),
         ("keys: 5", "exactly one of prefix, user and address", 3),
         ("prefix: /b/", "expected keys or bytes", 3),

@@ -163,3 +163,9 @@ def test_no_connection_has_more_than_its_share(inputs: list[list[float]]) -> Non
                 assert one.spent_s - other.spent_s <= 0.004 + 1e-9
         assert world.turn() <= TURN_S + 0.004 + 1e-9
     assert [each.spent_s for each in connections] == pytest.approx([sum(each) for each in inputs])
+
+
+def test_a_flood_gets_shorter_turns_than_a_crowd_of_single_requests() -> None:
+    piece_s, flooded, crowded = TURN_S / 100, World(), World()
+    assert flooded.turn(flooded.connection(*[piece_s] * 200)) < TURN_S / 4
+    assert crowded.turn(*[crowded.connection(piece_s) for _ in range(200)]) >= TURN_S

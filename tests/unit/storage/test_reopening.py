@@ -2,11 +2,13 @@
 
 import errno
 import random
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
 import pytest
 
 from actcd.core.mvcc.key_encoding import record_key
+from actcd.files.filesystem import DISK
 from actcd.storage import leveldb, plyvel
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.row_file import RowFile
@@ -127,3 +129,27 @@ def test_a_stop_ends_the_wait_for_the_opening(backend, monkeypatch):
     backend.has_failed = True
     with pytest.raises(OSError, match="No space"):
         backend.reopen()
+
+
+def test_a_merge_on_a_nearly_full_disk_excludes_writes_and_reports_its_failure(backend, monkeypatch):
+    """LevelDB returns no error from a merge, and crashes if it fails to write a table during one."""
+    monkeypatch.setattr(type(DISK), "free_bytes", lambda *_: 100 << 20)
+    database, could_write = backend._source, []
+
+    class FailingMerges:
+        def __getattr__(self, name):
+            return getattr(database, name)
+
+        def compact_range(self, start, stop):
+            if start != stop:
+                with ThreadPoolExecutor(1) as other:
+                    could_write.append(other.submit(backend._writing.acquire, blocking=False).result())
+                self.write_batch = lambda: self
+
+        def write(self):
+            raise plyvel.IOError(b"IO error: 000007.ldb: No space left on device")
+
+    backend._source = FailingMerges()
+    with pytest.raises(OSError, match="No space"):
+        backend.compact()
+    assert (could_write, backend.has_failed) == ([False], True)
