@@ -11,7 +11,7 @@ from actcd.archive.identity import Refused, read_identity
 from actcd.archive.lineage import Line, lines_of
 from actcd.archive.origin import origin_path
 from actcd.archive.recognition import find_timeline, new_origin
-from actcd.archive.writer_lock import RENEW_S
+from actcd.archive.writer_lock import RENEW_S, STALE_S
 from actcd.core.membership.succession import are_related
 from actcd.core.seats.recovery import Predecessor
 
@@ -22,9 +22,7 @@ if TYPE_CHECKING:
     from actcd.archive.source import Source
 
 _POLL_S: Final = 0.5
-_HELD_S: Final = 2 * RENEW_S
-"""A writer whose store works shows progress within this time."""
-_HANDOVER_S: Final = 2.0
+_HANDOVER_S: Final = RENEW_S
 """Another writer of the same store takes a released lock within this time."""
 
 
@@ -80,21 +78,20 @@ def adopt(source: Source, objects: Objects, now_ms: int, sleep: Callable[[float]
 
 
 def _are_written(objects: Objects, timelines: Sequence[Timeline], sleep: Callable[[float], None]) -> bool:
-    """Return whether *timelines* advance twice. Once proves nothing: a writer outlives its store for a moment."""
-    seen: list[list[int]] = []
-    quiet_s = 0.0
+    """Return whether *timelines* keep changing for STALE_S. A writer may briefly outlive its store."""
+    seen: object = None
+    waited_s = changed_s = 0.0
     while timelines:
         ends = [_end_of(objects, each) for each in timelines]
         is_held = any(each.claim and not each.claim.is_released for each in ends)
-        if (times_ms := [each.complete_ms for each in ends]) not in seen:
-            seen.append(times_ms)
-            quiet_s = 0.0
-            if is_held and len(seen) > 2:
-                return True
-        if quiet_s >= (_HELD_S if is_held else _HANDOVER_S):
+        if (found := [(each.claim, each.timeline.last_revision) for each in ends]) != seen:
+            seen, changed_s = found, waited_s
+        if is_held and changed_s >= STALE_S:
+            return True
+        if waited_s - changed_s >= (STALE_S if is_held else _HANDOVER_S):
             break
         sleep(_POLL_S)
-        quiet_s += _POLL_S
+        waited_s += _POLL_S
     return False
 
 
@@ -102,4 +99,4 @@ def _end_of(objects: Objects, timeline: Timeline) -> Line:
     """Return the present end of *timeline*, without a listing of all its segments."""
     first = timeline.changes[-1].first_revision if timeline.changes else 0
     newer = Catalog.of(objects.list(*changes_from(timeline.number, first))).newest.changes
-    return Line(objects, Timeline(timeline.number, (*timeline.bases, *timeline.changes[-1:], *newer)), ())
+    return Line(objects, Timeline(timeline.number, newer), ())

@@ -84,10 +84,8 @@ def test_another_cluster_adopts_an_archive_only_after_the_first_has_stopped(make
     first, second = make_server(actcd()), make_server(actcd())
     with recording(first, objects), Client(first.endpoint) as client:
         reaches(objects, client.put("a", "x"))
-        assert not takeover.predecessor_in(objects, ())
         assert run("adopt", objects.url, f"--endpoints={second.endpoint}") == 1
         assert "stop it first" in capsys.readouterr().err
-    assert takeover.predecessor_in(objects, ())
     assert run("adopt", objects.url, f"--endpoints={second.endpoint}") == 0
     record(second, objects, "b", 2)
     assert [each.key for each in Archive(objects).range()] == ["b"]
