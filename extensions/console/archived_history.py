@@ -22,6 +22,8 @@ class ArchivedHistory(NamedTuple):
     changes: Sequence[dict[str, str]] = ()
     has_more: bool = False
     error: str = ""
+    has_earlier: bool = False
+    """Whether the archive has earlier timelines, which were not read."""
 
 
 def read_history(token: int, url: str, timeline: int, cluster_id: int, key: bytes, before: int) -> ArchivedHistory:
@@ -44,4 +46,5 @@ def read_history(token: int, url: str, timeline: int, cluster_id: int, key: byte
         }
         for each in found[:CHANGES_MAX]
     ]
-    return ArchivedHistory(token, changes, len(found) > CHANGES_MAX)
+    has_earlier = archive.catalog.timelines[0].number < archive.timelines[-1].number
+    return ArchivedHistory(token, changes, len(found) > CHANGES_MAX, has_earlier=has_earlier)

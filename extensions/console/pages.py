@@ -122,7 +122,7 @@ class Pages:
         if found.error:
             self._node.logger.warning("the console cannot read the archive", error=found.error)
             raise Denied(503, "The archive cannot be read. The member's log has the reason.")
-        return {"changes": found.changes, "more": found.has_more}
+        return {"changes": found.changes, "more": found.has_more, "earlier": found.has_earlier}
 
     async def tail(self, visitor: Visitor, question: Question) -> Answer:
         """Return the changes in a range from *revision* on (0: now), once there are any or TAIL_S have passed."""

@@ -11,7 +11,7 @@ export function archived(page, key) {
   function offer(label, before) {
     const button = h("button", { onclick: () => page.attempt(async () => {
       button.disabled = true;
-      const { changes, more } = await ask("archived", { key: btoa(key), before }).finally(() => { button.disabled = false; });
+      const { changes, more, earlier } = await ask("archived", { key: btoa(key), before }).finally(() => { button.disabled = false; });
       button.remove();
       for (const { type, revision, time, value } of changes) {
         section.append(h("h3", {}, `${type === "DELETE" ? "Deleted" : "Put"} at revision ${whole(revision)}`,
@@ -20,6 +20,7 @@ export function archived(page, key) {
       }
       if (!changes.length) section.append(h("p", { class: "quiet" }, "The archive has no changes of this key."));
       if (more) offer("Show older changes", changes.at(-1).revision);
+      else if (earlier) section.append(h("p", { class: "quiet" }, "Earlier timelines are left out. actcd archive history --timeline reads them."));
     }) }, label);
     section.append(h("p", {}, button));
   }
