@@ -1,8 +1,10 @@
 """The events of a life, and what is promised after each."""
 
+import gc
 import random
 import threading
 import time
+import warnings
 from contextlib import ExitStack, suppress
 from datetime import UTC, datetime
 from itertools import count
@@ -38,6 +40,10 @@ class Life(ExitStack):
 
     def __init__(self, folder, seed):
         super().__init__()
+        # The status runs in this process. Its loop can end before asyncio has closed a TLS connection.
+        self.enter_context(warnings.catch_warnings())
+        warnings.filterwarnings("ignore", "unclosed (transport|<socket)", ResourceWarning)
+        self.callback(gc.collect)
         self.chance, self.numbers = random.Random(seed), count()
         self.restores_on_start = self.chance.random() < 0.5
         self.site = self.enter_context(Site(folder, restores_on_start=self.restores_on_start))
