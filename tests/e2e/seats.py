@@ -4,6 +4,7 @@ import json
 import shutil
 import signal
 import threading
+import time
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
@@ -59,6 +60,9 @@ class Seats:
     scheme: str = "http"
     by_name: dict = field(default_factory=dict)
     listed: str = ""
+    patience_s: float = PATIENCE_S
+    pause_s: float = 0.0
+    """Between two requests for the status, whose handshakes are costly with TLS."""
 
     def __getitem__(self, name):
         if name not in self.by_name:
@@ -92,8 +96,13 @@ class Seats:
     def wait_until(self, condition, what):
         """Return the first status that meets *condition*."""
         seen = []
+
+        def is_met():
+            seen.append(self.status())
+            return condition(seen[-1]) or time.sleep(self.pause_s)
+
         try:
-            wait_for(lambda: seen.append(self.status()) or condition(seen[-1]), PATIENCE_S, what)
+            wait_for(is_met, self.patience_s, what)
         except AssertionError as error:
             raise AssertionError(f"{error}: {seen[-1:]}; see {self.directory}") from None
         return seen[-1]

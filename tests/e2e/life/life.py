@@ -15,8 +15,7 @@ import pytest
 from actcd.archive import Archive, ArchiveError
 from actcd.client.errors import EtcdError
 from tests.e2e.harness import actcd, wait_for
-from tests.e2e.life.site import Site, firing
-from tests.e2e.seats import PATIENCE_S
+from tests.e2e.life.site import PATIENCE_S, Site, firing
 from tests.e2e.test_upgrade import release
 
 RELEASED = "a3b54d15"

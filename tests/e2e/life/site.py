@@ -8,10 +8,12 @@ import pyrage
 from actcd import Client
 from tests.e2e.forked import run_command
 from tests.e2e.harness import reserve_port
-from tests.e2e.seats import PATIENCE_S, Seats
+from tests.e2e.seats import Seats
 from tests.e2e.test_seats import get
 from tests.pki import Authority
 
+PATIENCE_S = 300.0
+"""After a restore, up to four seats join one after another."""
 PASSWORD = "a password"
 ALERTS = {
     "actcd_archive_failing_jobs": lambda value: value > 0,
@@ -51,7 +53,7 @@ class Site(ExitStack):
     def seats(self, name, names):
         """Return seats with these settings at new addresses. None runs yet."""
         (self.folder / name).mkdir()
-        seats = Seats(self.folder / name, self._settings, "https")
+        seats = Seats(self.folder / name, self._settings, "https", patience_s=PATIENCE_S, pause_s=1.5)
         self.callback(seats.close)
         for seat in map(seats.__getitem__, names):
             port = self.enter_context(reserve_port()).getsockname()[1]
@@ -65,7 +67,7 @@ class Site(ExitStack):
         return Client(endpoints, ca=self._authority.pem, user="root", password=PASSWORD, timeout=timeout_s)
 
     def run(self, *arguments):
-        done = run_command(arguments, self.environment, 2 * PATIENCE_S)
+        done = run_command(arguments, self.environment, PATIENCE_S)
         assert done.returncode == 0, f"{arguments}: {done.stdout}{done.stderr}"
         return done.stdout
 
