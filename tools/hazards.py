@@ -17,8 +17,6 @@ from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from actcd.daemon.process.compiled import Compiled
-
 if TYPE_CHECKING:
     from collections.abc import Callable
 
@@ -85,6 +83,8 @@ def reused_generators(samples: Any) -> bool:
 PROBES: Final = (replaced_attributes, weak_references, reused_generators)
 
 if __name__ == "__main__":
+    from actcd.daemon.process.compiled import Compiled
+
     sys.meta_path.insert(0, Compiled(Path(sys.argv[1])))
     compiled_samples = import_module("tools.hazard_samples")
     assert not hasattr(compiled_samples.scan, "__code__"), "the library lacks the samples"

@@ -1,6 +1,5 @@
 """UsageActor counts the space below limited prefixes, and a listener checks writes against it."""
 
-from functools import partial
 from random import Random
 
 import pytest
@@ -134,7 +133,10 @@ class Listener:
         tag = tags.ENTRY_PUT if isinstance(request, pb.PutRequest) else tags.ENTRY_TXN
         view = self.applier.store.view()
         call = call or FakeCall()
-        retry = partial(self.admits, request, call)
+
+        def retry():
+            self.admits(request, call)
+
         if self.limits.admit(call, tag, request.SerializeToString(), view, rules, identity, retry):
             self.admitted.append(call)
         return call in self.admitted
