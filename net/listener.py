@@ -24,7 +24,8 @@ if TYPE_CHECKING:
     from actcd.net.server_state import TakeOver
     from actcd.net.tls.handshake import TlsPolicy
 
-BACKLOG: Final = 1024
+BACKLOG: Final = 65_535
+"""The system lowers it to its maximum.  Clients beyond it try again only after seconds, as when a fleet restarts."""
 ACCEPTS_A_TURN: Final = 16
 """Connections accepted in one turn of the event loop.  By default asyncio accepts the whole backlog before any
 connection is counted.  A burst would then use up the process's file descriptors, and the raft log could not open its
