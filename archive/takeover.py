@@ -1,4 +1,4 @@
-"""Who may continue an archive: a recovered cluster or one that a person names, but no drill beside a running one."""
+"""A recovered cluster, or one that a person names, continues an archive. A drill beside a running cluster does not."""
 
 from __future__ import annotations
 
