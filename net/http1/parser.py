@@ -13,6 +13,8 @@ from http import HTTPStatus
 from typing import Final
 from urllib.parse import unquote, urlsplit
 
+from actcd.net.http1.status_lines import PHRASES
+
 REQUEST_LINE_BYTES_MAX: Final = 8192
 CHUNK_LINE_BYTES_MAX: Final = 256
 TRAILER_BYTES_MAX: Final = 16 * 1024
@@ -33,9 +35,9 @@ class HttpFaultError(Exception):
     """A malformed or unsupported request; the connection ends with *status* and the readable *text*."""
 
     def __init__(self, status: HTTPStatus, reason: str = "", text: str | None = None) -> None:
-        super().__init__(reason or status.phrase)
+        super().__init__(reason or PHRASES[status])
         self.status = status
-        said = f"{status.value} {status.phrase}"
+        said = f"{status.value} {PHRASES[status]}"
         self.text = text if text is not None else f"{said}: {reason}" if reason else said
 
 

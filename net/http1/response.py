@@ -9,6 +9,8 @@ from __future__ import annotations
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Final
 
+from actcd.net.http1.status_lines import PHRASES
+
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
@@ -16,7 +18,6 @@ if TYPE_CHECKING:
     from actcd.net.http1.parser import Head
     from actcd.net.http1.websocket import WebSocket
 
-_PHRASES: Final = {status.value: status.phrase for status in HTTPStatus}
 _WITHOUT_BODY: Final = frozenset((HTTPStatus.NO_CONTENT.value, HTTPStatus.NOT_MODIFIED.value))
 
 
@@ -121,5 +122,5 @@ class Http1Response:
 def encode_head(status: int, headers: Sequence[tuple[str, str]], version: str = "1.1") -> bytes:
     """Encode a status line and headers; any status is allowed."""
     fields = "".join([f"{name}: {value}\r\n" for name, value in headers])
-    head = f"HTTP/{version} {int(status)} {_PHRASES.get(status, '')}\r\n{fields}\r\n"
+    head = f"HTTP/{version} {int(status)} {PHRASES.get(status, '')}\r\n{fields}\r\n"
     return head.encode("utf-8", "surrogateescape")

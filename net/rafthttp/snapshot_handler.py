@@ -11,6 +11,7 @@ from http import HTTPStatus
 from typing import TYPE_CHECKING, Final, Protocol
 
 from actcd.core.raft.messages import Message, MessageType
+from actcd.net.http1.status_lines import PHRASES
 from actcd.net.rafthttp.body import BodyFault, BodyReader
 from actcd.net.rafthttp.stream_codec import MessageDecoder
 from actcd.override import override
@@ -113,7 +114,7 @@ class SnapshotHandler(asyncio.Protocol):
         self._end()
         if transport is None or transport.is_closing():
             return
-        lines = [f"HTTP/1.1 {status.value} {status.phrase}", *(f"{name}: {value}" for name, value in self._headers)]
+        lines = [f"HTTP/1.1 {status.value} {PHRASES[status]}", *(f"{name}: {value}" for name, value in self._headers)]
         body = b"" if status is HTTPStatus.NO_CONTENT else text.encode() + b"\n"
         if body:
             lines.append(f"Content-Length: {len(body)}")
