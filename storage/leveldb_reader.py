@@ -59,9 +59,9 @@ class LevelDbReader:
             return None
         return self.records.get(key)
 
-    def resolve(self, rows: list[bytes]) -> list[bytes]:
+    def resolve(self, rows: list[bytes], *, may_stop: bool = False) -> list[bytes]:
         """Return the records that live *rows* refer to."""
-        return resolve(rows, self.log_start, self.records, self.get)
+        return self.records.resolve(_in_log_or_whole(rows, self.log_start, self.get), may_stop=may_stop)
 
     def records_bytes(self, rows: list[bytes]) -> int:
         """Return the approximate size of resolve(*rows*)."""
@@ -184,9 +184,9 @@ class LevelDbSnapshot:
             self._gaps[key[:1]] = key, found[0]
         return found
 
-    def resolve(self, rows: list[bytes]) -> list[bytes]:
+    def resolve(self, rows: list[bytes], *, may_stop: bool = False) -> list[bytes]:
         """Return the records that live *rows* refer to."""
-        return resolve(rows, self.log_start, self.records, self.get)
+        return self.records.resolve(_in_log_or_whole(rows, self.log_start, self.get), may_stop=may_stop)
 
     def records_bytes(self, rows: list[bytes]) -> int:
         """Return the approximate size of resolve(*rows*)."""
@@ -275,11 +275,6 @@ class LevelDbSnapshot:
             return next(self._scan_back(start, stop), None)
 
         return last
-
-
-def resolve(rows: list[bytes], first: int, records: RecordReader, get: Callable[[bytes], bytes | None]) -> list[bytes]:
-    """Return the records that live *rows* refer to. *get* reads those before *first*, the start of the log."""
-    return records.resolve(_in_log_or_whole(rows, first, get))
 
 
 def _in_log_or_whole(rows: list[bytes], first: int, get: Callable[[bytes], bytes | None]) -> list[bytes]:

@@ -48,8 +48,11 @@ class Reader(Protocol):
     def scan_values(self, start: bytes, stop: bytes) -> Iterator[bytes]:
         """Return the values in the order of their keys."""
 
-    def resolve(self, rows: list[bytes]) -> list[bytes]:
-        """Return the records that live *rows* refer to (core/mvcc/record.py), in the form of responses."""
+    def resolve(self, rows: list[bytes], *, may_stop: bool = False) -> list[bytes]:
+        """Return the records that live *rows* refer to (core/mvcc/record.py), in the form of responses.
+
+        With *may_stop*, return only the first ones if the disk is slow, but at least one.
+        """
 
     def records_bytes(self, rows: list[bytes]) -> int:
         """Return the approximate size of resolve(*rows*) without reading the records, which may be unwritten."""
@@ -206,7 +209,7 @@ class MemoryReader(Reader):
         return (items[key] for key in self.scan_keys(start, stop))
 
     @override
-    def resolve(self, rows: list[bytes]) -> list[bytes]:
+    def resolve(self, rows: list[bytes], *, may_stop: bool = False) -> list[bytes]:
         return [row if row[0] == RECORD_TAG else tagged(self._items[row[1:POINTER_SIZE_BYTES]]) for row in rows]
 
     @override

@@ -86,9 +86,11 @@ class RangeReader:
         if len(rows) > 1 and self.view.reader.records_bytes(rows) > steps.BYTES_PER_STEP:
             yield from self._resolved(rows[: len(rows) // 2])
             yield from self._resolved(rows[len(rows) // 2 :])
-        else:
-            records = self.view.reader.resolve(rows)
-            self._meter.spend(len(records), size_of(records))
+            return
+        while rows:
+            records = self.view.reader.resolve(rows, may_stop=True)
+            rows = rows[len(records) :]
+            self._meter.spend(steps.ROWS_PER_STEP if rows else len(records), size_of(records))  # a stop ends the step
             yield records
 
 

@@ -78,11 +78,11 @@ class LayeredReader:
         """Return the live row with this *key*, or None."""
         return self.get(key)
 
-    def resolve(self, rows: list[bytes]) -> list[bytes]:
+    def resolve(self, rows: list[bytes], *, may_stop: bool = False) -> list[bytes]:
         """Return the records that live *rows* refer to, in the form of responses."""
         staged = [layer.records.rows for layer in self._layers if layer.records.rows]
         if not staged:
-            return self._committed.resolve(rows)
+            return self._committed.resolve(rows, may_stop=may_stop)
         oldest = b"\x00" + next(iter(staged[-1]))
         found: list[bytes] = []
         missing: list[int] = []
@@ -100,11 +100,13 @@ class LayeredReader:
             else:
                 found.append(tagged(kv))
         if len(missing) == len(rows):
-            return self._committed.resolve(rows)
+            return self._committed.resolve(rows, may_stop=may_stop)
         if missing:
-            others = self._committed.resolve([rows[number] for number in missing])
-            for number, record in zip(missing, others, strict=True):
+            others = self._committed.resolve([rows[number] for number in missing], may_stop=may_stop)
+            for number, record in zip(missing, others, strict=False):
                 found[number] = record
+            if len(others) < len(missing):
+                return found[: missing[len(others)]]
         return found
 
     def records_bytes(self, rows: list[bytes]) -> int:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from struct import Struct
+from time import monotonic
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.record import POINTER_SIZE_BYTES, RECORD_TAG, untagged
@@ -22,6 +23,8 @@ _pack_row: Final = Struct("<x18sIII").pack
 _HINTED_FILE: Final = 19
 _HINTED_START: Final = 23
 _HINTED_END: Final = 27
+READING_S_MAX = 0.005
+"""Time after which a step stops reading records. Each that is not in the page cache may take as long."""
 _SIZES_AT_A_TIME: Final = 2048
 _UNKNOWN_SIZE_BYTES: Final = 32 << 10
 """Assumed size of a record that is not in the log. The first layout has pointers only to large ones."""
@@ -51,11 +54,21 @@ class RecordReader:
         segment, start, end = self._find(at)
         return None if segment is None else decode_frames(segment.frame(start, end))[0][1]
 
-    def resolve(self, rows: list[bytes]) -> list[bytes]:
+    def resolve(self, rows: list[bytes], *, may_stop: bool = False) -> list[bytes]:
         """Return the records that live *rows* refer to, in the form of responses. Raises DamagedRecord."""
         if len(rows) == 1:  # often the version that a put replaces, which is not read again
             return [self._resolve(rows[0])]
-        return [self._cached(row) for row in rows]
+        records: list[bytes] = []
+        until_s = monotonic() + READING_S_MAX
+        for row in rows:
+            record = row if row[0] == RECORD_TAG else self._cache.by_row.get(row)
+            if record is None:
+                if may_stop and records and monotonic() >= until_s:
+                    break
+                record = self._resolve(row)
+                self._cache.add(row, record)
+            records.append(record)
+        return records
 
     def size_bytes(self, rows: list[bytes]) -> int:
         """Return the approximate size of resolve(*rows*), from their hints or from the index."""
@@ -82,13 +95,6 @@ class RecordReader:
                 _, start, end = self._locate(row[1:])
                 sizes.append(kv_size_in(end - start, KEY_SIZE_BYTES))
         return sizes
-
-    def _cached(self, row: bytes) -> bytes:
-        record = row if row[0] == RECORD_TAG else self._cache.by_row.get(row)
-        if record is None:
-            record = self._resolve(row)
-            self._cache.add(row, record)
-        return record
 
     def _resolve(self, row: bytes) -> bytes:
         if row[0] == RECORD_TAG:  # written by the first layout
