@@ -64,6 +64,7 @@ nav:
           - Run a cluster: cluster.md
           - Recover a cluster: recovery.md
           - Configure and operate: operating.md
+          - Know what happens in a failure: failures.md
           - Secure: securing.md
           - Add proxies: proxies.md
       - Observe:
@@ -97,6 +98,7 @@ nav:
       - Architecture: architecture.md
       - internals/mvcc.md
       - internals/raft-loop.md
+      - internals/failover.md
       - Seats: internals/seats.md
       - internals/simulation.md
       - internals/failpoints.md

@@ -15,7 +15,7 @@ from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, R
 from actcd.actors.messages.membership import ChangeMembers, MembershipMessage, MoveLeader, PromoteMember, StepDown
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.peer_transport import ObserveActivity, PeerRequest, PeerResponse, SetPromotionHandler
-from actcd.actors.messages.raft import AdvanceTicks, ObserveRole, ProposeConfChange, TransferLeader
+from actcd.actors.messages.raft import AdvanceTicks, HandOver, ObserveRole, ProposeConfChange, TransferLeader
 from actcd.actors.messages.raft_questions import IsLearnerReady
 from actcd.actors.messages.serve import Completed, ProposalsDropped
 from actcd.actors.messages.state_questions import AppliedTerm, CurrentCluster, EncodedMembers
@@ -352,20 +352,18 @@ class MembershipActor(NodeActor[MembershipMessage]):
         self._raft.tell(TransferLeader(asked.to))
 
     def _step_down(self, asked: StepDown) -> None:
-        connected = self._connected_voters()
-        if not self._role.is_leader or not connected:
+        if not self._role.is_leader or not self._connected_voters():
             asked.after.send()
             return
-        to = min(connected, key=lambda member: self._activity.since_s[member])
-        self._logger.info("transferring leadership before the stop", to=f"{to:x}")
         self._leaving.append((asked.after, self._clock.monotonic_s() + asked.timeout_s))
-        self._raft.tell(TransferLeader(to))
+        self._raft.tell(HandOver())
 
     def _notice_leader(self) -> None:
         for asked, _ in [move for move in self._moves if move[0].to == self._role.leader]:
             asked.reply_to.tell(Reply(asked.token, None))
         self._moves = [move for move in self._moves if move[0].to != self._role.leader]
         if self._leaving and not self._role.is_leader and self._role.leader:
+            self._logger.info("transferring leadership before the stop", to=f"{self._role.leader:x}")
             self._leave()
 
     def _leave(self) -> None:

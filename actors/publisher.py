@@ -17,6 +17,7 @@ from actcd.actors.messages.raft import ObserveRole
 from actcd.actors.messages.serve import Completed, DiskSpaceUpdate, ProposalsDropped
 from actcd.actors.own_proposals import OwnProposals
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
+from actcd.core.errors import LeaderChanged, TimeoutDueToConnectionLost
 from actcd.core.version import release_of
 from actcd.override import override
 from actcd.proto.membership_pb2 import Attributes, ClusterMemberAttrSetRequest, ClusterVersionSetRequest
@@ -36,6 +37,9 @@ if TYPE_CHECKING:
     from actcd.core.types import MemberId, RequestId
 
 BootMessage = SoftState | Completed | ProposalsDropped | DiskSpaceUpdate | Reply | Tick | Collect
+
+_LOST = (LeaderChanged, TimeoutDueToConnectionLost)
+"""After these errors a publication is repeated at once. A second one does no harm."""
 
 
 @final
@@ -119,6 +123,8 @@ class PublishActor(NodeActor[BootMessage]):
                     self._version_attempt = self._proposals.propose(InternalRaftRequest(cluster_version_set=version))
             case ProposalsDropped():
                 self._proposals.note(message)
+                if self._attempt in message.request_ids and isinstance(message.error, _LOST):
+                    self._publish()
                 if self._version_attempt in message.request_ids:
                     self._version_attempt = None
             case Collect():

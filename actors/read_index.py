@@ -8,6 +8,7 @@ answered when that index is applied on this member.
 from __future__ import annotations
 
 import heapq
+from math import inf
 from typing import TYPE_CHECKING, Final, Generic, TypeVar
 
 from actcd.actors.messages.apply import ReportApplied
@@ -46,8 +47,15 @@ class ReadIndexQueue(Generic[R]):
         self._context = 0
         """The number of the latest round. Responses to earlier ones are ignored."""
         self._began_s = self._asked_s = 0.0
+        self.confirmed_s = -inf
+        """The start of the last round that was confirmed. No later leader existed then."""
         self._confirmed: list[tuple[int, int, list[R]]] = []
         """A heap of (index, context, reads). The reads are answered when the index is applied."""
+
+    @property
+    def is_running(self) -> bool:
+        """Whether a round waits for its confirmation."""
+        return bool(self._round)
 
     def add(self, read: R, now_s: float) -> None:
         """Add a read, and start a round if none is running."""
@@ -67,9 +75,14 @@ class ReadIndexQueue(Generic[R]):
         if result.context != self._context or not self._round:
             return  # a repeated request was answered twice
         heapq.heappush(self._confirmed, (result.index, self._context, self._round))
-        self._round = []
+        self._round, self.confirmed_s = [], self._began_s
         self.begin_round(now_s)
         self._ask_applied()
+
+    def repeat_round(self, now_s: float) -> None:
+        """Request the current round from a new leader."""
+        if self._round:
+            self._ask(now_s)
 
     def take_applied(self, applied_index: int) -> list[R]:
         """Remove and return the reads that can be answered when *applied_index* is applied."""

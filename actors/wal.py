@@ -8,7 +8,7 @@ actor itself. Mailboxes keep their order, so when the marker arrives, everything
 A sync may block for as long as the disk does. Therefore it never runs on the loop, which continues to serve requests,
 but in the kernel or on a thread (wal/background_sync.py). If several clients write, the loop prepares the next batch
 during this time. A single client waits only for this sync, so the loop briefly waits, too, because being notified would
-take longer. RaftActor is notified of a sync that does not return, so that this member does not stay leader.
+take longer. RaftActor is notified of a sync that does not return, so that a better member can lead.
 
 A full disk is tolerated: a write without space leaves the log unchanged and is repeated on each tick. DiskSpaceActor
 makes this rare. Any other failure ends the process, because a failed sync may have lost data.

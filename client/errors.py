@@ -146,7 +146,9 @@ _BY_CODE: Final[dict[int, type[EtcdError]]] = {
     16: Unauthenticated,
 }
 
-_NOT_DONE: Final = frozenset(("no leader", "rpc not supported for learner", "raft proposal dropped"))
+_NOT_DONE: Final = frozenset(
+    ("no leader", "member is behind its cluster", "rpc not supported for learner", "raft proposal dropped")
+)
 """Errors of requests that had no effect, and that another member may accept."""
 _TOKEN_IS_OLD: Final = frozenset(("invalid auth token", "revision of auth store is old", "user name is empty"))
 _MAY_PASS: Final = frozenset((1, 4, 13, 14))

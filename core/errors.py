@@ -248,6 +248,12 @@ class LeaderChanged(EtcdError):
     text = "etcdserver: leader changed"
 
 
+class MemberBehind(EtcdError):
+    """Not an error of etcd. Its clients resume a watch at another member after it, which they do not after NoLeader."""
+
+    text = "etcdserver: member is behind its cluster"
+
+
 class NotCapable(EtcdError):
     text = "etcdserver: not capable"
 

@@ -69,6 +69,7 @@ CODES: dict[type[e.EtcdError], Code] = {
     e.NoLeader: Code.UNAVAILABLE,
     e.NotLeader: Code.FAILED_PRECONDITION,
     e.LeaderChanged: Code.UNAVAILABLE,
+    e.MemberBehind: Code.UNAVAILABLE,
     e.NotCapable: Code.FAILED_PRECONDITION,
     e.Stopped: Code.UNAVAILABLE,
     e.RequestTimeout: Code.UNAVAILABLE,

@@ -283,6 +283,17 @@ class EtcdServer(Protocol):
     def leader(self) -> MemberId:
         """Member id of the leader; 0 if none is known."""
 
+    @property
+    def is_behind(self) -> bool:
+        """Whether this member does not keep up with its cluster, and sends its clients away."""
+
+    @property
+    def is_electing(self) -> bool:
+        """Whether the leader was lost so recently that the next one is expected."""
+
+    def after_election(self, then: Callable[[], None]) -> None:
+        """Call *then* when `is_electing` ends, with or without a leader."""
+
     def header(self) -> bytes:
         """Return an encoded response header at the view's revision (field 1, including its tag)."""
 

@@ -14,7 +14,7 @@ from math import inf
 from threading import Lock
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from actcd.actors.lease import EXPIRY_CHECK_S
+from actcd.actors.lease.actor import EXPIRY_CHECK_S
 from actcd.actors.messages.common import Reply
 from actcd.actors.messages.lease import KeepAlive, ListLeases
 from actcd.actors.messages.worker import Work

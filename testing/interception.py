@@ -7,11 +7,12 @@ from __future__ import annotations
 
 from dataclasses import replace
 from functools import partial
+from math import inf
 from random import Random
 from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, TypeVar
 
 from actcd.actors.apply.actor import ApplyActor
-from actcd.actors.lease import LeaseActor
+from actcd.actors.lease.actor import LeaseActor
 from actcd.actors.messages.apply import ObserveChanges
 from actcd.actors.messages.common import Barrier
 from actcd.actors.messages.peer_transport import Send
@@ -157,6 +158,8 @@ class _ActorSystem(FailpointActorSystem):
             given["additions"] = _refusable(given["additions"], self._around)
         elif make is WalActor:
             self._around.syncer = given["syncer"]
+        elif make is LeaseActor:
+            given["pause_s"] = inf  # skipped time would look like a pause, and end no lease
         spawned = super().spawn(dispatcher, make, *args, **kwargs)
         actor: Any = spawned
         if make is ApplyActor:

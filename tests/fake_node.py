@@ -81,6 +81,7 @@ class FakeNode(EtcdServer, Writes, Reads, Queries):
     """An EtcdServer. Reads wait in *waiting_reads* until run_reads, queries in *asked* until the test answers them."""
 
     leader = MEMBER
+    is_behind = is_electing = False
     auth = NO_RULES
     quota_bytes = 5000
 
@@ -119,6 +120,9 @@ class FakeNode(EtcdServer, Writes, Reads, Queries):
         self.times = RequestDurations(lambda: 0.0, lambda *_anything: None)
         self.tokens: TokenProvider = SimpleTokenProvider(SimpleTokens(300), Random(1))
         self.hashes: list[tuple[Callable[[], object], Callable[[object], None]]] = []
+
+    def after_election(self, then: Callable[[], None]) -> None:
+        self.asked.append(("after_election", then))
 
     def put(self, *keys: bytes, value: bytes = b"v") -> None:
         """Write these keys, one revision each, and publish the new view."""

@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 MODULES: Final = {
     "actors": "pending_replies read_index wal watch",
     "actors/apply": "actor background_compaction snapshot_trigger store_writer subscribers",
-    "actors/raft": "actor",
+    "actors/raft": "actor proposals",
     "actors/runtime": "actor_stats loop_dispatcher scheduler",
     "actors/serve": "actor authenticator long_reads prefix_limits proposal_queue queries reads watch_streams writes",
     "core": "metrics request_id steps tuples types",
@@ -45,8 +45,8 @@ MODULES: Final = {
     "core/mvcc/index": "block_list churn key_block key_index past_keys predecessors sorted_keys",
     "core/mvcc/upkeep": "compaction hashing kept_revisions revision_set",
     "core/mvcc/watch": "event frames held history hub large_delivery messages replay streams unsynced watcher_group",
-    "core/raft": "candidate election follower leader log messages node quorum read_index ready replication role"
-    " tracker",
+    "core/raft": "candidate election follower lag leader log messages node open_proposals quorum read_index ready"
+    " replication role tracker",
     "core/usage": "disk_usage load rates stored_versions",
     "core/wire": "tags varint",
     "net": "fair_queue rpc_counters server_state timer_wheel",

@@ -48,6 +48,8 @@ class PeerRequest(NamedTuple):
     reply_to: Address[Reply]
     timeout_s: float
     content_type: str = "application/protobuf"
+    is_pipelined: bool = False
+    """For small requests that come in crowds, and are safe to repeat."""
 
 
 class PeerResponse(NamedTuple):

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from actcd.actors.messages.common import Question, Reply, SoftState
     from actcd.actors.messages.disk_space import UnappliedEntries
     from actcd.actors.messages.peer_transport import PeerRequest, Send
-    from actcd.actors.messages.serve import ProposalsDropped, ReadIndexResult
+    from actcd.actors.messages.serve import LagUpdate, ProposalsDropped, ReadIndexResult
     from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.raft.messages import ConfChange, ConfChangeV2, Message
     from actcd.core.raft.node import RaftNode
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 class Propose(NamedTuple):
     """Propose entries. Each is an encoded InternalRaftRequest with the id of its response.
 
-    The response comes from ApplyActor. RaftActor replies only if an entry cannot be proposed.
+    The response comes from ApplyActor. RaftActor replies only if none will come.
     """
 
     proposals: Sequence[tuple[RequestId, bytes]]
@@ -58,6 +58,12 @@ class Step(NamedTuple):
 
 class Unreachable(NamedTuple):
     """A message to this member was lost."""
+
+    member: MemberId
+
+
+class PeerGone(NamedTuple):
+    """The peer *member* has closed its connections and accepts no new one, so its process seems to have ended."""
 
     member: MemberId
 
@@ -139,6 +145,16 @@ class TransferLeader(NamedTuple):
     to: MemberId
 
 
+class HandOver(NamedTuple):
+    """Transfer leadership to the best voter, because this member is about to stop."""
+
+
+class ObserveLag(NamedTuple):
+    """Notify *observer* whenever this member falls behind its cluster or catches up."""
+
+    observer: Address[LagUpdate]
+
+
 class ObserveRole(NamedTuple):
     """Send the leader, the term and this member's role to *observer*, now and after each change."""
 
@@ -151,6 +167,7 @@ RaftMessage = (
     | ReadIndex
     | Step
     | Unreachable
+    | PeerGone
     | SnapshotStatus
     | SnapshotInstalled
     | SetTransport
@@ -163,6 +180,8 @@ RaftMessage = (
     | Applied
     | ConfChangeApplied
     | TransferLeader
+    | HandOver
+    | ObserveLag
     | ObserveRole
     | Tick
     | Collect

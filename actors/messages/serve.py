@@ -39,10 +39,19 @@ class CompletionDeferred(NamedTuple):
 
 
 class ProposalsDropped(NamedTuple):
-    """From RaftActor: these requests were not proposed, all for the same reason."""
+    """From RaftActor: these requests will get no result, all for the same reason.
+
+    After LeaderChanged they can be proposed again. After TimeoutDueToConnectionLost their outcome is unknown.
+    """
 
     request_ids: Sequence[RequestId]
     error: EtcdError
+
+
+class LagUpdate(NamedTuple):
+    """From RaftActor: whether this member is behind its cluster (core/raft/lag.py)."""
+
+    is_behind: bool
 
 
 class ReadIndexResult(NamedTuple):
@@ -138,6 +147,7 @@ ServeMessage = (
     Completed
     | CompletionDeferred
     | ProposalsDropped
+    | LagUpdate
     | ReadIndexResult
     | Published
     | WatchFrames

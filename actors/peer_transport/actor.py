@@ -27,7 +27,7 @@ from actcd.actors.messages.peer_transport import (
     SetPromotionHandler,
     StepAck,
 )
-from actcd.actors.messages.raft import SetTransport, Step, Unreachable
+from actcd.actors.messages.raft import PeerGone, SetTransport, Step, Unreachable
 from actcd.actors.messages.seat import AskSeat, Describe, FollowSeats
 from actcd.actors.messages.serve import Drain, KeepAliveResults, ReadIndexResult, StartServing
 from actcd.actors.messages.state_questions import CurrentCluster, HashSource, LeaseKeys
@@ -73,8 +73,9 @@ if TYPE_CHECKING:
     from actcd.core.steps import Steps
     from actcd.core.types import LeaseId, MemberId
     from actcd.files.filesystem import FileSystem
-    from actcd.net.rafthttp.client import PeerClient
+    from actcd.net.rafthttp.client import Answer, PeerClient
     from actcd.net.rafthttp.headers import Identity
+    from actcd.net.rafthttp.peer import Peer
     from actcd.net.rafthttp.snapshot_handler import Sink, SnapshotHandler
     from actcd.net.rpc import Engine, HttpHandler, HttpRequest, HttpResponder
     from actcd.net.server_state import TakeOver
@@ -192,7 +193,7 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
                 if self._paused and self._untaken <= UNTAKEN_BATCHES_MAX // 2:
                     self._set_paused(paused=False)
             case PeerRequest():
-                self._tasks.run(self._ask(message))
+                self._ask(message)
             case AskSeat():
                 self._tasks.run(self._ask_seat(message))
             case FollowSeats():
@@ -241,6 +242,11 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
     @override
     def unreachable(self, member: MemberId) -> None:
         self._raft.tell(Unreachable(member))
+
+    @override
+    def gone(self, member: MemberId) -> None:
+        self._lease.tell(PeerGone(member))
+        self._raft.tell(PeerGone(member))
 
     @override
     def report_removal(self, claimants: Collection[MemberId]) -> None:
@@ -431,20 +437,17 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
             else:
                 peer.resume()
 
-    async def _ask(self, asked: PeerRequest) -> None:
+    def _ask(self, asked: PeerRequest) -> None:
         peer = self._links.peer(asked.member)
-        answer: PeerResponse | None = None
-        if peer is not None:
-            headers = self._identity.request_headers()
-            if asked.body:
-                headers.append(("Content-Type", asked.content_type))
-            try:
-                got = await peer.ask(asked.method, asked.path, headers, asked.body, asked.timeout_s)
-            except PeerUnreachable:
-                pass  # the response is None, and the connection has logged the reason
-            else:
-                answer = PeerResponse(got.status, got.body, got.headers.get("x-etcd-cluster-id", ""))
-        asked.reply_to.tell(Reply(asked.token, answer))
+        headers = self._identity.request_headers()
+        if asked.body:
+            headers.append(("Content-Type", asked.content_type))
+        if peer is None:
+            _reply(asked, None)
+        elif asked.is_pipelined:
+            peer.ask_pipelined(asked.method, asked.path, headers, asked.body, asked.timeout_s, partial(_reply, asked))
+        else:
+            self._tasks.run(_ask_alone(peer, asked, headers))
 
     async def _ask_seat(self, asked: AskSeat) -> None:
         asked.reply_to.tell(Reply(asked.token, await ask_seat(self._links.client, asked.url)))
@@ -461,6 +464,19 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
         await self._engine.drain(message.timeout_s)
         await self._engine.close()
         message.after.send()
+
+
+async def _ask_alone(peer: Peer, asked: PeerRequest, headers: Sequence[tuple[str, str]]) -> None:
+    try:
+        answer = await peer.ask(asked.method, asked.path, headers, asked.body, asked.timeout_s)
+    except PeerUnreachable:  # the connection has logged the reason
+        answer = None
+    _reply(asked, answer)
+
+
+def _reply(asked: PeerRequest, answer: Answer | None) -> None:
+    response = answer and PeerResponse(answer.status, answer.body, answer.headers.get("x-etcd-cluster-id", ""))
+    asked.reply_to.tell(Reply(asked.token, response))
 
 
 def hash_at_revision(view: View, revision: int) -> Steps[tuple[HashKv, int]]:

@@ -19,8 +19,11 @@ from actcd.actors.messages.raft import (
     Applied,
     ConfChangeApplied,
     DiskStallUpdate,
+    HandOver,
     LogSpaceUpdate,
+    ObserveLag,
     ObserveRole,
+    PeerGone,
     Propose,
     ProposeConfChange,
     QueryRaft,
@@ -35,19 +38,21 @@ from actcd.actors.messages.raft import (
     TransferLeader,
     Unreachable,
 )
-from actcd.actors.messages.serve import ProposalsDropped, ReadIndexResult
+from actcd.actors.messages.serve import LagUpdate, ProposalsDropped, ReadIndexResult
 from actcd.actors.messages.wal import Append, ObserveStalls, SaveSnapshot
 from actcd.actors.pending_replies import PendingReplies
 from actcd.actors.raft.events import log_event
 from actcd.actors.raft.history_check import HistoryCheck, expect_no_other_leader
+from actcd.actors.raft.proposals import Proposals
+from actcd.actors.raft.punctuality import PING, Punctuality
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
-from actcd.core.errors import EtcdError, NoSpace, ProposalDropped
+from actcd.core.errors import ProposalDropped
 from actcd.core.membership.lost_data import rolled_back
 from actcd.core.metrics import Sample
-from actcd.core.raft.events import CommitBeyondLog, ConfChanged
+from actcd.core.raft.events import CommitBeyondLog, ConfChanged, TransferAborted
 from actcd.core.raft.messages import MessageType
-from actcd.core.raft.role import ProposeResult, Role
+from actcd.core.raft.role import Role
 from actcd.core.raft.tracker import ProgressState
 from actcd.core.tuples import make_tuple
 from actcd.core.types import Index, MemberId
@@ -60,10 +65,10 @@ if TYPE_CHECKING:
 
     from actcd.actors.messages.wal import WalMessage
     from actcd.actors.runtime.address import Address, AnyDelivery
+    from actcd.core.clock import Clock
     from actcd.core.raft.messages import Message
     from actcd.core.raft.node import RaftNode
     from actcd.core.raft.ready import Ready
-    from actcd.core.types import RequestId
 
 LOG_BYTES_MAX = 128 << 20
 """Maximum size of the log in memory. Beyond it, even recent entries are dropped once they are applied."""
@@ -77,13 +82,6 @@ the transfer took longer, it keeps them for the duration of the transfer."""
 
 COMPACT_EVERY_ENTRIES = 1000
 """Minimum number of entries to drop from memory at a time. Smaller if fewer entries are kept."""
-
-HELD_PROPOSALS_MAX = 10_000
-"""Maximum number of proposals that wait for a leader. Further ones are rejected."""
-
-HELD_BYTES_MAX = 64 << 20
-"""Maximum total size of these proposals: each may be as large as the largest request."""
-
 
 HELD_S_MAX = 7.0
 """Default time limit for a proposal that waits for a leader. Its client has timed out by then."""
@@ -101,7 +99,7 @@ TICK_S = 0.1
 class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
     """Runs the raft core.
 
-    Owns: the core with the log in memory; proposals that wait for a leader; pending ReadIndex rounds; observers of the
+    Owns: the core with the log in memory; proposals without an outcome; pending ReadIndex rounds; observers of the
     leader. Tells: WalActor, ApplyActor, the senders of requests. Fails when: the core detects an inconsistency,
     or this member or its peers have lost data (DataLost).
     """
@@ -115,6 +113,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
         catch_up_entries: int,
         first_read_context: int,
         logger: structlog.stdlib.BoundLogger,
+        clock: Clock,
         tick_s: float = TICK_S,
         held_s_max: float = HELD_S_MAX,
         cluster_id: int = 0,
@@ -133,29 +132,24 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
         self._compact_every_entries = min(COMPACT_EVERY_ENTRIES, max(catch_up_entries, 1))
         self._logger = logger
         self._drain_scheduled = False
-        self._held: list[tuple[int, Propose]] = []
-        """Each with the tick at which it started to wait."""
-        self._held_count = self._held_bytes = 0
-        self._gathered: list[Propose] = []
-        self._gathered_bytes = 0
+        self._proposals = Proposals(node, math.ceil(held_s_max / tick_s), is_new=is_new)
         self._reads: dict[int, ReadIndex] = {}
         self._read_context = first_read_context
         self._transport: Address[Send] | None = None
         self._cluster_id = cluster_id
-        self._is_new = is_new
         self._replies = PendingReplies(self.actor_ref, apply)
         self._history: HistoryCheck | None = None
         self._taken: list[AnyDelivery] = []
         self._observers: list[Address[SoftState]] = []
+        self._lag_observers: list[Address[LagUpdate]] = []
+        self._is_behind = False
         self._last_leader = MemberId(0)
         self._leader_changes = 0
         self._kept_for: dict[MemberId, int] = {}
         """Members that received a snapshot, and the tick until which they may need the log after it."""
         self._tick_s = tick_s
-        self._held_ticks_max = math.ceil(held_s_max / tick_s)
         self._tick_count = 0
-        self._ticked_s = 0.0
-        self._late_count = 0
+        self._punctuality = Punctuality(node, tick_s, clock.monotonic_s)
         self._role = SoftState(node.term, MemberId(0), is_leader=False)
 
     def setup(self) -> None:
@@ -168,8 +162,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
     def handle(self, message: RaftMessage | Reply | _Drain) -> None:
         match message:
             case Propose():
-                if not self._gather(message):
-                    self._propose(message)
+                self._proposals.add(message)
             case _Drain():
                 self._drain_scheduled = False
                 self._drain()
@@ -188,6 +181,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
                     self._taken.append(message.after)
             case Stable():
                 self._node.stable(message.term, message.index)
+                self._proposals.note_sync()
             case DiskStallUpdate():
                 self._node.report_disk_stall(stalled=message.stalled)
             case LogSpaceUpdate():
@@ -197,13 +191,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
             case Applied():
                 self._applied(message.index)
             case Tick():
-                self._count_late(message.now_s)
-                self._tick_count += 1
-                if self._held:
-                    self._refuse_overdue()
-                self._node.tick()
-                if self._history is not None:
-                    self._history.tick()
+                self._tick()
             case Reply():
                 self._replies.take(message.token, message.outcome)
             case ProposeConfChange():
@@ -214,8 +202,14 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
                     self._node.apply_conf_change(message.change)
             case TransferLeader():
                 self._node.transfer_leader(message.to)
+            case HandOver():
+                self._node.hand_over("it stops")
             case Unreachable():
                 self._node.report_unreachable(message.member)
+                if message.member == self._node.leader_id:
+                    self._proposals.note_break()
+            case PeerGone():
+                self._node.report_gone(message.member)
             case SnapshotStatus():
                 self._node.report_snapshot(message.member, ok=message.ok)
                 if message.ok:
@@ -237,7 +231,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
                         self._replies,
                         self.actor_ref,
                         self._logger,
-                        is_new=self._is_new,
+                        is_new=self._proposals.is_new,
                     )
                 return
             case Collect():
@@ -249,6 +243,10 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
             case ReportUnapplied():
                 message.reply_to.tell(self._unapplied())
                 return
+            case ObserveLag():
+                self._lag_observers.append(message.observer)
+                message.observer.tell(LagUpdate(self._is_behind))
+                return
             case ObserveRole():
                 self._observers.append(message.observer)
                 message.observer.tell(self._role)
@@ -257,13 +255,32 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
 
     def _unapplied(self) -> UnappliedEntries:
         node = self._node
-        return UnappliedEntries(node.log.bytes_after(node.applied), alone=node.conf_state.voters == (node.id,))
+        return UnappliedEntries(node.log.bytes_after(node.applied), alone=node.is_sole_voter)
 
-    def _count_late(self, now_s: float) -> None:
-        # A leader sends its heartbeats on ticks. If one is late, followers may start an election.
-        if self._node.role is Role.LEADER and self._ticked_s and now_s - self._ticked_s > 2 * self._tick_s:
-            self._late_count += 1
-        self._ticked_s = now_s
+    def _tick(self) -> None:
+        self._tick_count += 1
+        self._node.tick()
+        self._punctuality.tick()
+        self._proposals.tick()
+        if self._history is not None:
+            self._history.tick()
+        if self._node.is_behind is not self._is_behind:
+            self._notice_lag()
+
+    def _notice_lag(self) -> None:
+        node = self._node
+        self._is_behind = node.is_behind
+        if self._is_behind:
+            self._logger.warning(
+                "this member is behind its cluster, and sends its clients away",
+                committed_index=node.lag.commit,
+                synced_index=node.writes.stable,
+                applied_index=node.applied,
+            )
+        else:
+            self._logger.info("this member has caught up with its cluster")
+        for observer in self._lag_observers:
+            observer.tell(LagUpdate(self._is_behind))
 
     def _schedule_drain(self) -> None:
         if self._drain_scheduled:
@@ -273,59 +290,6 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
         else:
             self._drain_scheduled = True
             self.actor_ref.tell(_Drain())
-
-    def _gather(self, message: Propose) -> bool:
-        """Defer proposals while a write is in progress, because the next write has to wait for it anyway.
-
-        They then result in one write and in one message to each other member, instead of many small ones.
-        """
-        if not self._may_gather():
-            return False
-        self._gathered.append(message)
-        self._gathered_bytes += sum([len(data) for _, data in message.proposals])
-        return True
-
-    def _may_gather(self) -> bool:
-        node = self._node
-        bytes_max = node.config.message_bytes_max
-        # A single member sends no messages, and WalActor combines its writes.
-        return bool(node.writes) and len(node.progress) > 1 and self._gathered_bytes < bytes_max
-
-    def _release_gathered(self) -> None:
-        gathered, self._gathered = self._gathered, []
-        self._gathered_bytes = 0
-        for message in gathered:
-            self._propose(message)
-
-    def _propose(self, message: Propose) -> None:
-        led_term = message.led_term
-        if led_term is not None and (self._node.role is not Role.LEADER or self._node.term != led_term):
-            refuse(message)
-            return
-        result = (
-            ProposeResult.NO_LEADER if self._is_new else self._node.propose([data for _, data in message.proposals])
-        )
-        if result.accepted:
-            return
-        count = self._held_count + len(message.proposals)
-        size_bytes = self._held_bytes + sum([len(data) for _, data in message.proposals])
-        too_much = count > HELD_PROPOSALS_MAX or size_bytes > HELD_BYTES_MAX
-        if result is ProposeResult.DISK_FULL:
-            refuse(message, NoSpace)  # as the listeners do once they know
-        elif result is not ProposeResult.NO_LEADER or too_much:
-            refuse(message)
-        else:
-            # A proposal waits for a leader until its client's timeout.
-            self._held.append((self._tick_count, message))
-            self._held_count, self._held_bytes = count, size_bytes
-
-    def _refuse_overdue(self) -> None:
-        """Reject the proposals whose clients have stopped waiting."""
-        while self._held and self._held[0][0] < self._tick_count - self._held_ticks_max:
-            _, message = self._held.pop(0)
-            self._held_count -= len(message.proposals)
-            self._held_bytes -= sum([len(data) for _, data in message.proposals])
-            refuse(message)
 
     def _read_index(self, message: ReadIndex) -> None:
         # A requester that starts a new round has given up on its earlier ones.
@@ -346,7 +310,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
         log, keep_from = node.log, index - self._catch_up_entries
         if keep_from - log.first < self._compact_every_entries and log.bytes_after(log.first) <= LOG_BYTES_ALONE_MAX:
             return
-        alone = node.conf_state.voters == (node.id,) and not node.conf_state.learners
+        alone = node.is_sole_voter and not node.conf_state.learners
         too_large = log.bytes_after(log.first) > (LOG_BYTES_ALONE_MAX if alone else LOG_BYTES_MAX)
         # A member that receives a snapshot needs the entries after it until it has processed them. Otherwise it would
         # need another snapshot each time.
@@ -362,18 +326,17 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
     def _start_election_if_alone(self) -> None:
         # The only voter can start an election immediately, as soon as its own membership is applied.
         node = self._node
-        if node.role is Role.FOLLOWER and node.conf_state.voters == (node.id,) and node.applied == node.commit:
+        if node.role is Role.FOLLOWER and node.is_sole_voter and node.applied == node.commit:
             node.campaign()
 
     def _drain(self) -> None:
         node, history = self._node, self._history
         if history is not None and history.is_active:
             history.follow_raft()
-            if self._is_new and not history.is_new:
-                self._is_new = False
-                self._release_held()
-        if self._gathered and not self._may_gather():
-            self._release_gathered()
+            if self._proposals.is_new and not history.is_new:
+                self._proposals.is_new = False
+                self._proposals.release_held()
+        self._proposals.release_gathered()
         while node.has_ready():
             self._process(node.take_ready())
         if self._taken:
@@ -388,6 +351,8 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
                 log_event(self._logger, event)
                 if isinstance(event, CommitBeyondLog):
                     raise rolled_back(node.id, event.commit_index, event.last_index)
+                if isinstance(event, TransferAborted):
+                    self._proposals.release_held()
             if any(isinstance(event, ConfChanged) for event in ready.events):
                 self._update_wal()
         self._notice_role()
@@ -399,9 +364,12 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
             self._apply.tell(make_tuple(ApplyEntries, (ready.committed, node.term, node.commit, self.actor_ref)))
         if not ready.must_sync:  # only a new commit index: clients wait for the committed entries, not for this write
             self._write(ready)
+        self._proposals.follow(ready)
         for read in ready.reads:
             asked = self._reads.pop(read.context, None)
-            if asked is not None:  # None: dropped when the leader changed
+            if read.context == PING:
+                self._punctuality.end_ping()
+            elif asked is not None:  # None: dropped when the leader changed
                 asked.reply_to.tell(ReadIndexResult(asked.context, read.index))
 
     def _send(self, messages: Sequence[Message]) -> None:
@@ -409,7 +377,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
             self._transport.tell(Send(only_last_acknowledgement(messages)))
 
     def _update_wal(self) -> None:
-        self._wal.tell(ObserveStalls(self.actor_ref, alone=self._node.conf_state.voters == (self._node.id,)))
+        self._wal.tell(ObserveStalls(self.actor_ref, alone=self._node.is_sole_voter))
 
     def _write(self, ready: Ready) -> None:
         after: list[AnyDelivery] = []
@@ -431,7 +399,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
             Sample("etcd_server_is_learner", int(node.id in node.conf_state.learners)),
             Sample("etcd_server_leader_changes_seen_total", self._leader_changes),
             Sample("etcd_server_proposals_committed_total", node.commit),
-            Sample("etcd_server_heartbeat_send_failures_total", self._late_count),
+            Sample("etcd_server_heartbeat_send_failures_total", self._punctuality.missed_count),
         ]
 
     def _notice_role(self) -> None:
@@ -448,14 +416,8 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
         self._reads.clear()  # the requesters will start new rounds
         for observer in self._observers:
             observer.tell(role)
-        if role.leader and self._held:
-            self._release_held()
-
-    def _release_held(self) -> None:
-        held, self._held = self._held, []
-        self._held_count = self._held_bytes = 0
-        for _, message in held:
-            self._propose(message)
+        if role.leader:
+            self._proposals.release_held()
 
 
 def only_last_acknowledgement(messages: Sequence[Message]) -> Sequence[Message]:
@@ -473,9 +435,3 @@ def only_last_acknowledgement(messages: Sequence[Message]) -> Sequence[Message]:
         kept.append(message)
     kept.reverse()
     return kept
-
-
-def refuse(message: Propose, reason: type[EtcdError] = ProposalDropped) -> None:
-    """Report to the sender that none of these proposals was accepted."""
-    ids: Sequence[RequestId] = [request_id for request_id, _ in message.proposals]
-    message.refuse_to.tell(ProposalsDropped(ids, reason()))

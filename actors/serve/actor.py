@@ -15,7 +15,7 @@ from actcd.actors.messages.common import NO_DOWNGRADE, MembershipUpdate, PeerAct
 from actcd.actors.messages.disk_space import ObserveDiskSpace
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.peer_transport import ObserveActivity
-from actcd.actors.messages.raft import ObserveRole
+from actcd.actors.messages.raft import ObserveLag, ObserveRole
 from actcd.actors.messages.serve import (
     AuthUpdate,
     Completed,
@@ -24,6 +24,7 @@ from actcd.actors.messages.serve import (
     Drain,
     FromExtensions,
     KeepAliveResults,
+    LagUpdate,
     ProposalsDropped,
     Published,
     ReadIndexResult,
@@ -47,8 +48,9 @@ from actcd.actors.serve.watch_streams import WatchStreams
 from actcd.actors.serve.writes import ServerWrites
 from actcd.core.errors import (
     EtcdError,
-    LeaderChanged,
+    MemberBehind,
     NoLeader,
+    RequestTimeout,
     Stopped,
     TooManyRequests,
 )
@@ -67,7 +69,7 @@ from actcd.services.interceptors.auth import refuse
 from actcd.services.interceptors.availability import requires_leader
 from actcd.services.interceptors.grpc_metrics import samples as grpc_samples
 from actcd.services.interceptors.latency import HandlingTimes, MaintenanceTimes
-from actcd.services.interceptors.long_running import LongRunningStreams
+from actcd.services.interceptors.long_running import EVENT_METHODS, RENEWAL_METHODS, LongRunningStreams
 from actcd.services.interceptors.slow_requests import SlowRequests
 from actcd.services.interceptors.tracing import tracing_interceptor
 from actcd.services.proposal_timeouts import Leadership
@@ -102,8 +104,8 @@ HASHES_WAITING_MAX = 1000
 """Maximum number of passwords that wait to be hashed. At the default cost, they take a minute."""
 
 ELECTIONS_WITHOUT_LEADER = 3
-"""Number of election timeouts without a leader, after which streams of clients that require one are closed (etcd's
-limit)."""
+"""Number of election timeouts without a leader, after which watches that require one are closed (etcd's limit). Streams
+of renewals are closed after one, so that their clients reach another member before their leases end."""
 
 
 @final
@@ -161,6 +163,8 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         self.cluster_version = self.storage_version = ""
         self.downgrade = NO_DOWNGRADE
         self._leadership = Leadership(headers.member_id, options.election_timeout_s)
+        self._after_election: list[Callable[[], None]] | None = None
+        """Calls that wait for the current election; None without one."""
 
         # Constant during the life of the actor.
         self.headers = headers
@@ -251,6 +255,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         refs.apply.tell(ObserveAuth(me))
         refs.apply.tell(ObserveCluster(me))
         refs.raft.tell(ObserveRole(me))
+        refs.raft.tell(ObserveLag(me))
         refs.peers.tell(ObserveActivity(me))
         refs.space.tell(ObserveDiskSpace(me))
         refs.usage.tell(ObserveLimits(me))
@@ -304,6 +309,8 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
                 self.writes.set_disk(message)
             case SoftState():
                 self._notice_role(message)
+            case LagUpdate():
+                self._notice_lag(message)
             case MembershipUpdate():
                 self._follow_cluster(message)
             case PeerActivityUpdate():
@@ -359,6 +366,21 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
     @override
     def leader(self) -> MemberId:
         return self._leadership.leader
+
+    @property
+    @override
+    def is_behind(self) -> bool:
+        return self.reads.is_behind
+
+    @property
+    @override
+    def is_electing(self) -> bool:
+        return self._after_election is not None
+
+    @override
+    def after_election(self, then: Callable[[], None]) -> None:
+        assert self._after_election is not None
+        self._after_election.append(then)
 
     @property
     @override
@@ -441,23 +463,40 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         self.reads.tick(now_s, timeout_s)
 
     def _end_leaderless(self, now_s: float) -> None:
-        """Close the streams of clients that require a leader, if there has been none for several election timeouts."""
-        leadership = self._leadership
-        if now_s - leadership.lost_s >= ELECTIONS_WITHOUT_LEADER * leadership.election_timeout_s:
-            for stream in self.watches.streams():
-                if requires_leader(stream):
-                    stream.finish(status_of(NoLeader()))
+        """Send the clients away that require a leader, if an election has not brought one."""
+        timeouts = (now_s - self._leadership.lost_s) / self._leadership.election_timeout_s
+        if timeouts >= 1:
+            self._end_election()
+            self._end_streams(RENEWAL_METHODS, NoLeader())
+        if timeouts >= ELECTIONS_WITHOUT_LEADER:
+            self._end_streams(EVENT_METHODS, NoLeader())
+
+    def _end_streams(self, methods: frozenset[str], error: EtcdError) -> None:
+        self._long_running.finish(status_of(error), lambda each: each.method in methods and requires_leader(each))
+
+    def _end_election(self) -> None:
+        waiting, self._after_election = self._after_election, None
+        for then in waiting or []:
+            then()
 
     def _notice_role(self, message: SoftState) -> None:
-        # Without a leader, a round waits for the next one. As in etcd, only a change to another leader ends it.
-        lost_leader = self.leader and message.leader and message.leader != self.leader
+        if self.leader and not message.leader:
+            self._after_election = []
         self.term = message.term
         self._leadership.notice(message.leader, self._now_s())
-        if lost_leader:
-            self.reads.fail_round(LeaderChanged(), self._now_s())
         if message.leader:
+            self.reads.repeat_round(self._now_s())
             self._proposals.forget_abandoned()
+            self._end_election()
             self._schedule_flush()
+
+    def _notice_lag(self, message: LagUpdate) -> None:
+        """Send the clients away while this member is behind. Renewals stay, because they only pass through it."""
+        self.reads.is_behind = message.is_behind
+        if message.is_behind:
+            self._proposals.give_up(RequestTimeout(), self._now_s())  # the others may have applied them
+            self.reads.fail_all(status_of(MemberBehind()))
+            self._end_streams(EVENT_METHODS, MemberBehind())
 
     def _follow_cluster(self, message: MembershipUpdate) -> None:
         self.cluster_version, self.downgrade = message.version, message.downgrade

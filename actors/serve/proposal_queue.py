@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from actcd.actors.messages.raft import Propose
+from actcd.core.errors import LeaderChanged
 from actcd.core.metrics import Sample
 from actcd.core.tuples import make_tuple
 from actcd.core.wire import tags
@@ -143,7 +144,12 @@ class ProposalQueue:
         durations.written(answered, now_s)
 
     def drop(self, request_ids: Sequence[RequestId], error: EtcdError, now_s: float) -> None:
-        """Fail the calls whose requests raft has rejected."""
+        """Fail the calls whose requests raft has rejected. Those that a change of leader has lost are repeated."""
+        if isinstance(error, LeaderChanged):
+            self._next += [(each, self._waiting[each][3]) for each in request_ids if each in self._waiting]
+            self.forget_abandoned()
+            self.flush()
+            return
         self._failed_count += len(request_ids)
         self.complete([(request_id, error) for request_id in request_ids], now_s, were_applied=False)
 
@@ -191,6 +197,11 @@ class ProposalQueue:
                 wanted.append(proposal)
         self._next = wanted
         self._held_bytes = 0 if self._leadership.leader else sum([len(data) for _, data in wanted])
+
+    def give_up(self, error: EtcdError, now_s: float) -> None:
+        """Fail the calls whose requests are not applied yet, without waiting for their timeout."""
+        self.drop(list(self._waiting), error, now_s)
+        self.forget_abandoned()
 
     def fail_all(self, status: Status) -> None:
         for waiting in (self._waiting, self._deferred):

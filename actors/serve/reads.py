@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.actors.read_index import ReadIndexQueue
 from actcd.actors.serve.long_reads import LongReads, answer
-from actcd.core.errors import EtcdError, RequestTimeout, TooManyRequests
+from actcd.core.errors import EtcdError, MemberBehind, RequestTimeout, TooManyRequests
 from actcd.core.metrics import Sample
 from actcd.services.errors import status_of
 from actcd.services.interceptors.request_duration import RequestDurations
@@ -69,12 +69,13 @@ class ServerReads:
         self._schedule_flush = schedule_flush
         self._slow_rounds = self._failed_rounds = 0
         self._jobs_bytes = 0
+        self.is_behind = False
 
     # -- for services ------------------------------------------------------------------------------------------------
 
     def read(self, asker: ReadWaiter, then: Callable[[View], None]) -> None:
-        if len(self._queue.next) >= WAITING_READS_MAX:
-            asker.fail(status_of(TooManyRequests()))
+        if self.is_behind or len(self._queue.next) >= WAITING_READS_MAX:
+            asker.fail(status_of(MemberBehind() if self.is_behind else TooManyRequests()))
             return
         since_s = self._schedule_flush()
         self._queue.next.append((asker, then, since_s))
@@ -116,6 +117,9 @@ class ServerReads:
 
     def begin_round(self, now_s: float) -> None:
         self._queue.begin_round(now_s)
+
+    def repeat_round(self, now_s: float) -> None:
+        self._queue.repeat_round(now_s)
 
     def fail_round(self, error: EtcdError, now_s: float) -> None:
         """Fail the reads of the current round, and begin the next."""

@@ -12,7 +12,7 @@ from actcd.core.alarms.disk_space import BOUNDLESS_BYTES
 from actcd.core.alarms.quota import GrowthBudget
 from actcd.core.apply.cost import deletion_cost
 from actcd.core.auth.rules import ANONYMOUS, AuthInfo
-from actcd.core.errors import NoSpace, RequestTooLarge, TooManyRequests, UserEmpty
+from actcd.core.errors import MemberBehind, NoSpace, RequestTooLarge, TooManyRequests, UserEmpty
 from actcd.core.types import LeaseId, MemberId, RequestId
 from actcd.core.wire import tags
 from actcd.core.wire.varint import field
@@ -114,6 +114,9 @@ class ServerWrites:
     def propose(self, call: Call, tag: bytes, body: bytes, *, as_caller: bool = True) -> None:
         if self._disk.entries_bytes <= 0:
             refuse(call, NoSpace())
+            return
+        if self._reads.is_behind:
+            refuse(call, MemberBehind())
             return
         if self._unapplied_count > COMMIT_APPLY_GAP_MAX and self._unapplied_count > self._unapplied_max(tag):
             refuse(call, TooManyRequests())

@@ -1,11 +1,13 @@
 """Candidates and pre-candidates.
 
-Raft paper 5.2; raft thesis 9.6 (pre-vote: a poll that does not increase any member's term).
+Raft paper 5.2; raft thesis 9.6 (pre-vote: a poll that does not increase any member's term). Members notice the end of a
+leader at nearly the same moment, so random timeouts alone do not prevent a split vote. Of two rivals, the one with the
+longer log goes first, and then the one with the lower id.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from actcd.core.raft import confchange, events
 from actcd.core.raft.messages import CAMPAIGN_TRANSFER, NO_NODE, Message, MessageType
@@ -17,6 +19,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from actcd.core.raft.node import RaftNode
+
+SPLIT_VOTE_TICKS: Final = 3
+"""Time after which the first of several candidates of a term tries again, if none has won."""
 
 
 class _Campaign(RoleBehaviour):
@@ -38,8 +43,13 @@ class _Campaign(RoleBehaviour):
         self._votes: dict[MemberId, bool] = {}
 
     def won(self) -> None:
-        """Become leader: a majority granted its vote."""
-        self.node.become_leader()
+        """Take the next role: a majority granted its vote."""
+        raise NotImplementedError
+
+    def precedes(self, request: Message) -> bool:
+        """Whether this member goes before the sender of *request*."""
+        node = self.node
+        return (node.log.last_term, node.log.last, request.sender) > (request.log_term, request.index, node.id)
 
     def count(self, voter: MemberId, *, granted: bool) -> None:
         """Record a vote, and change the role if it decides the election."""
@@ -55,17 +65,11 @@ class _Campaign(RoleBehaviour):
         node = self.node
         for voter in confchange.members(node.conf_state):
             if voter != node.id and confchange.votes(node.conf_state, voter):
-                send(
-                    Message(
-                        self.request,
-                        voter,
-                        node.id,
-                        term=term,
-                        index=node.log.last,
-                        log_term=node.log.last_term,
-                        context=context,
-                    )
-                )
+                send(self.request_to(voter, term, context))
+
+    def request_to(self, voter: MemberId, term: Term, context: bytes = b"") -> Message:
+        log = self.node.log
+        return Message(self.request, voter, self.node.id, term, log.last_term, log.last, context=context)
 
     def _on_vote(self, message: Message) -> None:
         self.count(message.sender, granted=not message.reject)
@@ -93,6 +97,16 @@ class PreCandidate(_Campaign):
         """Start the real election."""
         self.node.become_candidate(transferred=False)
 
+    def notice_rival(self, request: Message) -> None:
+        """Withdraw for a rival that goes first. Ask any other again: it may have followed the leader until now."""
+        node = self.node
+        if request.type is not self.request or request.term != node.term + 1:
+            return
+        if not self.precedes(request):
+            node.become_follower(node.term, NO_NODE)
+        elif request.sender not in self._votes:
+            node.send(self.request_to(request.sender, request.term))
+
     def _on_vote(self, message: Message) -> None:
         # A pre-vote granted for an earlier term does not count in this poll.
         if message.reject or message.term == self.node.term + 1:
@@ -114,6 +128,15 @@ class Candidate(_Campaign):
         """Request votes. This member's own vote counts once it is durable."""
         self.node.emit(events.BecameCandidate(self.node.term))
         self.ask(self.node.term, self.node.send_after_sync, self._context)
+
+    def won(self) -> None:
+        self.node.become_leader(transferred=self._context == CAMPAIGN_TRANSFER)
+
+    def notice_rival(self, request: Message) -> None:
+        """Prepare for a split vote. Without pre-vote, an early second attempt would depose a rival that has won."""
+        node = self.node
+        if request.type is self.request and node.config.pre_vote and self.precedes(request):
+            node.election_timeout = min(node.election_timeout, node.election_elapsed + SPLIT_VOTE_TICKS)
 
     def made_durable(self, term: Term) -> None:
         """Count this member's own vote, which was written together with the new term."""

@@ -107,12 +107,20 @@ class SnapshotRestored(NamedTuple):
     event_kind: str = "snapshot restored"
 
 
-class DiskStalled(NamedTuple):
-    """Writes to the leader's disk have stalled. It transfers leadership to *to*, or steps down if that is 0."""
+class HandoverStarted(NamedTuple):
+    """The leader looks for a successor, for the *reason* given."""
 
     term: Term
-    to: MemberId
-    event_kind: str = "disk stalled"
+    reason: str
+    event_kind: str = "handover started"
+
+
+class LeaderGone(NamedTuple):
+    """The leader's process seems to have ended, so this member does not wait for the election timeout."""
+
+    term: Term
+    leader_id: MemberId
+    event_kind: str = "leader gone"
 
 
 class ConfChanged(NamedTuple):
@@ -130,7 +138,7 @@ class ConfChangeRefused(NamedTuple):
 
 
 class TransferStarted(NamedTuple):
-    """The leader began to transfer leadership to *peer_id*. It rejects proposals until the transfer ends."""
+    """The leader began to transfer leadership to *peer_id*. Proposals wait until the transfer ends."""
 
     peer_id: MemberId
     event_kind: str = "transfer started"
@@ -173,7 +181,8 @@ RaftEvent = (
     | TruncatedLog
     | SnapshotSent
     | SnapshotRestored
-    | DiskStalled
+    | HandoverStarted
+    | LeaderGone
     | ConfChanged
     | ConfChangeRefused
     | TransferStarted

@@ -42,13 +42,22 @@ class Follower(RoleBehaviour):
             },
         )
 
+    def timeout_ticks(self) -> int:
+        """Replace a silent leader soon after the others stop ignoring polls. Pre-candidates agree on their order."""
+        node, ticks = self.node, self.node.config.election_ticks
+        if node.leader_id == NO_NODE or not (node.config.pre_vote and node.is_fit_to_lead):
+            return node.election_timeout
+        return ticks + 1 + (node.election_timeout - ticks) // 4
+
     def propose(self, entry_type: EntryType, datas: Sequence[bytes]) -> ProposeResult:
+        """Forward the proposals. Normal entries are bound to this term, so that lost ones can be repeated."""
         node = self.node
         if node.leader_id == NO_NODE:
             return ProposeResult.NO_LEADER
         if datas:
             entries = tuple(bare_entry(data, entry_type) for data in datas)
-            node.send(Message(MessageType.PROPOSE, node.leader_id, node.id, entries=entries))
+            term = node.term if entry_type is EntryType.NORMAL else Term(0)
+            node.send(Message(MessageType.PROPOSE, node.leader_id, node.id, term=term, entries=entries))
         return ProposeResult.FORWARDED
 
     def read_index(self, requester: MemberId, context: bytes) -> bool:
@@ -70,6 +79,7 @@ class Follower(RoleBehaviour):
     def _on_append(self, message: Message) -> None:
         node, log = self.node, self.node.log
         node.record_leader_message(message.sender)
+        node.lag.note_commit(message.commit)
         if message.index < node.commit:
             self._acknowledge(message.sender, node.commit)
             return
@@ -149,7 +159,7 @@ class Follower(RoleBehaviour):
     def _on_timeout_now(self, message: Message) -> None:
         """Start an election immediately and without pre-vote, as the leader requested it."""
         del message
-        if not self.node.disk_full:
+        if self.node.is_fit_to_lead:
             self.node.campaign(transferred=True)
 
     def _forward(self, message: Message) -> None:
@@ -166,6 +176,7 @@ class Follower(RoleBehaviour):
             self.node.refuse(message, "it does not identify a read")
             return
         context = int.from_bytes(message.entries[0].data, "big")
+        self.node.lag.note_commit(message.index)
         self.node.answer_read(ReadState(message.index, context))
 
     def _acknowledge(self, leader_id: MemberId, index: Index) -> None:

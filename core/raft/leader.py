@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from actcd.core.raft import confchange, events, quorum
+from actcd.core.raft.fitness import Fitness
 from actcd.core.raft.messages import NO_NODE, Entry, EntryType, Message, MessageType
 from actcd.core.raft.read_index import Read, ReadOnlyQueue
 from actcd.core.raft.ready import ReadState
@@ -26,13 +27,16 @@ if TYPE_CHECKING:
 READS_WAITING_MAX = 65536
 """Maximum number of reads that wait for a quorum. Further ones are dropped, and repeated by their senders."""
 
+DEFERRED_BYTES_MAX = 64 << 20
+"""Maximum size of the forwarded proposals that wait for the end of a transfer. Further ones are dropped."""
+
 
 class Leader(RoleBehaviour):
     """Leads node.term."""
 
     role = Role.LEADER
 
-    def __init__(self, node: RaftNode) -> None:
+    def __init__(self, node: RaftNode, *, transferred: bool) -> None:
         super().__init__(
             node,
             {
@@ -47,6 +51,12 @@ class Leader(RoleBehaviour):
         self._heartbeat_elapsed = 0
         self._transferee = NO_NODE
         self._offered_to = NO_NODE
+        self._fitness = Fitness(node.config.election_ticks, transferred=transferred)
+        self._handover_index = Index(0)
+        """The first voter that acknowledges this entry becomes the successor; 0 if none is wanted."""
+        self._deferred: list[Message] = []
+        """Proposals that were forwarded during a transfer. If it succeeds, their senders repeat them."""
+        self._deferred_bytes = 0
         # Entries of earlier leaders may include a configuration change. Instead of searching for one, reject new
         # changes until they are all applied.
         self._pending_conf_index = node.log.last
@@ -87,15 +97,25 @@ class Leader(RoleBehaviour):
                 return
             handing_over = self._transferee != NO_NODE
             self._abort_transfer()
-            if handing_over and node.disk_stalled:
+            if handing_over and self._fitness.is_stalled_alone:
                 # the successor did not take over in time, and this member cannot write
                 node.become_follower(node.term, NO_NODE)
                 return
             if node.disk_full:
                 self.disk_filled()
+        self._check_fitness()
         if self._heartbeat_elapsed >= node.config.heartbeat_ticks:
             self._heartbeat_elapsed = 0
             self._replication.owes_heartbeats = True
+
+    def _check_fitness(self) -> None:
+        node, fitness = self.node, self._fitness
+        best = max([self.progress[voter].match for voter in node.conf_state.voters], default=0)
+        fitness.tick(node.log.last, best, node.commit, node.writes.stable, is_stalled=node.disk_stalled)
+        if fitness.is_stalled_alone:
+            self.hand_over("its disk has stalled")
+        elif fitness.take_slow():
+            self.hand_over("it is slower than the others")
 
     # Proposals.
 
@@ -104,10 +124,10 @@ class Leader(RoleBehaviour):
         node = self.node
         if node.id not in self.progress:
             return ProposeResult.REMOVED
-        if self._transferee != NO_NODE:
-            return ProposeResult.TRANSFERRING
         if node.disk_full:
             return ProposeResult.DISK_FULL
+        if self._transferee != NO_NODE:
+            return ProposeResult.TRANSFERRING
         if self._exceeds_uncommitted(datas):
             return ProposeResult.UNCOMMITTED_LIMIT
         if entry_type is EntryType.NORMAL:
@@ -145,6 +165,11 @@ class Leader(RoleBehaviour):
 
     def _on_propose(self, message: Message) -> None:
         """Accept proposals from a follower. It is not notified of a rejection, as with a lost message."""
+        if self._transferee != NO_NODE:
+            self._deferred_bytes += sum([len(entry.data) for entry in message.entries])
+            if self._deferred_bytes <= DEFERRED_BYTES_MAX:
+                self._deferred.append(message)
+            return
         run: list[bytes] = []
         run_type = EntryType.NORMAL
         for entry in message.entries:
@@ -176,6 +201,8 @@ class Leader(RoleBehaviour):
             self._commit_by_counting()
             if message.sender == self._transferee and progress.match == self.node.log.last:
                 self._send_timeout_now(message.sender)
+            elif 0 < self._handover_index <= progress.match:
+                self.transfer_leader(message.sender)
 
     def _on_heartbeat_response(self, message: Message) -> None:
         progress = self.progress.get(message.sender)
@@ -272,13 +299,13 @@ class Leader(RoleBehaviour):
     def transfer_leader(self, to: MemberId) -> None:
         """Replicate the rest of the log to *to*, then request it to start an election.
 
-        Proposals are rejected until then.
+        No proposal is appended until then.
         """
         node = self.node
         if to in {node.id, self._transferee} or not confchange.votes(node.conf_state, to):
             return
         self._abort_transfer()
-        self._transferee = to
+        self._transferee, self._handover_index = to, Index(0)
         node.election_elapsed = 0
         node.emit(events.TransferStarted(to))
         if self.progress[to].match == node.log.last:
@@ -286,25 +313,22 @@ class Leader(RoleBehaviour):
         else:
             self._replication.owes_appends = True
 
-    def disk_stalled(self) -> None:
-        """Transfer leadership to the most up-to-date active voter. Without one, step down.
-
-        A leader that cannot write still sends heartbeats, which prevent an election, but it cannot commit anything that
-        needs its own log. The only voter of a cluster remains leader.
-        """
+    def hand_over(self, reason: str) -> None:
+        """Append an empty entry. The first voter that syncs it has a working disk, and is up to date."""
         node = self.node
-        active = [
-            (progress.match, member)
-            for member, progress in self.progress.items()
-            if member != node.id and progress.active and confchange.votes(node.conf_state, member)
-        ]
-        if any(member != node.id and confchange.votes(node.conf_state, member) for member in self.progress):
-            to = max(active)[1] if active else NO_NODE
-            node.emit(events.DiskStalled(node.term, to))
-            if active:
-                self.transfer_leader(to)
-            else:
-                node.become_follower(node.term, NO_NODE)
+        if self._transferee == NO_NODE and not self._handover_index and not node.is_sole_voter:
+            node.emit(events.HandoverStarted(node.term, reason))
+            self._append(EntryType.NORMAL, b"")
+            self._handover_index = node.log.last
+
+    def report_late(self, ticks: int) -> None:
+        self._fitness.note_late(ticks)
+
+    def disk_stalled(self) -> None:
+        """Append an empty entry, whose commit would show that the other disks work."""
+        if self._transferee == NO_NODE and not self.node.is_sole_voter:
+            self._append(EntryType.NORMAL, b"")
+            self._fitness.note_stall(self.node.log.last)
 
     def disk_filled(self) -> None:
         """Offer leadership to the other voters in turn: the leader does not know which of them have disk space.
@@ -328,6 +352,11 @@ class Leader(RoleBehaviour):
             self.node.emit(events.TransferAborted(self._transferee))
             self._transferee = NO_NODE
             self._leave_joint_if_due()
+            deferred, self._deferred, self._deferred_bytes = self._deferred, [], 0
+            for message in deferred:
+                self._on_propose(message)
+            if self.node.disk_stalled and not self._fitness.is_stalled_alone:
+                self.disk_stalled()
 
     def conf_changed(self) -> None:
         """Adopt the new configuration. With fewer voters, more entries may be committed, and more reads confirmed."""

@@ -137,7 +137,8 @@ class Message(NamedTuple):
     APPEND: entries that follow the position (*index*, *log_term*). APPEND_RESPONSE: the logs match up to *index*; or,
     with *reject*, they differ at *index*, and may match at (*reject_hint*, *log_term*). VOTE, PRE_VOTE: (*index*,
     *log_term*) is the candidate's last entry. READ_INDEX and its response: the data of the only entry identifies the
-    read. TRANSFER_LEADER: *sender* is the future leader. PROPOSE and READ_INDEX have term 0.
+    read. TRANSFER_LEADER: *sender* is the future leader. READ_INDEX has term 0. So has a PROPOSE that any leader may
+    append; one with a term is only for the leader of that term.
     """
 
     type: MessageType

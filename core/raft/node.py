@@ -19,6 +19,7 @@ from actcd.core.raft import confchange, events
 from actcd.core.raft.candidate import Candidate, PreCandidate
 from actcd.core.raft.election import answer_vote, in_leader_lease
 from actcd.core.raft.follower import Follower
+from actcd.core.raft.lag import Lag
 from actcd.core.raft.leader import Leader
 from actcd.core.raft.messages import NO_NODE, ConfState, EntryType, HardState, Message, MessageType, SnapshotMetadata
 from actcd.core.raft.ready import ReadState, Ready, StablePoint, UnstableWrites
@@ -56,6 +57,7 @@ class RaftConfig:
     check_quorum: bool = True
     message_bytes_max: int = 1 << 20
     inflight_messages_max: int = 512
+    inflight_bytes_max: int = 32 << 20
     uncommitted_bytes_max: int = 0
     committed_bytes_per_ready_max: int = 1 << 20
 
@@ -104,6 +106,7 @@ class RaftNode:
         self.room_bytes = _BOUNDLESS_BYTES
         """Bytes of log that still fit on the disk."""
         self.writes = UnstableWrites(log.last)
+        self.lag = Lag(config.election_ticks)
         self._random = random
         self._applied_conf_state = self.conf_state
         self._handed = log.last
@@ -135,6 +138,20 @@ class RaftNode:
         """Whether this member may start an election: it is a voter, and is not restoring a snapshot."""
         return not self._restoring and confchange.votes(self.conf_state, self.id)
 
+    @property
+    def is_sole_voter(self) -> bool:
+        return self.conf_state.voters == (self.id,)
+
+    @property
+    def is_behind(self) -> bool:
+        """Whether this member does not keep up with the others (lag.py)."""
+        return self.lag.is_behind and not self.is_sole_voter
+
+    @property
+    def is_fit_to_lead(self) -> bool:
+        """Whether this member may start an election ahead of its timeout."""
+        return not (self.disk_full or self.disk_stalled or self.is_behind)
+
     # Input.
 
     def step(self, message: Message) -> None:
@@ -153,15 +170,33 @@ class RaftNode:
         elif message.term > self.term and not self._follow_higher_term(message):
             return
         if message.type in _VOTES:
+            self._behaviour.notice_rival(message)
             answer_vote(self, message)
         else:
             self._behaviour.step(message)
 
     def tick(self) -> None:
         """Advance the clock by one tick, which may start an election or send heartbeats."""
+        self.lag.note_commit(self.commit)
+        self.lag.tick(self._deliverable(), self.applied)
         if self.disk_stalled and self.role is not Role.LEADER:
             return  # this member's own vote would not become durable
         self._behaviour.tick()
+
+    def report_late(self, ticks: int) -> None:
+        """Report that the last tick took as long as *ticks*, although a quorum responds promptly."""
+        self._behaviour.report_late(ticks)
+
+    def report_gone(self, peer: MemberId) -> None:
+        """Report that the process of *peer* seems to have ended. If it was the leader, poll for an election at once.
+
+        A mistake is harmless, because members that still follow the leader ignore the poll.
+        """
+        if peer == self.leader_id and self.role is Role.FOLLOWER and self.config.pre_vote and self.config.check_quorum:
+            self.emit(events.LeaderGone(self.term, peer))
+            self._set_leader(NO_NODE)
+            if self.promotable and self.is_fit_to_lead:
+                self.campaign()
 
     def report_disk_stall(self, *, stalled: bool) -> None:
         """Report that writes to the disk have stalled, or that they have recovered."""
@@ -209,6 +244,10 @@ class RaftNode:
     def transfer_leader(self, to: MemberId) -> None:
         """Request a leadership transfer to *to*. Nothing happens if *to* is not a voter, or if there is no leader."""
         self._behaviour.transfer_leader(to)
+
+    def hand_over(self, reason: str) -> None:
+        """Transfer leadership to the voter that first syncs a new entry. Nothing happens unless this member leads."""
+        self._behaviour.hand_over(reason)
 
     def report_unreachable(self, peer: MemberId) -> None:
         """Report that a message to *peer* was probably lost."""
@@ -383,11 +422,11 @@ class RaftNode:
         self.vote = self.id
         self._change_role(Candidate(self, transferred=transferred), NO_NODE)
 
-    def become_leader(self) -> None:
+    def become_leader(self, *, transferred: bool = False) -> None:
         """Lead the current term."""
         self._enter_term(self.term)
         self.emit(events.BecameLeader(self.term))
-        self._change_role(Leader(self), self.id)
+        self._change_role(Leader(self, transferred=transferred), self.id)
 
     def record_leader_message(self, leader_id: MemberId) -> None:
         """Record a message from the current leader, which restarts the election timeout."""

@@ -69,6 +69,9 @@ class UnstableWrites:
         """Whether any write is pending."""
         return bool(self._in_flight)
 
+    def __len__(self) -> int:
+        return len(self._in_flight)
+
     def begin(self, point: StablePoint) -> None:
         """Record the start of a write that makes the log durable up to *point*."""
         self._in_flight.append((point, point.index))

@@ -7,7 +7,7 @@ not handled here.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from actcd.core.raft import confchange, events, quorum
 from actcd.core.raft.messages import Entry, Message, MessageType, Snapshot
@@ -16,6 +16,9 @@ from actcd.core.types import Index, MemberId
 
 if TYPE_CHECKING:
     from actcd.core.raft.node import RaftNode
+
+PROBE_BYTES_MAX: Final = 4096
+"""A probe has entries only if the member lacks at most this much, because probes are repeated at every heartbeat."""
 
 
 class Replication:
@@ -119,9 +122,13 @@ class Replication:
             self._send_snapshot(peer, progress)
             return False
         entries: tuple[Entry, ...] = ()
-        full = progress.state is ProgressState.REPLICATE and len(progress.in_flight) >= config.inflight_messages_max
-        if previous < log.last and not full:
-            entries = log.entries_within(progress.next, log.last + 1, config.message_bytes_max)
+        commit = node.commit
+        if previous < log.last:
+            if progress.state is ProgressState.PROBE and log.bytes_after(previous) > PROBE_BYTES_MAX:
+                progress.paused = even_if_empty = True
+                commit = Index(0)  # an append that only moves the commit index would get no response
+            elif not self._is_window_full(progress):
+                entries = log.entries_within(progress.next, log.last + 1, config.message_bytes_max)
         if not entries and not even_if_empty:
             return False
         node.send(
@@ -133,14 +140,21 @@ class Replication:
                 index=previous,
                 log_term=previous_term,
                 entries=entries,
-                commit=node.commit,
+                commit=commit,
             )
         )
-        progress.commit_sent = node.commit
+        progress.commit_sent = commit
         progress.sent(
             Index(previous + len(entries)), any_entries=bool(entries), in_flight_max=config.inflight_messages_max
         )
         return bool(entries)
+
+    def _is_window_full(self, progress: Progress) -> bool:
+        log, config, in_flight = self._node.log, self._node.config, progress.in_flight
+        return bool(in_flight) and (
+            len(in_flight) >= config.inflight_messages_max
+            or log.bytes_after(progress.match) - log.bytes_after(in_flight[-1]) >= config.inflight_bytes_max
+        )
 
     def _send_snapshot(self, peer: MemberId, progress: Progress) -> None:
         """Request that a snapshot be sent to an active member that needs compacted entries."""

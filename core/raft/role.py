@@ -86,9 +86,16 @@ class RoleBehaviour:
         """Advance the clock by one tick. Start an election if there was no leader for a randomized timeout."""
         node = self.node
         node.election_elapsed += 1
-        if node.election_elapsed >= node.election_timeout and node.promotable:
+        if node.election_elapsed >= self.timeout_ticks() and node.promotable:
             node.election_elapsed = 0
             node.campaign()
+
+    def timeout_ticks(self) -> int:
+        """Return the time without a leader after which this member starts an election."""
+        return self.node.election_timeout
+
+    def notice_rival(self, request: Message) -> None:
+        """React to another member's request for a vote or pre-vote, before it is answered."""
 
     def propose(self, entry_type: EntryType, datas: Sequence[bytes]) -> ProposeResult:
         """Append entries with these *datas* to the leader's log, all or none."""
@@ -102,6 +109,12 @@ class RoleBehaviour:
 
     def transfer_leader(self, to: MemberId) -> None:
         """Request a leadership transfer to *to*. Without a leader, nothing happens."""
+
+    def hand_over(self, reason: str) -> None:
+        """Transfer leadership to the best voter, if this member has it."""
+
+    def report_late(self, ticks: int) -> None:
+        """React to a tick that took as long as *ticks*, while a quorum responded promptly."""
 
     def disk_stalled(self) -> None:
         """React to writes that have stalled.

@@ -105,7 +105,10 @@ class Survey(NamedTuple):
         return report if is_it else None
 
     def healthy(self, leader: Report, earlier: Survey | None) -> list[Member]:
-        """Return the members that follow *leader*, know its voters, and have its commit index of a round *earlier*."""
+        """Return the members that follow *leader*, know its voters, and keep up.
+
+        As in core/raft/lag.py, a member keeps up if it has synced and applied what was committed a moment *earlier*.
+        """
         before = earlier and earlier.leader(leader.cluster_id)
         commit = before.log.commit if before else leader.log.commit
         voters = [member.id for member in leader.voters]
@@ -114,7 +117,7 @@ class Survey(NamedTuple):
             for member in leader.members
             if (report := self.running(member, leader.cluster_id)) is not None
             and (report.log.leader, report.log.term) == (leader.id, leader.log.term)
-            and report.log.commit >= commit
+            and report.log.applied >= commit
             and [each.id for each in report.voters] == voters
             and member.id not in leader.diverged
         ]

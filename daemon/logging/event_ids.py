@@ -106,6 +106,7 @@ MESSAGES: Final = {
     "defragmentation-lacks-space": "the disk has no space to finish the defragmentation",
     "store-lacks-space": "the disk has no space for the store's changes; they wait in memory",
     "disk-recovered": "the disk responds again",
+    "member-behind": "this member is behind its cluster, and sends its clients away",
     "disk-stalled": "the disk does not respond",
     "extension-abandoned": "an extension did not stop in time and is abandoned",
     "extension-crashed": "an extension crashed",

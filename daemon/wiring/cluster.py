@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from actcd.actors.compactor import CompactorActor
 from actcd.actors.corruption.actor import CheckSchedule, CorruptionActor
 from actcd.actors.disk_space import DiskSpaceActor
-from actcd.actors.lease import LeaseActor
+from actcd.actors.lease.actor import LeaseActor
 from actcd.actors.membership import MembershipActor
 from actcd.actors.messages.disk_space import ObserveDiskSpace
 from actcd.actors.messages.state_questions import HasEarlierState
@@ -108,6 +108,7 @@ def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
         config.member.snapshot_catchup_entries,
         env.random.getrandbits(FIRST_READ_BITS),  # responses from before a restart must not match
         env.log_of("raft"),
+        env.clock,
         tick_s=config.member.heartbeat_interval_ms / 1000.0,
         held_s_max=wiring.request_timeout_s,
         cluster_id=booted.metadata.cluster_id,
@@ -133,6 +134,7 @@ def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
         ),
         clock=env.clock,
         extend_s=wiring.election_timeout_s,
+        pause_s=wiring.election_timeout_s / 2,
         apply=storage.apply,
         raft=raft,
         request_ids=wiring.request_ids(),

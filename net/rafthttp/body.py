@@ -39,14 +39,20 @@ class BodyReader:
             self._left = int(length)
             self.done = self._left == 0
 
+    @property
+    def rest(self) -> bytes:
+        """The bytes after the body, once it is done."""
+        return bytes(self._buffer)
+
     def feed(self, data: bytes) -> bytes:
-        """Return the part of the body that *data* contains.  Bytes after the body are dropped.  Raises BodyFault."""
+        """Return the part of the body that *data* contains.  Raises BodyFault."""
         if self._chunked:
             self._buffer += data
             return self._read_chunks()
         if self._left is None:
             return data
         piece = data[: self._left]
+        self._buffer = bytearray(data[self._left :])
         self._left -= len(piece)
         self.done = self._left == 0
         return piece

@@ -244,15 +244,28 @@ class PeerClient:
         """Connect a new protocol to the peer at *url*."""
         return await dial(url, make, self._tls, self._dial_timeout_s, self._local_address, self.proxies)
 
+    def encode(self, url: str, method: str, path: str, headers: Sequence[tuple[str, str]], body: bytes) -> bytes:
+        """Encode a whole request to the peer at *url*."""
+        sized = [*headers, ("Content-Length", str(len(body)))] if body or method == "POST" else headers
+        return request_head(method, path, url, sized, self.proxies) + body
+
     async def ask(
-        self, url: str, method: str, path: str, headers: Sequence[tuple[str, str]], body: bytes, timeout_s: float
+        self,
+        url: str,
+        method: str,
+        path: str,
+        headers: Sequence[tuple[str, str]],
+        body: bytes,
+        timeout_s: float,
+        *,
+        may_repeat: bool = True,
     ) -> Answer:
         """Send one request and return its response.
 
-        If a reused connection turns out closed, a new one is tried.  A timeout is final, or the wait would double.
+        If a reused connection turns out closed, and the peer *may_repeat* the request, a new one is tried.  A timeout
+        is final, or the wait would double.
         """
-        sized = [*headers, ("Content-Length", str(len(body)))] if body or method == "POST" else headers
-        question = request_head(method, path, url, sized, self.proxies) + body
+        question = self.encode(url, method, path, headers, body)
         idle = self._idle.setdefault(url, [])
         while idle:
             exchange = idle.pop()
@@ -260,7 +273,7 @@ class PeerClient:
                 try:
                     return await self._ask(exchange, url, question, timeout_s)
                 except PeerUnreachable as error:
-                    if isinstance(error.__cause__, TimeoutError):
+                    if not may_repeat or isinstance(error.__cause__, TimeoutError):
                         raise
                     break
         exchange = await self.dial(url, _Exchange)
@@ -303,10 +316,12 @@ class PeerClient:
     def close(self) -> None:
         """Close the idle connections now, and the others when their requests end."""
         self._is_closed = True
-        for idle in self._idle.values():
-            for exchange in idle:
-                exchange.close()
-        self._idle.clear()
+        for url in list(self._idle):
+            self.close_idle(url)
+
+    def close_idle(self, url: str) -> None:
+        for exchange in self._idle.pop(url, ()):
+            exchange.close()
 
     async def _ask(self, exchange: _Exchange, url: str, question: bytes, timeout_s: float) -> Answer:
         answered = exchange.begin()

@@ -19,6 +19,7 @@ from actcd.core.raft.messages import Message, MessageType
 from actcd.net.rafthttp.client import TIMEOUT_S_MIN, PeerUnreachable, request_head
 from actcd.net.rafthttp.headers import CLUSTER_ID_MISMATCH, SENDER_NOT_FOUND
 from actcd.net.rafthttp.messages import encode_message
+from actcd.net.rafthttp.pipelining import PipelinedConnection, PipelinedRequests
 from actcd.net.rafthttp.stream_codec import MessageDecoder, MessageEncoder, MsgAppV2Decoder, MsgAppV2Encoder
 from actcd.net.rafthttp.streams import IncomingStream, OutgoingStream
 
@@ -39,6 +40,9 @@ REDIAL_S: Final = 0.1
 BEAT_S: Final = TIMEOUT_S_MIN / 3
 """Interval of heartbeats on a stream.  It does not depend on this member's timeouts, because peers may have shorter
 ones."""
+
+SILENT_CHECKS: Final = 10
+"""The read timeout is counted in this many checks, so that a pause of this member is not blamed on the peer."""
 
 PROBE_S: Final = 4.0
 CLOCK_DRIFT_MAX_S: Final = 1.0
@@ -82,6 +86,9 @@ class Peer:
         self._incoming: dict[StreamKind, IncomingStream] = {}
         self._queue: deque[Message] = deque()
         self._posting = 0
+        self._pipelined = PipelinedRequests(lambda connection: self._run(self._connect(connection)))
+        self._is_present = False
+        """Whether a stream from the peer was open since it was last reported as gone."""
         self._logged: set[str] = set()
         self._tasks: set[asyncio.Task[None]] = set()
         self._loop = asyncio.get_running_loop()
@@ -127,10 +134,16 @@ class Peer:
             task.cancel()
         for incoming in self._incoming.values():
             incoming.close("closed by this member")
-        for outgoing in list(self._outgoing.values()):
-            outgoing.close()
+        self._close_outgoing()
         self._outgoing.clear()
         self._queue.clear()
+
+    def _close_outgoing(self) -> None:
+        for outgoing in list(self._outgoing.values()):
+            outgoing.close()
+        self._pipelined.close()
+        for url in self._urls:
+            self._links.client.close_idle(url)
 
     # -- sending -----------------------------------------------------------------------------------------------------
 
@@ -173,8 +186,8 @@ class Peer:
     async def _post(self, message: Message) -> None:
         headers = [("Content-Type", "application/protobuf"), *self._links.identity.request_headers()]
         body = encode_message(message, self._links.entries)
-        try:
-            answer = await self.ask("POST", "/raft", headers, body)
+        try:  # the leader would append a proposal twice
+            answer = await self.ask("POST", "/raft", headers, body, may_repeat=message.type is not MessageType.PROPOSE)
         except PeerUnreachable as error:
             self._log_once("post", str(error))
             self._queue.clear()
@@ -201,6 +214,8 @@ class Peer:
         headers: Sequence[tuple[str, str]],
         body: bytes = b"",
         timeout_s: float | None = None,
+        *,
+        may_repeat: bool = True,
     ) -> Answer:
         """Send one HTTP request to the member.
 
@@ -209,10 +224,32 @@ class Peer:
         """
         client = self._links.client
         try:
-            return await client.ask(self.url, method, path, headers, body, timeout_s or client.read_timeout_s)
+            return await client.ask(
+                self.url, method, path, headers, body, timeout_s or client.read_timeout_s, may_repeat=may_repeat
+            )
         except PeerUnreachable:
             self._url_at += 1
             raise
+
+    def ask_pipelined(
+        self,
+        method: str,
+        path: str,
+        headers: Sequence[tuple[str, str]],
+        body: bytes,
+        timeout_s: float,
+        then: Callable[[Answer | None], None],
+    ) -> None:
+        """Send a request that is safe to repeat on a shared connection.  Without a response, *then* gets None."""
+        self._pipelined.ask(self._links.client.encode(self.url, method, path, headers, body), timeout_s, then)
+
+    async def _connect(self, connection: PipelinedConnection) -> None:
+        url = self.url
+        try:
+            await self._links.client.dial(url, lambda: connection)
+        except PeerUnreachable:
+            self._url_at += self.url == url  # once for all connections that fail together
+            connection.close()
 
     # -- streams to the peer -------------------------------------------------------------------------------------------
 
@@ -260,12 +297,12 @@ class Peer:
             MsgAppV2Decoder(links.local, self.member) if kind is StreamKind.APPENDS else MessageDecoder()
         )
         try:
-            stream = await links.client.dial(
-                url, lambda: IncomingStream(request, decoder, self._received, self._loop.time())
-            )
+            stream = await links.client.dial(url, lambda: IncomingStream(request, decoder, self._received))
         except PeerUnreachable as error:
             self._url_at += 1
             self._log_once(kind.value, str(error))
+            if isinstance(error.__cause__, ConnectionError | FileNotFoundError):
+                self._notice_refusal()
             return
         self._incoming[kind] = stream
         try:
@@ -277,18 +314,21 @@ class Peer:
 
     async def _follow_stream(self, kind: StreamKind, stream: IncomingStream) -> None:
         opened, timeout_s = False, self._links.client.read_timeout_s
+        silent_count = 0
         while not stream.closed.is_set():
+            received_bytes = stream.received_bytes
             try:
-                async with asyncio.timeout_at(stream.received_s + timeout_s):
+                async with asyncio.timeout(timeout_s / SILENT_CHECKS):
                     await (stream.closed if opened else stream.opened).wait()
             except TimeoutError:
-                if self._loop.time() - stream.received_s >= timeout_s:
+                silent_count = silent_count + 1 if stream.received_bytes == received_bytes else 0
+                if silent_count >= SILENT_CHECKS:
                     stream.close(f"no data for {timeout_s:g} s")
                 continue
             if stream.status != HTTPStatus.OK:
                 break
             if not opened:
-                opened = True
+                opened = self._is_present = True
                 self._logged -= {kind.value, CLUSTER_ID_MISMATCH}
                 self._links.log.info(
                     "established TCP streaming connection with remote peer",
@@ -306,12 +346,20 @@ class Peer:
             )
             return
         self._url_at += 1
+        if not stream.received_bytes and silent_count < SILENT_CHECKS:
+            self._notice_refusal()  # by a proxy, or by a listener that was just closing
         if stream.status == HTTPStatus.GONE:
             self._links.report_removal(self.member)
         elif stream.status == HTTPStatus.NOT_FOUND and stream.refusal == SENDER_NOT_FOUND:
             self._log_once(kind.value, "the peer does not know this member yet")
         else:
             self._log_rejection(kind.value, stream.status, stream.refusal or stream.fault, stream.headers)
+
+    def _notice_refusal(self) -> None:
+        """Report a peer that has closed both streams and refuses a new one, once."""
+        if self._is_present and self.active_since_s is None:
+            self._is_present = False
+            self._links.gone(self.member)
 
     def _received(self, messages: Sequence[Message]) -> None:
         self._links.receive(self.member, messages)
@@ -334,6 +382,7 @@ class Peer:
             self._links.log.info("peer became active", peer_id=f"{self.member:x}")
         else:
             self.disconnect_count += 1
+            self._close_outgoing()  # they are probably broken, too, and would lose the first messages after a partition
             self._links.log.warning("peer became inactive (message send to peer failed)", peer_id=f"{self.member:x}")
         self._links.activity_changed()
 

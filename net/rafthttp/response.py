@@ -7,28 +7,26 @@ times as long for one.
 
 from __future__ import annotations
 
+import re
+from functools import lru_cache
 from typing import Final
 
 from actcd.net.rafthttp.body import BodyFault, BodyReader
 
 HEAD_BYTES_MAX: Final = 64 * 1024
 _BODILESS: Final = frozenset({204, 304})
+_HEAD_END: Final = re.compile(rb"\n\r?\n")
 
 
 class ResponseReader:
     """Parses one response.  Status and headers are set when `feed` has received the whole head."""
 
     def __init__(self) -> None:
-        import h11  # a member without peers starts faster without it
-
         self.status = 0
         """0 until the head is complete."""
         self.headers: dict[str, str] = {}
         """Lower-case names."""
-        self._head = h11.Connection(h11.CLIENT, HEAD_BYTES_MAX)
-        self._head.send(
-            h11.Request(method="GET", target="/", headers=[("Host", "peer")])
-        )  # h11 expects a request first
+        self._head = b""
         self._body: BodyReader | None = None
 
     @property
@@ -41,11 +39,18 @@ class ResponseReader:
         """Whether the connection may be reused."""
         return self.headers.get("connection", "").lower() != "close"
 
+    @property
+    def rest(self) -> bytes:
+        """The bytes after the response, once it is done."""
+        return b"" if self._body is None else self._body.rest
+
     def feed(self, data: bytes) -> bytes:
         """Return the part of the body that *data* contains.  Raises BodyFault."""
-        if self._body is None:
+        if self.done:
+            return b""
+        while data and self._body is None:  # informational responses are skipped
             data = self._read_head(data)
-        return self._body.feed(data) if data and self._body is not None and not self._body.done else b""
+        return self._body.feed(data) if data and self._body is not None else b""
 
     def end(self) -> None:
         """Handle the end of the connection.  Raises BodyFault if the response is incomplete."""
@@ -55,17 +60,32 @@ class ResponseReader:
 
     def _read_head(self, data: bytes) -> bytes:
         """Return the bytes that follow the head; none while it is incomplete."""
-        import h11
-
-        self._head.receive_data(data)
-        try:
-            while isinstance(head := self._head.next_event(), h11.InformationalResponse):
-                pass
-        except h11.RemoteProtocolError as error:
-            raise BodyFault(f"invalid response: {str(error)[:120]}") from error
-        if not isinstance(head, h11.Response):
+        data, self._head = self._head + data, b""
+        end = _HEAD_END.search(data, 0, HEAD_BYTES_MAX)
+        if end is None:
+            if len(data) >= HEAD_BYTES_MAX or not b"HTTP/".startswith(data[:5]):
+                raise BodyFault(f"invalid response: no head in {data[:40]!r}")
+            self._head = data
             return b""
-        self.status = head.status_code
-        self.headers = {name.decode(): value.decode("latin-1") for name, value in head.headers}
-        self._body = BodyReader({"content-length": "0"} if self.status in _BODILESS else self.headers)
-        return self._head.trailing_data[0]
+        status, headers = _parse_head(data[: end.end()])
+        if status:
+            self.status, self.headers = status, dict(headers)
+            self._body = BodyReader({"content-length": "0"} if status in _BODILESS else headers)
+        return data[end.end() :]
+
+
+@lru_cache(maxsize=16)
+def _parse_head(head: bytes) -> tuple[int, dict[str, str]]:
+    """Return the status, or 0 for an informational one, and the headers.  Thousands of renewals have the same."""
+    import h11  # a member without peers starts faster without it
+
+    parser = h11.Connection(h11.CLIENT, HEAD_BYTES_MAX)
+    parser.send(h11.Request(method="GET", target="/", headers=[("Host", "peer")]))  # h11 expects a request first
+    parser.receive_data(head)
+    try:
+        parsed = parser.next_event()
+    except h11.RemoteProtocolError as error:
+        raise BodyFault(f"invalid response: {str(error)[:120]}") from error
+    if not isinstance(parsed, h11.Response):
+        return 0, {}
+    return parsed.status_code, {name.decode(): value.decode("latin-1") for name, value in parsed.headers}

@@ -8,6 +8,7 @@ are used on one event loop, and their owner (see peer.py) enforces the timeouts.
 from __future__ import annotations
 
 import asyncio
+from collections import deque
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Final
 
@@ -24,6 +25,9 @@ if TYPE_CHECKING:
 UNSENT_BYTES_MAX: Final = 64 << 20
 """With more unsent bytes than this the peer is considered not to read, and further messages are dropped."""
 
+PIECE_BYTES: Final = 128 << 10
+"""Larger batches are written in pieces of this size, so that their progress on a thin link can be seen."""
+
 REFUSAL_BYTES_MAX: Final = 4096
 """Longest text of a rejection that is kept."""
 
@@ -31,17 +35,13 @@ REFUSAL_BYTES_MAX: Final = 4096
 class IncomingStream(asyncio.Protocol):
     """Receives the messages of one peer."""
 
-    def __init__(
-        self, request: bytes, decoder: FrameDecoder, receive: Callable[[Sequence[Message]], None], now_s: float
-    ) -> None:
+    def __init__(self, request: bytes, decoder: FrameDecoder, receive: Callable[[Sequence[Message]], None]) -> None:
         """Call *receive* with the messages of each read, on the event loop's thread."""
         self.opened = asyncio.Event()
         """Set when the peer has accepted the stream, or the connection has ended."""
         self.closed = asyncio.Event()
         self.fault = ""
         """Reason for the end of the connection."""
-        self.received_s = now_s
-        """Time of the last received data, on the event loop's clock."""
         self.received_bytes = 0
         self._request = request
         self._decoder = decoder
@@ -49,7 +49,6 @@ class IncomingStream(asyncio.Protocol):
         self._reader = ResponseReader()
         self._refusal = b""
         self._transport: asyncio.Transport | None = None
-        self._loop = asyncio.get_running_loop()
 
     @property
     def status(self) -> int:
@@ -88,7 +87,6 @@ class IncomingStream(asyncio.Protocol):
 
     @override
     def data_received(self, data: bytes) -> None:
-        self.received_s = self._loop.time()
         self.received_bytes += len(data)
         try:
             body = self._reader.feed(data)
@@ -131,16 +129,15 @@ class OutgoingStream(asyncio.Protocol):
         self._on_lost = on_lost
         self._transport: asyncio.Transport | None = None
         self._stalled_since_s: float | None = None
+        """Since when the transport has accepted no piece; None while it does."""
+        self._pieces: deque[bytes] = deque()
+        self._unsent_bytes = 0
         self._loop = asyncio.get_running_loop()
 
     def send(self, messages: Sequence[Message]) -> bool:
         """Send *messages*; return False if they were dropped because the peer does not read or has disconnected."""
         transport = self._transport
-        if (
-            transport is None
-            or transport.is_closing()
-            or (self._stalled_since_s is not None and transport.get_write_buffer_size() > UNSENT_BYTES_MAX)
-        ):
+        if transport is None or transport.is_closing() or self._unsent_bytes > UNSENT_BYTES_MAX:
             return False
         encode = self._encoder.encode
         self._write(b"".join([encode(message) for message in messages]))
@@ -164,6 +161,7 @@ class OutgoingStream(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         assert isinstance(transport, asyncio.Transport), transport
         self._transport = transport
+        transport.set_write_buffer_limits(PIECE_BYTES // 2)
         lines = ["HTTP/1.1 200 OK", *(f"{name}: {value}" for name, value in self._headers)]
         lines += ["Transfer-Encoding: chunked", "", ""]
         transport.write("\r\n".join(lines).encode())
@@ -189,8 +187,19 @@ class OutgoingStream(asyncio.Protocol):
     @override
     def resume_writing(self) -> None:
         self._stalled_since_s = None
+        self._loop.call_soon(self._write_pieces)
 
     def _write(self, data: bytes) -> None:
-        assert self._transport is not None, "not connected"
         self.sent_bytes += len(data)
-        self._transport.write(chunk(data))
+        self._unsent_bytes += len(data)
+        for start in range(0, len(data), PIECE_BYTES):
+            self._pieces.append(data[start : start + PIECE_BYTES])
+        self._write_pieces()
+
+    def _write_pieces(self) -> None:
+        transport = self._transport
+        assert transport is not None, "not connected"
+        while self._pieces and self._stalled_since_s is None and not transport.is_closing():
+            piece = self._pieces.popleft()
+            self._unsent_bytes -= len(piece)
+            transport.write(chunk(piece))

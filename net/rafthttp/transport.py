@@ -45,6 +45,9 @@ class TransportHandler(Protocol):
     def unreachable(self, member: MemberId) -> None:
         """Handle the loss of a message to *member*."""
 
+    def gone(self, member: MemberId) -> None:
+        """Handle the probable end of the process of *member*."""
+
     def report_removal(self, claimants: Collection[MemberId]) -> None:
         """Handle a peer's claim that this member was removed. *claimants* are all peers that have claimed it."""
 
@@ -146,6 +149,9 @@ class RaftTransport:
     def unreachable(self, member: MemberId) -> None:
         """Report the loss of a message."""
         self._listener.unreachable(member)
+
+    def gone(self, member: MemberId) -> None:
+        self._listener.gone(member)
 
     def report_removal(self, member: MemberId) -> None:
         """Report that *member* says that this member was removed from the cluster, once until it connects again."""

@@ -16,6 +16,7 @@ from actcd.core.errors import ClusterIdMismatch, EtcdError
 from actcd.core.membership.member import go_json
 from actcd.core.types import LeaseId, MemberId
 from actcd.core.wire.varint import field
+from actcd.net.rafthttp.headers import PIPELINING
 from actcd.proto.lease_pb2 import LeaseInternalRequest
 from actcd.proto.rpc_pb2 import LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveResponse
 from actcd.services.http.peer_requests import (
@@ -168,7 +169,7 @@ class PeerHandler:
                 self._refuse(responder, HTTPStatus.NOT_FOUND, "lease not found")
             else:
                 answer = LeaseKeepAliveResponse(ID=lease, TTL=ttl_s)
-                responder.reply(200, [PROTOBUF], answer.SerializeToString())
+                responder.reply(200, [PROTOBUF, (PIPELINING, "true")], answer.SerializeToString())
 
         self._node.renew(lease, with_ttl)
 

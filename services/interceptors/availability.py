@@ -1,22 +1,25 @@
 """Rejects requests that this member cannot serve as a learner or without a leader.
 
 A learner serves only stale reads, its status and snapshots.  Clients that send the metadata ``hasleader`` are rejected
-by a member that knows no leader, so that they try another one.  Behaviour: etcd's interceptors.
+by a member that knows no leader, so that they try another one.  Behaviour: etcd's interceptors, except that these
+clients wait for an election that has just begun.
 
 Accepted calls go on to their admission, if that is active.  A wrapper of its own would cost every call some time.
 """
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from google.protobuf.message import DecodeError
 
-from actcd.core.errors import NoLeader, NotSupportedForLearner
+from actcd.core.errors import MemberBehind, NoLeader, NotSupportedForLearner
 from actcd.net.rpc import ClosedStreamHandler, Routes
 from actcd.proto.rpc_pb2 import RangeRequest
 from actcd.services.errors import status_of
 from actcd.services.interceptors.admission import Entrance
+from actcd.services.interceptors.long_running import EVENT_METHODS
 from actcd.services.interceptors.metering import StreamedCall
 
 if TYPE_CHECKING:
@@ -52,6 +55,9 @@ def _unary(node: EtcdServer, path: str, method: UnaryMethod) -> UnaryMethod:
 
     def checked(call: Call, payload: bytes) -> None:
         if node.is_learner or not node.leader:
+            if node.is_electing and requires_leader(call):
+                node.after_election(partial(_resume, checked, call, payload))
+                return
             refusal = _refusal(
                 node, call, allowed_for_learner=path == _STATUS or (path == _RANGE and _is_serializable(payload))
             )
@@ -66,17 +72,21 @@ def _unary(node: EtcdServer, path: str, method: UnaryMethod) -> UnaryMethod:
     return checked
 
 
+def _resume(method: UnaryMethod, call: Call, payload: bytes) -> None:
+    if not call.done:
+        method(call, payload)
+
+
 def _stream(node: EtcdServer, path: str, method: StreamMethod) -> StreamMethod:
     if not path.startswith(_CHECKED_SERVICES):
         return method
     entrance = Entrance(node.admission, "RangeStream") if path == _RANGE_STREAM else None
 
     def checked(stream: Stream) -> StreamHandler:
-        if node.is_learner or not node.leader:
-            refusal = _refusal(node, stream, allowed_for_learner=path == _SNAPSHOT)
-            if refusal is not None:
-                stream.finish(status_of(refusal))
-                return ClosedStreamHandler()
+        refusal = _refusal(node, stream, allowed_for_learner=path == _SNAPSHOT)
+        if refusal is not None:
+            stream.finish(status_of(refusal))
+            return ClosedStreamHandler()
         if entrance is not None and node.admission.is_active:
             return StreamedCall(stream, method, entrance.enter)
         return method(stream)
@@ -87,8 +97,10 @@ def _stream(node: EtcdServer, path: str, method: StreamMethod) -> StreamMethod:
 def _refusal(node: EtcdServer, context: Context, *, allowed_for_learner: bool) -> EtcdError | None:
     if node.is_learner and not allowed_for_learner:
         return NotSupportedForLearner()
-    if not node.leader and requires_leader(context):
+    if not node.leader and not node.is_electing and requires_leader(context):
         return NoLeader()
+    if node.is_behind and context.method in EVENT_METHODS and requires_leader(context):
+        return MemberBehind()
     return None
 
 

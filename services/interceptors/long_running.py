@@ -14,14 +14,9 @@ if TYPE_CHECKING:
 
     from actcd.net.rpc import Routes, Status, Stream, StreamHandler, StreamMethod
 
-LONG_RUNNING_METHODS = frozenset(
-    {
-        "/etcdserverpb.Watch/Watch",
-        "/etcdserverpb.Lease/LeaseKeepAlive",
-        "/v3electionpb.Election/Observe",
-        "/grpc.health.v1.Health/Watch",
-    }
-)
+EVENT_METHODS = frozenset({"/etcdserverpb.Watch/Watch", "/v3electionpb.Election/Observe"})
+RENEWAL_METHODS = frozenset({"/etcdserverpb.Lease/LeaseKeepAlive"})
+LONG_RUNNING_METHODS = EVENT_METHODS | RENEWAL_METHODS | {"/grpc.health.v1.Health/Watch"}
 
 
 class LongRunningStreams:
@@ -43,9 +38,9 @@ class LongRunningStreams:
         """Return the method and peer of each stream, oldest first."""
         return [(stream.method, stream.peer) for stream in self._open.values()]
 
-    def finish(self, status: Status) -> None:
-        """End all streams with *status*."""
-        for stream in list(self._open.values()):
+    def finish(self, status: Status, is_chosen: Callable[[Stream], bool] = lambda _stream: True) -> None:
+        """End the chosen streams with *status*."""
+        for stream in list(filter(is_chosen, self._open.values())):
             stream.finish(status)
 
     def _follow(self, method: StreamMethod) -> StreamMethod:

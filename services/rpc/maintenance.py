@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import google_crc32c
 
-from actcd.core.errors import EtcdError, NoLeader, UnknownMethod
+from actcd.core.errors import EtcdError, MemberBehind, NoLeader, UnknownMethod
 from actcd.core.membership.downgrade import validate_downgrade_target
 from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.mvcc.upkeep.hashing import hash_all, hash_kv_steps
@@ -80,6 +80,8 @@ class MaintenanceService:
         )
         if not node.leader:
             answer.errors.append(NoLeader.text)
+        if node.is_behind:
+            answer.errors.append(MemberBehind.text)
         answer.errors.extend(alarm_text(member, alarm) for member, alarm in alarms)
         return node.header() + answer.SerializeToString()
 

@@ -46,7 +46,16 @@ class Checked(Raft):
         self.wal, self.apply, self.carrier, self.asker = FakeMailbox(), FakeMailbox(), FakeMailbox(), FakeMailbox()
         self.attended = []
         self.actor = self.dispatcher.spawn(
-            RaftActor, self.node, self.wal, self.apply, 10, 1, self.dispatcher.logger, cluster_id=0xC1, is_new=is_new
+            RaftActor,
+            self.node,
+            self.wal,
+            self.apply,
+            10,
+            1,
+            self.dispatcher.logger,
+            self.dispatcher.clock,
+            cluster_id=0xC1,
+            is_new=is_new,
         )
         self.tell(SetTransport(self.carrier))
 

@@ -6,15 +6,15 @@ from math import inf
 
 import pytest
 
-from actcd.actors.lease import EXPIRY_CHECK_S, REVOKES_PER_CHECK_MAX, LeaseActor
+from actcd.actors.lease.actor import EXPIRY_CHECK_S, REVOKES_PER_CHECK_MAX, LeaseActor
 from actcd.actors.messages.apply import ObserveAuth, ObserveLeases, ObserveOutcomes, ReportApplied
 from actcd.actors.messages.common import Reply, SoftState, Tick
 from actcd.actors.messages.lease import AppliedIndex, KeepAlive, ListLeases, TimeToLive
 from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse, SetPeerClient
-from actcd.actors.messages.raft import ObserveRole, Propose, ReadIndex
+from actcd.actors.messages.raft import ObserveRole, PeerGone, Propose, ReadIndex
 from actcd.actors.messages.serve import Completed, KeepAliveResults, ProposalsDropped, ReadIndexResult
 from actcd.actors.read_index import ROUND_RETRY_S
-from actcd.core.errors import NoLeader, NotPrimaryLessor, ProposalDropped
+from actcd.core.errors import NoLeader, NotPrimaryLessor, ProposalDropped, RequestTimeout
 from actcd.core.lease.lease_events import Checkpointed, Granted, Promote, Revoked
 from actcd.core.lease.lessor import Lessor
 from actcd.core.request_id import RequestIds, owner_of
@@ -35,7 +35,7 @@ A, B = LeaseId(5), LeaseId(6)
 class Leases:
     """A LeaseActor, with mailboxes for everything that it sends."""
 
-    def __init__(self, *, checkpoint_s: float = inf, fast_renewals: bool = True) -> None:
+    def __init__(self, *, checkpoint_s: float = inf, fast_renewals: bool = True, pause_s=float("inf")) -> None:
         self.dispatcher = TestDispatcher()
         self.raft = FakeMailbox()
         self.apply = FakeMailbox()
@@ -45,6 +45,7 @@ class Leases:
             lessor=Lessor(retry_s=RETRY_S, in_flight_max=500, checkpoint_interval_s=checkpoint_s),
             clock=self.dispatcher.clock,
             extend_s=EXTEND_S,
+            pause_s=pause_s,
             apply=self.apply,
             raft=self.raft,
             request_ids=RequestIds(MEMBER, 0, 1),
@@ -78,7 +79,11 @@ class Leases:
         self.dispatcher.tell(self.actor, Tick(self.dispatcher.clock.now_s))
 
     def renew(self, *asks: tuple[int, LeaseId]) -> None:
+        """Request renewals, and confirm the leader if they wait for that."""
         self.dispatcher.tell(self.actor, KeepAlive(asks, self.asker))
+        if self.actor._unconfirmed:
+            asked = self.raft.messages.pop()
+            self.dispatcher.tell(self.actor, ReadIndexResult(asked.context, Index(0)))
 
     def renewed(self) -> list[tuple[int, object]]:
         """Return all results of renewals, with errors as their classes."""
@@ -152,7 +157,7 @@ def test_lost_rounds_are_repeated(leases: Leases) -> None:
     leases.lead()
     leases.renew((1, A))
     leases.pass_time(ROUND_RETRY_S + 0.1)
-    assert [read.context for read in leases.raft.of(ReadIndex)] == [1, 1]
+    assert [read.context for read in leases.raft.of(ReadIndex)] == [2, 2]
     leases.catch_up(applied=6)
     asked = len(leases.apply.of(ReportApplied))
     leases.pass_time(0.1)
@@ -458,7 +463,7 @@ def test_a_renewal_that_cannot_be_cleared_is_not_acknowledged(how: str) -> None:
         made.dispatcher.tell(made.actor, role(is_leader=False))
     else:
         made.dispatcher.tell(made.actor, Revoked([A]))
-    assert made.renewed() == [(1, 0 if how == "revoked" else NotPrimaryLessor)]
+    assert made.renewed() == [(1, {"revoked": 0, "refused": RequestTimeout, "demoted": NotPrimaryLessor}[how])]
     if how == "refused":
         made.raft.take()
         made.renew((2, A))
@@ -473,3 +478,44 @@ def test_without_fast_renewals_committed_entries_are_applied_first() -> None:
     assert made.renewed() == []
     made.catch_up()
     assert made.renewed() == [(1, 10)]
+
+
+def test_a_woken_leader_revokes_nothing_and_forwards_its_renewals() -> None:
+    """It must not acknowledge them: the next leader may have revoked their leases."""
+    made, peers = Leases(pause_s=0.5), FakeMailbox()
+    made.dispatcher.tell(made.actor, SetPeerClient(peers, 7.0))
+    made.lead((A, 5), (B, 5))
+    made.renew((1, A))
+    made.pass_time(60)
+    made.dispatcher.tell(made.actor, KeepAlive([(2, A)], made.asker))
+    assert (made.renewed(), made.revoked()) == ([(1, 5)], [])
+    made.dispatcher.tell(made.actor, role(is_leader=False, term=3), SoftState(4, 8, False))
+    assert [request.member for request in peers.messages] == [9, 8]
+
+
+def test_frequent_renewals_never_wait_for_a_confirmation(leases: Leases) -> None:
+    leases.lead((A, 5))
+    leases.renew((0, A))
+    for token in range(1, 20):
+        leases.pass_time(EXTEND_S / 10)
+        leases.dispatcher.tell(leases.actor, KeepAlive([(token, A)], leases.asker))
+        assert leases.renewed()[-1] == (token, 5)
+        leases.catch_up()
+
+
+def test_a_forwarded_renewal_of_an_expired_lease_does_not_hold_up_its_connection(leases: Leases) -> None:
+    leases.lead((A, 5), (B, 50))
+    leases.pass_time(10)
+    leases.renew((1, B))
+    leases.dispatcher.tell(leases.actor, KeepAlive([(2, A)], leases.asker, may_forward=False))
+    assert leases.renewed() == [(1, 50), (2, RequestTimeout)]
+
+
+def test_a_leader_that_was_elected_early_adds_the_saved_time(leases: Leases) -> None:
+    """An etcd behind a firewall renews leases until it notices that it has no quorum."""
+    leases.dispatcher.tell(leases.actor, PeerGone(MemberId(9)))
+    leases.lead((A, 5))
+    leases.pass_time(5 + 2 * EXTEND_S - 0.1)
+    assert leases.revoked() == []
+    leases.pass_time(EXPIRY_CHECK_S)
+    assert leases.revoked() == [A]

@@ -13,7 +13,7 @@ from actcd.actors.messages.apply import LocalQuery
 from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply, SoftState, Tick
 from actcd.actors.messages.membership import ChangeMembers, MoveLeader, PromoteMember, StepDown
 from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse
-from actcd.actors.messages.raft import AdvanceTicks, Propose, ProposeConfChange, QueryRaft, TransferLeader
+from actcd.actors.messages.raft import AdvanceTicks, HandOver, Propose, ProposeConfChange, QueryRaft, TransferLeader
 from actcd.actors.messages.serve import Completed, ProposalsDropped
 from actcd.actors.runtime.address import Delivery
 from actcd.core.errors import (
@@ -276,11 +276,11 @@ def test_a_transfer_times_out() -> None:
     assert [type(outcome) for outcome in membership.outcomes()] == [TimeoutLeaderTransfer]
 
 
-def test_stepping_down_transfers_leadership_to_the_voter_connected_longest() -> None:
+def test_stepping_down_lets_raft_choose_the_successor() -> None:
     """The stop continues when another member leads."""
     membership = Membership()
     membership.tell(StepDown(5.0, Delivery(membership.asker, "go on")))
-    assert [asked.to for asked in membership.raft.pick(TransferLeader)] == [SECOND]
+    assert len(membership.raft.pick(HandOver)) == 1
     assert membership.asker.messages == []
     membership.tell(SoftState(Term(3), SECOND, is_leader=False))
     assert membership.asker.messages == ["go on"]

@@ -30,10 +30,11 @@ from actcd.actors.messages.raft_questions import RaftStatus
 from actcd.actors.messages.serve import ProposalsDropped, ReadIndexResult
 from actcd.actors.messages.wal import Append, ObserveStalls
 from actcd.actors.raft import actor as raft_module
+from actcd.actors.raft import proposals
 from actcd.actors.raft.actor import RaftActor, only_last_acknowledgement
 from actcd.actors.raft.events import shown
 from actcd.actors.runtime.address import Delivery
-from actcd.core.errors import NoSpace, ProposalDropped
+from actcd.core.errors import LeaderChanged, NoSpace, ProposalDropped, TimeoutDueToConnectionLost
 from actcd.core.raft.messages import (
     ConfChange,
     ConfChangeType,
@@ -71,7 +72,14 @@ class Raft:
         self.carrier = FakeMailbox()
         self.asker = FakeMailbox()
         self.actor = self.dispatcher.spawn(
-            RaftActor, node, self.wal, self.apply, catch_up_entries, FIRST_READ, self.dispatcher.logger
+            RaftActor,
+            node,
+            self.wal,
+            self.apply,
+            catch_up_entries,
+            FIRST_READ,
+            self.dispatcher.logger,
+            self.dispatcher.clock,
         )
         self.tell(SetTransport(self.carrier))
         self.attended = [asked for asked in self.wal.messages if isinstance(asked, ObserveStalls)]
@@ -297,7 +305,7 @@ def test_proposals_of_the_current_term_are_accepted() -> None:
 
 def test_too_many_waiting_proposals_are_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     """Waiting proposals occupy memory."""
-    monkeypatch.setattr(raft_module, "HELD_PROPOSALS_MAX", 2)
+    monkeypatch.setattr(proposals, "HELD_PROPOSALS_MAX", 2)
     raft = of_three()
     raft.propose(1, 2)
     raft.propose(3)
@@ -308,7 +316,7 @@ def test_too_many_waiting_proposals_are_refused(monkeypatch: pytest.MonkeyPatch)
 
 def test_large_waiting_proposals_are_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     """Ten thousand requests of a megabyte would fill the memory. With a new leader, the limit starts again."""
-    monkeypatch.setattr(raft_module, "HELD_BYTES_MAX", 10)
+    monkeypatch.setattr(proposals, "HELD_BYTES_MAX", 10)
     raft = of_three()
     raft.tell(Propose([(RequestId(1), b"x" * 10)], raft.asker))
     raft.tell(Propose([(RequestId(2), b"x")], raft.asker))
@@ -321,7 +329,7 @@ def test_large_waiting_proposals_are_refused(monkeypatch: pytest.MonkeyPatch) ->
 
 
 def test_a_proposal_that_raft_drops_is_refused() -> None:
-    """During a transfer of leadership nothing is accepted, and the client must get an error."""
+    """Beyond the limit of uncommitted bytes nothing is accepted, and the client must get an error."""
     raft = alone()
     raft.node.config = raft.node.config.__class__(member_id=ME, uncommitted_bytes_max=1)
     raft.propose(1)
@@ -574,8 +582,61 @@ def test_a_leader_with_a_stalled_disk_transfers_leadership() -> None:
         raft.tell(Step((message(MessageType.APPEND_RESPONSE, voter, term=raft.node.term, index=raft.node.log.last),)))
     raft.carrier.take()
     raft.tell(DiskStallUpdate(stalled=True))
+    for _ in range(4):
+        raft.tell(Tick(0.0))
+        for voter in (2, 3):
+            raft.tell(
+                Step((message(MessageType.APPEND_RESPONSE, voter, term=raft.node.term, index=raft.node.log.last),))
+            )
     sent = [each for batch in raft.carrier.of(Send) for each in batch.messages]
     assert MessageType.TIMEOUT_NOW in {each.type for each in sent}
     assert raft.dispatcher.logged("raft event")[-1]["event_kind"] == "transfer started"
     raft.tell(DiskStallUpdate(stalled=False))
     assert not raft.node.disk_stalled
+
+
+def test_a_forwarded_proposal_ends_the_gathering() -> None:
+    """It starts the next sync without a pause, which the leader's own proposals must not miss."""
+    raft = leading_three()
+    raft.propose(1)
+    raft.propose(2)
+    raft.tell(Step([message(MessageType.PROPOSE, entries=(Entry(0, 0, EntryType.NORMAL, b"forwarded"),))]))
+    raft.propose(3)
+    assert appended_to(raft, 2) == [[b"1"], [b"forwarded"], [b"2"], [b"3"]]
+
+
+def dropped(raft: Raft) -> list:
+    return [(list(each.request_ids), type(each.error)) for each in raft.asker.of(ProposalsDropped)]
+
+
+def test_only_a_commit_of_the_next_term_shows_that_a_proposal_is_lost() -> None:
+    raft = of_three()
+    led_by_two(raft)
+    raft.propose(1, 2)
+    log = (Entry(2, 2, EntryType.NORMAL, b"1"), Entry(3, 3, EntryType.NORMAL, b""))
+    raft.tell(Step([message(MessageType.APPEND, 3, term=3, index=1, log_term=1, entries=log)]))
+    raft.settle()
+    assert not dropped(raft)
+    raft.tell(Step([message(MessageType.HEARTBEAT, 3, term=3, commit=3)]))
+    assert dropped(raft) == [([2], LeaderChanged)]
+
+
+def test_a_proposal_whose_outcome_a_snapshot_hides_fails_at_once() -> None:
+    raft = of_three()
+    led_by_two(raft)
+    raft.propose(1)
+    snapshot = Snapshot(SnapshotMetadata(raft.node.conf_state, Index(50), Term(3)))
+    raft.tell(Step([message(MessageType.SNAPSHOT, 3, term=3, snapshot=snapshot)]))
+    assert dropped(raft) == [([1], TimeoutDueToConnectionLost)]
+
+
+def test_a_proposal_on_a_broken_connection_fails_early_if_the_leader_stays() -> None:
+    raft = of_three()
+    led_by_two(raft)
+    raft.propose(1)
+    raft.tell(Unreachable(MemberId(2)), Tick(0.0))
+    raft.propose(2)
+    for _ in range(proposals.DOUBT_TIMEOUTS * raft.node.config.election_ticks):
+        raft.tell(Tick(0.0))
+        led_by_two(raft)
+    assert dropped(raft) == [([1], TimeoutDueToConnectionLost)]

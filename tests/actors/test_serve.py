@@ -21,6 +21,7 @@ from actcd.actors.messages.serve import (
     DiskSpaceUpdate,
     Drain,
     KeepAliveResults,
+    LagUpdate,
     ProposalsDropped,
     Published,
     ReadIndexResult,
@@ -40,13 +41,13 @@ from actcd.core.alarms.alarm_store import Alarm
 from actcd.core.alarms.quota import NO_QUOTA, Quota
 from actcd.core.apply.header import ResponseHeaders
 from actcd.core.auth.tokens import SimpleTokens
-from actcd.core.errors import Compacted, LeaseNotFound, ProposalDropped
+from actcd.core.errors import Compacted, LeaderChanged, LeaseNotFound, ProposalDropped
 from actcd.core.mvcc.view import View
 from actcd.core.mvcc.watch.budget import STREAM_BYTES_MAX
 from actcd.core.mvcc.watch.frames import Frame
 from actcd.core.request_id import RequestIds, owner_of
 from actcd.core.types import Index, LeaseId, MemberId, Term
-from actcd.net.rpc import Code
+from actcd.net.rpc import Code, Status
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.proto.rpc_pb2 import AlarmType, LeaseGrantRequest, PutRequest
 from actcd.services.server import ApiLimits
@@ -125,6 +126,7 @@ class Listener:
         self.paths: set[str] = set()
 
         def make_engine(routes: Routes, _http: HttpHandler, _on_batch_end: Callable[[], None]) -> FakeEngine:
+            self.routes = routes
             self.paths = {*routes.unary, *routes.streams}
             return FakeEngine(self.engine, fail_on)
 
@@ -591,12 +593,48 @@ def test_an_unanswered_round_is_repeated_and_times_out(listener: Listener) -> No
     assert not next_call.done
 
 
-def test_a_round_ends_with_its_leader(listener: Listener) -> None:
-    """Its response will never arrive, and clients retry immediately after this error."""
+def test_a_round_is_repeated_at_once_for_a_new_leader(listener: Listener) -> None:
     call = FakeCall()
     listener.read(call)
     listener.tell(role(leader=7, term=3))
-    assert failure(call) == (Code.UNAVAILABLE, "etcdserver: leader changed")
+    assert (listener.rounds(), call.status) == ([1, 1], None)
+
+
+def test_lost_proposals_are_repeated_unless_their_clients_have_left(listener: Listener) -> None:
+    waiting, left = FakeCall(), FakeCall()
+    listener.propose(waiting, left)
+    first, second = listener.ids()
+    left.fail(Status(Code.CANCELLED))
+    listener.tell(ProposalsDropped([first, second], LeaderChanged()))
+    assert (listener.ids(), waiting.status) == ([first, second, first], None)
+
+
+@pytest.mark.parametrize("is_elected", [True, False])
+def test_a_call_that_requires_a_leader_waits_for_one_election(listener: Listener, is_elected: bool) -> None:
+    call = FakeCall()
+    call.metadata = {"hasleader": ["true"]}
+    listener.tell(role(leader=0))
+    listener.turn(lambda: listener.routes.unary["/etcdserverpb.KV/Put"](call, BODY))
+    listener.tell(role(leader=7 if is_elected else 0, term=3))
+    assert call.status is None
+    listener.pass_time(1.0)
+    assert len(listener.ids()) == is_elected
+    assert is_elected or failure(call) == (Code.UNAVAILABLE, "etcdserver: no leader")
+
+
+def test_a_member_that_is_behind_sends_its_clients_away_until_it_has_caught_up(listener: Listener) -> None:
+    """A write in flight may have been applied by the others, so its error must not invite a repetition."""
+    in_flight, *refused = (FakeCall() for _ in range(4))
+    listener.propose(in_flight)
+    listener.read(refused[0])
+    listener.tell(LagUpdate(is_behind=True))
+    listener.propose(refused[1])
+    listener.read(refused[2])
+    assert failure(in_flight) == (Code.UNAVAILABLE, "etcdserver: request timed out")
+    assert set(map(failure, refused)) == {(Code.UNAVAILABLE, "etcdserver: member is behind its cluster")}
+    listener.tell(LagUpdate(is_behind=False))
+    listener.propose(FakeCall())
+    assert len(listener.ids()) == 2
 
 
 def test_a_round_survives_an_election(listener: Listener) -> None:

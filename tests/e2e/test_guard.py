@@ -11,6 +11,7 @@ from pathlib import Path
 import grpc
 import pytest
 
+from actcd.core.errors import MemberBehind
 from actcd.proto import rpc_pb2
 from tests.e2e.client import CALL_TIMEOUT_S, connect
 from tests.e2e.cluster import Cluster, MemberProcess, Writer, cluster_of
@@ -227,8 +228,12 @@ def test_a_leader_with_a_stalled_disk_is_replaced(tmp_path: Path, stalled_disk: 
             with connect(old.endpoint) as client:  # the event loop does not wait for the disk
                 request = rpc_pb2.RangeRequest(key=b"w", range_end=b"x", serializable=True)
                 assert client.kv.Range(request, timeout=5.0).count
+                wait_for(lambda: b"is behind" in old.page("/readyz")[1], 20.0, "it is not ready")
+                assert MemberBehind.text in client.maintenance.Status(rpc_pb2.StatusRequest(), timeout=5.0).errors
+            assert old.page("/livez")[0] == 200
         writer.stop()
         assert writer.gap_s < STALL_S / 4
+        wait_for(lambda: old.page("/readyz")[0] == 200, 20.0, "it has caught up")
         put(old.endpoint, b"after", b"v")
         cluster.wait_until_equal()
 

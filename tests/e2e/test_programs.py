@@ -9,9 +9,12 @@ import shutil
 import ssl
 import subprocess
 import tempfile
+import threading
+import time
 import urllib.error
 import urllib.request
 from collections.abc import Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
@@ -104,7 +107,7 @@ def restart(server: Server) -> None:
 
 @needs("kube-apiserver")
 def test_kubernetes(tmp_path: Path, port: int) -> None:
-    """Kubernetes objects survive a new leader of the store and a compaction, and a watch of them misses nothing."""
+    """Kubernetes objects survive restarts of all members and a compaction, and a watch of them misses nothing."""
     url, names = f"https://127.0.0.1:{port}", [f"it-{number}" for number in range(200)]
     objects, headers = f"{url}/api/v1/namespaces/default/configmaps", {"Authorization": "Bearer secret"}
     (tmp_path / "tokens.csv").write_text('secret,admin,1,"system:masters"\n')
@@ -112,7 +115,7 @@ def test_kubernetes(tmp_path: Path, port: int) -> None:
 
     def created(name: str) -> bool:
         body = {"metadata": {"name": name}, "data": {"text": "x" * 500}}
-        return ask(objects, "POST", body, headers)[0] in {201, 409}  # 409: the response to the first attempt was lost
+        return ask(objects, "POST", body, headers)[0] == 201
 
     with cluster_of(3, tmp_path / "members") as cluster:
         endpoints = ",".join(f"http://{member.endpoint}" for member in cluster.members)
@@ -131,15 +134,55 @@ def test_kubernetes(tmp_path: Path, port: int) -> None:
             with connect(cluster.followers()[0].endpoint) as client:
                 first = rpc_pb2.RangeRequest(key=b"/", revision=2)
                 wait_for(partial(is_compacted, client.kv.Range, first), ANSWER_TIMEOUT_S, "history is compacted")
-            cluster.leader().kill()
+            update_during_restarts(cluster, objects, headers)
             for name in names[100:]:
-                wait_for(partial(created, name), READY_TIMEOUT_S, f"{name} is created")
+                assert created(name), name
             listed = [each["metadata"]["name"] for each in ask(objects, headers=headers)[1]["items"]]
             since = before["metadata"]["resourceVersion"]
             _, events = ask(f"{objects}?watch=1&timeoutSeconds=2&resourceVersion={since}", headers=headers)
             watched = [json.loads(line)["object"]["metadata"]["name"] for line in events.splitlines()]
     assert set(listed) >= set(names)
     assert [name for name in watched if name in names] == names
+
+
+def update_during_restarts(cluster, objects, headers):
+    """Update objects without retries while the leader is killed, and then each member restarts."""
+    calls, ended = [], threading.Event()
+
+    def update(name):
+        assert ask(objects, "POST", {"metadata": {"name": name}}, headers)[0] == 201
+        while not ended.is_set():
+            began_s = time.monotonic()
+            body = {"metadata": {"name": name}, "data": {"time": str(began_s)}}
+            answer = ask(f"{objects}/{name}", "PUT", body, headers)
+            calls.append((began_s, time.monotonic(), *answer))
+
+    def go_on():
+        goal = len(calls) + 200
+        wait_for(lambda: len(calls) > goal, READY_TIMEOUT_S, "updates go on")
+
+    with ThreadPoolExecutor(4) as pool:
+        updaters = [pool.submit(update, f"updated-{number}") for number in range(4)]
+        try:
+            go_on()
+            leader, alive_s = cluster.leader(), time.monotonic()
+            leader.kill()
+            dead_s = time.monotonic()
+            go_on()
+            cluster.restart(leader)
+            for member in cluster.members:
+                go_on()
+                member.stop()
+                cluster.restart(member)
+            go_on()
+        finally:
+            ended.set()
+    for updater in updaters:
+        updater.result()
+    for began_s, ended_s, status, body in calls:
+        was_at_the_leader = began_s < dead_s and ended_s > alive_s and "etcdserver:" not in str(body)
+        assert status == 200 or was_at_the_leader, body
+    assert max(ended_s - began_s for began_s, ended_s, _, _ in calls) < 1.0
 
 
 def is_compacted(read: Any, request: rpc_pb2.RangeRequest) -> bool:

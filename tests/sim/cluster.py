@@ -67,9 +67,9 @@ class Result(NamedTuple):
 class Cluster:
     """All parts of one run."""
 
-    def __init__(self, seed: int, trace: Trace, plant: str = "") -> None:
+    def __init__(self, seed: int, trace: Trace, plant: str = "", settings: Settings | None = None) -> None:
         self.seed = seed
-        self.settings = settings_of(seed, plant)
+        self.settings = settings or settings_of(seed, plant)
         self.planted = PLANTS[plant] if plant else NONE
         self.schedule = Schedule(Random(f"schedule {seed}"), trace)
         self.network = Network(self.schedule, Random(f"network {seed}"), self.settings)

@@ -27,6 +27,8 @@ FULL_DISK_S = (0.5, 5.0)
 SLOW_SYNC_S = 0.3
 STALL_S = (1.0, 6.0)
 LEADERS_STALL_SHARE = 0.7
+REJECTING_SHARE = 0.3
+"""Fraction of the isolations by a firewall that rejects connections, so that a living leader seems to be gone."""
 CLOCK_JUMP_S = 10.0
 CLOCK_JUMP_FACTORS = (1.0, 1e3, 3e7)
 """A time server corrects seconds, an operator hours; typing errors can be years."""
@@ -234,6 +236,8 @@ class Faults:
             if other is not member:
                 self._cluster.network.link(member.id, other.id).cut = True
                 self._cluster.network.link(other.id, member.id).cut = True
+        if self._random.random() < REJECTING_SHARE:
+            self._cluster.network.refuse_dials(member.id)
         self._heal_later()
 
     def _cut_one_way(self) -> None:

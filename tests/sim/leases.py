@@ -46,6 +46,9 @@ class Leases:
         if lease not in self._revoked and self._schedule.now_s < until_s:
             raise Failure(f"lease {lease:x} ended at {self._schedule.now_s:.3f}; it was promised until {until_s:.3f}")
 
+    def has_ended(self, lease: int) -> bool:
+        return lease in self._ended
+
     def told_gone(self, lease: int) -> None:
         """Record a response that reported *lease* as not found."""
         if lease not in self._revoked and lease not in self._ended:

@@ -14,8 +14,10 @@ from typing import TYPE_CHECKING, Any, cast
 
 import structlog
 
+from actcd.actors.messages.membership import StepDown
 from actcd.actors.messages.serve import StartServing
 from actcd.actors.raft.actor import RaftActor
+from actcd.actors.runtime.address import Delivery
 from actcd.config.schema import ActcdOptions, Auth, Clustering, Config, Features, MemberSettings, Security
 from actcd.config.urls import InitialMember, parse_urls
 from actcd.core.membership.member import Member as StoredMember
@@ -29,6 +31,7 @@ from actcd.storage.bbolt.export import Export
 from actcd.storage.schema import StorageError
 from actcd.testing.history.revisions import Failure
 from actcd.wal.errors import DiskFull, WalError
+from tests.fakes import FakeMailbox
 from tests.sim.crash import CrashCountdown, SimulatedCrash
 from tests.sim.disk import SimBackgroundSync
 from tests.sim.host import SimClock, SimHost, SimTicker
@@ -141,7 +144,7 @@ class SimMember:
         self.booted: BootstrappedServer
         self.engine: Engine | None = None
         self._node: MemberActors
-        self._peers: SimPeers | None = None
+        self.peers: SimPeers | None = None
 
     def _configure(self, members: Iterable[int]) -> Config:
         settings = self._cluster.settings
@@ -272,6 +275,10 @@ class SimMember:
         else:
             host.schedule.after(TICK_S, self._open_when_published)
 
+    def step_down(self) -> None:
+        """Hand the leadership over, as before a stop."""
+        self._node.membership.tell(StepDown(5.0, Delivery(FakeMailbox(), None)))
+
     def end(self, *, power: bool) -> None:
         """End the process immediately.  With *power*, the machine loses power, too."""
         self._schedule.note(self.name, "power fails" if power else "killed")
@@ -280,9 +287,11 @@ class SimMember:
         connections, self.connections = self.connections, []
         for connection in connections:
             connection.break_off()
-        if self._peers is not None:
+        if self.peers is not None:
             self._cluster.network.disconnect(self.id)
-            self._peers = None
+            if not power:
+                self._cluster.network.refuse_dials(self.id)
+            self.peers = None
         self.live_on()
         self.backend.watcher = None
         self.backend.end_process()
@@ -295,7 +304,7 @@ class SimMember:
     @property
     def checks_snapshots(self) -> bool:
         """Whether it is still sending or receiving a snapshot."""
-        return self._peers is not None and self._peers.transfers.is_busy
+        return self.peers is not None and self.peers.transfers.is_busy
 
     def check_whole(self) -> None:
         """Check all data on the disk.  Raises Failure."""
@@ -344,9 +353,9 @@ class SimMember:
         return replace
 
     def attach(self, dispatcher: SimDispatcher, **kwargs: Any) -> Address[Any]:
-        self._peers = SimPeers(self.name, self.id, self._cluster.network, dispatcher, kwargs)
-        self._cluster.network.connect(self.id, self._peers)
-        return self._peers
+        self.peers = SimPeers(self.name, self.id, self._cluster.network, dispatcher, kwargs)
+        self._cluster.network.connect(self.id, self.peers)
+        return self.peers
 
     def make_engine(self, routes: Routes, *_: object) -> Engine:
         self.engine = Engine(routes)
@@ -357,12 +366,12 @@ class SimMember:
 
     # -- the disk ----------------------------------------------------------------------------------------------------
 
-    def _next_sync_s(self) -> float:
+    def next_sync_s(self) -> float:
         stall_s, self.stall_s = self.stall_s, 0.0
         return stall_s + self._random.expovariate(1.0 / self.sync_s)
 
     def _spend_sync(self) -> None:
-        self._schedule.spent_s += self._next_sync_s()
+        self._schedule.spent_s += self.next_sync_s()
 
     def _wait_for_store(self) -> None:
         stall_s, self.store_stall_s = self.store_stall_s, 0.0
@@ -376,7 +385,7 @@ class SimMember:
             return None
 
         def later(end: Callable[[], None]) -> None:
-            self._schedule.after(self._next_sync_s(), lambda: host.loop(CORE).run(end) if host.alive else None)
+            self._schedule.after(self.next_sync_s(), lambda: host.loop(CORE).run(end) if host.alive else None)
 
         return cast("BackgroundSync", SimBackgroundSync(self.fs, later))
 

@@ -6,11 +6,12 @@ never duplicated, because raft cannot detect copies, and real streams do not cre
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply
 from actcd.actors.messages.peer_transport import ObserveActivity, PeerRequest, Send, SetPromotionHandler
-from actcd.actors.messages.raft import SetTransport, Step, Unreachable
+from actcd.actors.messages.raft import PeerGone, SetTransport, Step, Unreachable
 from actcd.actors.messages.seat import AskSeat, FollowSeats
 from actcd.core.raft.messages import MessageType
 from tests.sim.describe import describe_raft
@@ -66,6 +67,12 @@ class Network:
         """Stop deliveries to *member*."""
         if self._ports.pop(member, None) is not None:
             self._tell_activity()
+
+    def refuse_dials(self, member: MemberId) -> None:
+        """Let the others notice, after its last messages, that *member* has closed its streams and accepts no dial."""
+        for peers in self._ports.values():
+            closed_s = max(0.0, self.link(member, peers.member).last_s - self.schedule.now_s)
+            self.schedule.after(closed_s + 3 * self.delay_s(), partial(peers.notice_gone, member))
 
     def _tell_activity(self) -> None:
         for peers in self._ports.values():
@@ -170,6 +177,7 @@ class SimPeers:
         self.raft: Address[RaftMessage] = given["raft"]
         self.cluster = MembershipUpdate((), (), "")
         self._network = network
+        self._lease = given["lease"]
         self._clock: Clock = given["clock"]
         self._removed: Callable[[], None] | None = given["removed"]
         self._active_since_s: dict[MemberId, float] = {}
@@ -210,6 +218,10 @@ class SimPeers:
         removed, self._removed = self._removed, None
         if removed is not None:
             removed()
+
+    def notice_gone(self, member: MemberId) -> None:
+        self._lease.tell(PeerGone(member))
+        self.raft.tell(PeerGone(member))
 
     def notice_active(self, members: Sequence[MemberId]) -> None:
         """Report the connected members.  A member that returns counts as connected from now on."""

@@ -65,7 +65,7 @@ def test_a_full_leader_transfers_leadership_to_each_member_in_turn() -> None:
     drain(node)
     node.report_disk_space(0)
     offered = [sent.to for sent in drain(node).of(MessageType.TIMEOUT_NOW)]
-    assert node.propose([b"x"]) is ProposeResult.TRANSFERRING
+    assert node.propose([b"x"]) is ProposeResult.DISK_FULL
     for _ in range(2 * node.config.election_ticks):
         node.tick()
         acknowledge(node, 2)

@@ -461,7 +461,7 @@ def test_a_follower_forwards_proposals() -> None:
     assert node.propose([b"x", b"y"]) is ProposeResult.FORWARDED
     assert node.propose([]) is ProposeResult.FORWARDED
     (forwarded,) = drain(node).messages
-    assert (forwarded.type, forwarded.to, forwarded.term) == (MessageType.PROPOSE, 2, 0)
+    assert (forwarded.type, forwarded.to, forwarded.term) == (MessageType.PROPOSE, 2, 1)
     assert [entry.data for entry in forwarded.entries] == [b"x", b"y"]
 
 
@@ -520,3 +520,15 @@ def test_5_3_a_message_with_only_a_new_commit_index_gets_no_response() -> None:
     node.step(told)
     [answered] = drain(node).messages
     assert (answered.type, answered.index) == (MessageType.APPEND_RESPONSE, 2)
+
+
+def test_a_member_that_lacks_much_gets_each_entry_once() -> None:
+    """Probes are repeated at every heartbeat, so they are empty. Then the window is limited in bytes."""
+    node = make_leader(inflight_bytes_max=15_000, message_bytes_max=1)
+    node.propose([bytes(10_000)] * 5)
+    for _ in range(3):
+        node.step(message(MessageType.HEARTBEAT_RESPONSE, term=node.term))
+    assert [each.entries for each in drain(node).messages] == [()] * 3
+    for acknowledged, expected in ((1, [2, 3]), (2, [4])):
+        acknowledge(node, 2, acknowledged)
+        assert [entry.index for each in drain(node).messages for entry in each.entries] == expected

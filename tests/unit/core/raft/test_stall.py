@@ -7,11 +7,10 @@ from __future__ import annotations
 
 import pytest
 
-from actcd.core.raft import events
+from actcd.core.raft.fitness import TENURE_TIMEOUTS
 from actcd.core.raft.messages import NO_NODE, MessageType
 from actcd.core.raft.role import ProposeResult, Role
-from actcd.core.types import MemberId
-from tests.unit.core.raft.nodes import acknowledge, drain, make_leader, make_node, message
+from tests.unit.core.raft.nodes import acknowledge, make_leader, make_node, message
 
 
 def tick(node: object, count: int) -> None:
@@ -19,43 +18,58 @@ def tick(node: object, count: int) -> None:
         node.tick()
 
 
-def test_a_leader_hands_over_to_the_voter_that_has_most_of_the_log() -> None:
-    """That voter needs the fewest entries before it can win."""
+def successors(node, ticks, working, each_tick=lambda: None):
+    """Let the *working* voters sync while the leader does not, and return those that are asked to take over."""
+    asked = []
+    for _ in range(ticks):
+        node.tick()
+        each_tick()
+        for voter in (2, 3):
+            node.step(message(MessageType.HEARTBEAT_RESPONSE, voter, term=node.term))
+        for voter in working:
+            acknowledge(node, voter)
+        asked += [each.to for each in node.take_ready().messages if each.type is MessageType.TIMEOUT_NOW]
+    return asked
+
+
+def test_a_leader_hands_over_to_the_voter_that_syncs_first() -> None:
     node = make_leader()
-    acknowledge(node, 3)
-    node.propose([b"x"])
-    drain(node)
-    acknowledge(node, 2, node.log.last - 1)
-    acknowledge(node, 3)
-    drain(node)
     node.report_disk_stall(stalled=True)
-    output = drain(node)
-    assert [sent.to for sent in output.of(MessageType.TIMEOUT_NOW)] == [3]
-    assert events.DiskStalled(node.term, MemberId(3)) in output.events
+    assert successors(node, 5, working=(3, 2)) == [3]
     assert node.propose([b"y"]) is ProposeResult.TRANSFERRING
 
 
 def test_a_failed_transfer_ends_in_an_election() -> None:
     """The leader steps down, so that its heartbeats no longer prevent an election."""
     node = make_leader()
-    acknowledge(node, 2)
     node.report_disk_stall(stalled=True)
-    drain(node)
-    for _ in range(node.config.election_ticks):
-        node.tick()
-        acknowledge(node, 2)
-        acknowledge(node, 3)
-    assert node.role is Role.FOLLOWER
-    assert node.leader_id == NO_NODE
+    successors(node, 15, working=(2, 3))
+    assert (node.role, node.leader_id) == (Role.FOLLOWER, NO_NODE)
 
 
-def test_a_leader_without_a_successor_steps_down_immediately() -> None:
-    """Members without a connection to the leader may be connected to each other."""
+def test_a_leader_stays_while_all_disks_stall() -> None:
+    """Neither heartbeats nor acknowledgements from before the stall say that another disk works."""
     node = make_leader()
-    for progress in node.progress.values():
-        progress.active = False
+    node.propose([b"x"])
+    successors(node, 1, working=(2, 3))
     node.report_disk_stall(stalled=True)
-    assert node.role is Role.FOLLOWER
+    assert not successors(node, 100, working=())
+    assert node.role is Role.LEADER
+
+
+def test_a_single_better_voter_takes_over_late() -> None:
+    """It may reach the voter that the leader does not."""
+    node = make_leader()
+    node.report_disk_stall(stalled=True)
+    assert not successors(node, 45, working=(2,))
+    assert successors(node, 10, working=(2,)) == [2]
+
+
+def test_a_slow_leader_stays_for_a_tenure_after_a_transfer() -> None:
+    """Otherwise slowness that follows the leadership would make it flap."""
+    node = make_leader()
+    assert not successors(node, TENURE_TIMEOUTS * 10 - 1, (2, 3), lambda: node.report_late(2))
+    assert successors(node, 100, (2, 3), lambda: node.report_late(2)) == [2]
 
 
 def test_a_single_member_stays_leader() -> None:

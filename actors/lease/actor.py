@@ -2,18 +2,23 @@
 
 ApplyActor notifies every member of each lease, but only the leader measures their time. It proposes to revoke expired
 leases, which are removed when the proposal is applied.
+
+A renewal is acknowledged only if a quorum has recently confirmed this leader. The next leader extends all leases by
+more than that time, so no lease ends early, however soon it is elected.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple, final
+from math import inf
+from typing import TYPE_CHECKING, final
 
+from actcd.actors.lease.forwarding import Forwarding, fail
 from actcd.actors.messages.apply import ObserveAuth, ObserveLeases, ObserveOutcomes
 from actcd.actors.messages.common import Reply, SoftState, Tick
 from actcd.actors.messages.lease import AppliedIndex, KeepAlive, LeaseMessage, ListLeases, TimeToLive
 from actcd.actors.messages.metrics import Collect, Collected
-from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse, SetPeerClient
-from actcd.actors.messages.raft import ObserveRole
+from actcd.actors.messages.peer_transport import SetPeerClient
+from actcd.actors.messages.raft import ObserveRole, PeerGone
 from actcd.actors.messages.serve import (
     AuthUpdate,
     Completed,
@@ -26,7 +31,8 @@ from actcd.actors.own_proposals import OwnProposals
 from actcd.actors.read_index import ReadIndexQueue
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.core.auth.rules import NO_RULES, ROOT_USER
-from actcd.core.errors import NoLeader, NotPrimaryLessor, RequestTimeout, without_traceback
+from actcd.core.errors import NotPrimaryLessor, RequestTimeout
+from actcd.core.lease.awake_time import AwakeTime
 from actcd.core.lease.lease_events import Checkpointed, Granted, Promote, Revoked
 from actcd.core.lease.lessor import Checkpoint
 from actcd.core.metrics import TTL_BOUNDS_S, Histogram, Sample
@@ -34,14 +40,6 @@ from actcd.core.types import MemberId, Term
 from actcd.override import override
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest, RequestHeader
 from actcd.proto.rpc_pb2 import LeaseCheckpoint, LeaseCheckpointRequest, LeaseRevokeRequest
-from actcd.services.http.peer_requests import (
-    RENEW_PATH,
-    TIMES_PATH,
-    decode_renew_response,
-    decode_ttl_response,
-    encode_renew_request,
-    encode_ttl_request,
-)
 from actcd.services.server import LeaseTimes
 
 if TYPE_CHECKING:
@@ -61,8 +59,8 @@ if TYPE_CHECKING:
 EXPIRY_CHECK_S = 0.5
 """Interval of the check for expired leases (etcd's interval)."""
 
-FORWARD_TIMEOUT_S = 5.0
-"""Timeout of a request to the primary, after which it is repeated."""
+CONFIRMED_SHARE = 0.5
+"""A confirmation of the leader is valid for this share of a new leader's extension. The rest covers uneven clocks."""
 
 REVOKES_PER_CHECK_MAX = 500
 """Maximum number of leases that are revoked at a time (etcd's limit)."""
@@ -71,47 +69,13 @@ CHECKPOINTS_PER_ENTRY_MAX = 1000
 """Maximum number of checkpoints in one entry (etcd's limit)."""
 
 
-class _Forward(NamedTuple):
-    """A request that is forwarded to the primary until there is a response."""
-
-    ask: KeepAlive | TimeToLive
-    deadline_s: float
-
-    def question(self) -> tuple[str, bytes]:
-        """Return path and body of the request to the leader."""
-        if isinstance(self.ask, KeepAlive):
-            return RENEW_PATH, encode_renew_request(self.ask.asks[0][1])
-        return TIMES_PATH, encode_ttl_request(self.ask.lease)
-
-    def answer(self, answer: PeerResponse) -> bool:
-        """Forward the leader's response to the requester. Return False if the request should be repeated."""
-        ask = self.ask
-        if isinstance(ask, KeepAlive):
-            ttl_s = decode_renew_response(answer.status, answer.body)
-            if ttl_s is not None:
-                ask.reply_to.tell(KeepAliveResults([(ask.asks[0][0], ttl_s)]))
-            return ttl_s is not None
-        times = decode_ttl_response(answer.status, answer.body)
-        if times is not None:
-            ask.reply_to.tell(Reply(ask.token, times))
-        return times is not None
-
-    def fail(self, error: EtcdError) -> None:
-        """Reply with *error*. The request is not repeated."""
-        ask = self.ask
-        if isinstance(ask, KeepAlive):
-            ask.reply_to.tell(KeepAliveResults([(ask.asks[0][0], error)]))
-        else:
-            ask.reply_to.tell(Reply(ask.token, error))
-
-
 @final
 class LeaseActor(NodeActor[LeaseMessage]):
     """Renews leases, and revokes them when they expire.
 
-    Owns: the lessor; renewals that wait until their expired lease is revoked or its checkpoint is cleared; requests
-    about leases that are not known yet. Tells: RaftActor (revocations, checkpoints, reads), ApplyActor (queries), the
-    senders of requests. Fails when: the lessor detects an inconsistency.
+    Owns: the lessor; renewals that wait until this leader is confirmed, their expired lease is revoked or its
+    checkpoint is cleared; requests about unknown leases; forwarded requests. Tells: RaftActor (revocations,
+    checkpoints, reads), ApplyActor (queries), the senders of requests. Fails when: the lessor detects an inconsistency.
     """
 
     def __init__(
@@ -121,18 +85,25 @@ class LeaseActor(NodeActor[LeaseMessage]):
         lessor: Lessor,
         clock: Clock,
         extend_s: float,
+        pause_s: float,
         apply: Address[ApplyMessage],
         raft: Address[RaftMessage],
         request_ids: RequestIds,
         logger: structlog.stdlib.BoundLogger,
         fast_renewals: bool = True,
     ) -> None:
-        """Without *fast_renewals*, the primary applies everything committed before it renews a lease."""
+        """Without *fast_renewals*, the primary applies everything committed before it renews a lease.
+
+        A new primary extends all leases by *extend_s*. Of a pause of this member, only *pause_s* counts for leases.
+        """
         super().__init__(dispatcher)
         self._fast_renewals = fast_renewals
         self._lessor = lessor
         self._clock = clock
+        self._awake = AwakeTime(pause_s)
         self._extend_s = extend_s
+        self._former_until_s = -inf
+        """Until then, an etcd that only seems to be gone may still act as the leader, and renew leases."""
         self._apply = apply
         self._raft = raft
         self._ids = request_ids
@@ -142,16 +113,15 @@ class LeaseActor(NodeActor[LeaseMessage]):
         self._next_check_s = 0.0
         self._role = SoftState(Term(0), MemberId(0), is_leader=False)
         self._led_term = Term(0)
-        self._late: dict[LeaseId, list[tuple[int, Address[KeepAliveResults]]]] = {}
-        self._clearing: dict[LeaseId, list[tuple[int, Address[KeepAliveResults]]]] = {}
+        self._unconfirmed: list[tuple[float, KeepAlive]] = []
+        """Renewals that wait for a confirmation of this leader, with the times of their arrival."""
+        self._late: dict[LeaseId, list[KeepAlive]] = {}
+        self._clearing: dict[LeaseId, list[KeepAlive]] = {}
         self._checkpoints: dict[RequestId, Sequence[Checkpoint]] = {}
         """Checkpoints that are proposed, but neither applied nor rejected yet."""
-        self._peer_client: Address[PeerRequest] | None = None
-        self._forward_timeout_s = 0.0
-        self._forwarded: dict[int, _Forward] = {}
-        self._forward_count = 0
-        self._retries: list[_Forward] = []
-        self._unknown: ReadIndexQueue[KeepAlive | TimeToLive] = ReadIndexQueue(raft, self.actor_ref, apply)
+        self._forwarding: Forwarding | None = None
+        self._rounds: ReadIndexQueue[KeepAlive | TimeToLive | None] = ReadIndexQueue(raft, self.actor_ref, apply)
+        """Requests that wait until everything committed is applied. None stands for a confirmation alone."""
         self._introduced = False
         self._granted_count = self._renewed_count = self._revoked_count = self._expired_count = 0
         self._ttls = Histogram(TTL_BOUNDS_S)
@@ -167,9 +137,10 @@ class LeaseActor(NodeActor[LeaseMessage]):
     def handle(self, message: LeaseMessage) -> None:
         match message:
             case KeepAlive():
-                self._renew(message)
+                self._renew_if_confirmed(message, self._clock.monotonic_s())
             case ReadIndexResult():
-                self._unknown.confirm(message, self._clock.monotonic_s())
+                self._rounds.confirm(message, self._clock.monotonic_s())
+                self._release_unconfirmed()
             case AppliedIndex():
                 self._answer_unknown(message)
             case Collect():
@@ -177,14 +148,14 @@ class LeaseActor(NodeActor[LeaseMessage]):
             case Granted():
                 if self._introduced:
                     self._count_granted(message)
-                now_s = self._clock.monotonic_s()
+                now_s = self._awake_s()
                 for lease, ttl_s in message.leases:
                     self._lessor.granted(lease, ttl_s, now_s)
             case Revoked():
                 self._revoked_count += len(message.leases)
                 for lease in message.leases:
                     self._lessor.revoked(lease)
-                    self._answer_late(lease)
+                    _answer_all(self._late.pop(lease, ()), 0)
                     self._end_clearing(lease, 0)
             case Checkpointed():
                 for lease, remaining_s in message.leases:
@@ -194,9 +165,10 @@ class LeaseActor(NodeActor[LeaseMessage]):
             case TimeToLive():
                 self._answer_times(message)
             case Reply():
-                self._take_forwarded(message)
+                assert self._forwarding is not None
+                self._forwarding.take_reply(message)
             case SetPeerClient():
-                self._peer_client, self._forward_timeout_s = message
+                self._forwarding = Forwarding(message.transport, self.actor_ref, message.timeout_s, self._role)
             case ListLeases():
                 message.reply_to.tell(Reply(message.token, self._lessor.expiries()))
             case Promote():
@@ -205,15 +177,14 @@ class LeaseActor(NodeActor[LeaseMessage]):
                 self._update_primary()
             case SoftState():
                 self._role = message
+                if self._forwarding is not None:
+                    self._forwarding.follow(message, self._awake_s())
                 self._update_primary()
+            case PeerGone():
+                self._former_until_s = self._awake_s() + 2 * self._extend_s
             case Tick():
-                if self._retries:
-                    self._retry(message.now_s)
-                self._unknown.tick(message.now_s)
-                if message.now_s >= self._next_check_s:
-                    self._next_check_s = message.now_s + EXPIRY_CHECK_S
-                    self._revoke_expired(message.now_s)
-                    self._checkpoint(message.now_s)
+                self._rounds.tick(message.now_s)
+                self._tick(self._awake_s())
             case AuthUpdate():
                 self._rules = message.rules
             case TokensUsed():
@@ -230,7 +201,18 @@ class LeaseActor(NodeActor[LeaseMessage]):
                         if remaining_s:
                             self._lessor.checkpoint_refused(lease)
                         else:
-                            self._end_clearing(lease, NotPrimaryLessor())
+                            self._end_clearing(lease, RequestTimeout())
+
+    def _awake_s(self) -> float:
+        return self._awake.at(self._clock.monotonic_s())
+
+    def _tick(self, now_s: float) -> None:
+        if self._forwarding is not None:
+            self._forwarding.retry(now_s)
+        if now_s >= self._next_check_s:
+            self._next_check_s = now_s + EXPIRY_CHECK_S
+            self._revoke_expired(now_s)
+            self._checkpoint(now_s)
 
     def _count_granted(self, message: Granted) -> None:
         self._granted_count += len(message.leases)
@@ -251,128 +233,118 @@ class LeaseActor(NodeActor[LeaseMessage]):
         """Be primary while this member is the leader and has applied the first entry of its term."""
         primary = self._role.is_leader and self._role.term == self._led_term
         if primary and not self._lessor.primary:
-            self._lessor.promote(self._clock.monotonic_s(), self._extend_s)
+            now_s = self._awake_s()
+            self._lessor.promote(now_s, max(self._extend_s, self._former_until_s - now_s))
+            if self._forwarding is not None:
+                for ask in self._forwarding.take_unsent():
+                    self.handle(ask)
         elif not primary and self._lessor.primary:
             self._demote()
 
-    def _renew(self, message: KeepAlive, *, caught_up: bool = False) -> None:
-        now_s = self._clock.monotonic_s()
-        if not self._fast_renewals and not caught_up and self._lessor.primary:
-            self._unknown.add(message, now_s)
+    def _demote(self) -> None:
+        """Pass all waiting requests on. The new leader may still renew leases that have expired here."""
+        self._lessor.demote()
+        self._checkpoints.clear()
+        waiting = [ask for asks in (*self._late.values(), *self._clearing.values()) for ask in asks]
+        self._late, self._clearing = {}, {}
+        for ask in (*waiting, *self._rounds.take_all()):
+            if ask is not None:
+                self.handle(ask)
+        self._release_unconfirmed()
+
+    # -- renewals and remaining times --------------------------------------------------------------------------------
+
+    def _renew_if_confirmed(self, message: KeepAlive, since_s: float) -> None:
+        """Renew, or wait for a ReadIndex round. One begins ahead of time, so that frequent renewals never wait."""
+        if not self._lessor.primary:
+            for ask in message.asks:
+                self._forward(KeepAlive((ask,), message.reply_to, message.may_forward))
             return
+        now_s = self._clock.monotonic_s()
+        if not self._fast_renewals:
+            self._rounds.add(message, now_s)
+            return
+        age_s, age_s_max = since_s - self._rounds.confirmed_s, CONFIRMED_SHARE * self._extend_s
+        if age_s > age_s_max / 2 and not self._rounds.is_running:
+            self._rounds.add(None, now_s)
+        if age_s <= age_s_max:
+            self._renew(message)
+            return
+        self._unconfirmed.append((since_s, message))
+        for _, lease in message.asks:
+            self._lessor.renew(lease, self._awake_s())  # it must not expire while the response waits
+
+    def _release_unconfirmed(self) -> None:
+        unconfirmed, self._unconfirmed = self._unconfirmed, []
+        for since_s, message in unconfirmed:
+            self._renew_if_confirmed(message, since_s)
+
+    def _renew(self, message: KeepAlive, *, caught_up: bool = False) -> None:
+        now_s = self._awake_s()
         answers: list[tuple[int, int | EtcdError]] = []
         for token, lease in message.asks:
-            try:
-                ttl_s = self._lessor.renew(lease, now_s)
-            except NotPrimaryLessor as error:
-                if self._peer_client is None or not message.may_forward:
-                    answers.append((token, without_traceback(error)))
-                else:
-                    ask = KeepAlive(((token, lease),), message.reply_to)
-                    self._forward(_Forward(ask, now_s + self._forward_timeout_s))
+            ttl_s = self._lessor.renew(lease, now_s)
+            if ttl_s is not None and not self._lessor.checkpointed(lease):
+                self._renewed_count += 1
+                answers.append((token, ttl_s))
                 continue
-            if ttl_s is None and lease in self._lessor:
-                # The lease has expired, but is not revoked yet. Report that it does not exist only after its
-                # revocation.
-                self._late.setdefault(lease, []).append((token, message.reply_to))
-            elif ttl_s is None and not caught_up:
-                self._unknown.add(message._replace(asks=((token, lease),)), now_s)
-            elif ttl_s is not None and self._lessor.checkpointed(lease):
-                self._clear(lease, token, message.reply_to)
+            ask = message._replace(asks=((token, lease),))
+            if ttl_s is not None:
+                self._clear(lease, ask)
+            elif lease in self._lessor and message.may_forward:
+                # The lease has expired. Report that it does not exist only after its revocation.
+                self._late.setdefault(lease, []).append(ask)
+            elif lease in self._lessor:
+                # The other member asks again. Waiting would delay the renewals behind this one on its connection.
+                answers.append((token, RequestTimeout()))
+            elif caught_up:
+                answers.append((token, 0))
             else:
-                self._renewed_count += ttl_s is not None
-                answers.append((token, ttl_s or 0))
+                self._rounds.add(ask, self._clock.monotonic_s())
         if answers:
             message.reply_to.tell(KeepAliveResults(answers))
 
     def _answer_times(self, message: TimeToLive, *, caught_up: bool = False) -> None:
-        if self._lessor.primary and message.lease not in self._lessor and not caught_up:
-            self._unknown.add(message, self._clock.monotonic_s())
-            return
-        times = self._times(message.lease)
-        if isinstance(times, NotPrimaryLessor) and self._peer_client is not None and message.may_forward:
-            self._forward(_Forward(message, self._clock.monotonic_s() + self._forward_timeout_s))
+        if not self._lessor.primary:
+            self._forward(message)
+        elif message.lease in self._lessor or caught_up:
+            message.reply_to.tell(Reply(message.token, self._times(message.lease)))
         else:
-            message.reply_to.tell(Reply(message.token, times))
+            self._rounds.add(message, self._clock.monotonic_s())
 
     def _answer_unknown(self, message: AppliedIndex) -> None:
-        for ask in self._unknown.take_applied(message.index):
+        for ask in self._rounds.take_applied(message.index):
             if isinstance(ask, KeepAlive):
                 self._renew(ask, caught_up=True)
-            else:
+            elif ask is not None:
                 self._answer_times(ask, caught_up=True)
 
-    # -- requests to the primary -------------------------------------------------------------------------------------
+    def _forward(self, ask: KeepAlive | TimeToLive) -> None:
+        if self._forwarding is not None and ask.may_forward:
+            self._forwarding.add(ask, self._awake_s())
+        else:
+            fail(ask, NotPrimaryLessor())
 
-    def _forward(self, forward: _Forward) -> None:
-        leader = self._role.leader
-        if self._peer_client is None or not leader or self._role.is_leader:
-            # there is no leader, or this member is the leader and about to become primary
-            self._retries.append(forward)
-            return
-        self._forward_count += 1
-        self._forwarded[self._forward_count] = forward
-        path, question = forward.question()
-        self._peer_client.tell(
-            PeerRequest(self._forward_count, leader, "POST", path, question, self.actor_ref, FORWARD_TIMEOUT_S)
-        )
-
-    def _take_forwarded(self, message: Reply) -> None:
-        answer = message.outcome
-        assert answer is None or isinstance(answer, PeerResponse), answer
-        forward = self._forwarded.pop(message.token)
-        if answer is None or not forward.answer(answer):
-            self._retries.append(forward)
-
-    def _retry(self, now_s: float) -> None:
-        retries, self._retries = self._retries, []
-        for forward in retries:
-            if now_s >= forward.deadline_s:
-                forward.fail(RequestTimeout() if self._role.leader else NoLeader())
-            elif self._lessor.primary:
-                self.handle(forward.ask)
-            else:
-                self._forward(forward)
-
-    def _answer_late(self, lease: LeaseId) -> None:
-        for token, reply_to in self._late.pop(lease, ()):
-            reply_to.tell(KeepAliveResults([(token, 0)]))
-
-    def _demote(self) -> None:
-        self._lessor.demote()
-        # The new leader may still renew these leases, so clients must not get the answer that they have expired.
-        late, self._late = self._late, {}
-        for asks in late.values():
-            for token, reply_to in asks:
-                reply_to.tell(KeepAliveResults([(token, NotPrimaryLessor())]))
-        self._checkpoints.clear()
-        for lease in list(self._clearing):
-            self._end_clearing(lease, NotPrimaryLessor())
-        for ask in self._unknown.take_all():
-            self.handle(ask)
-
-    def _times(self, lease: LeaseId) -> LeaseTimes | NotPrimaryLessor:
-        try:
-            remaining_s = self._lessor.remaining_s(lease, self._clock.monotonic_s())
-        except NotPrimaryLessor as error:
-            return without_traceback(error)
+    def _times(self, lease: LeaseId) -> LeaseTimes:
+        remaining_s = self._lessor.remaining_s(lease, self._awake_s())
         if remaining_s is None:
             return LeaseTimes(None, 0)
         return LeaseTimes(int(remaining_s), self._lessor.ttl_s(lease) or 0)
 
     # -- checkpoints of long leases ----------------------------------------------------------------------------------
 
-    def _clear(self, lease: LeaseId, token: int, reply_to: Address[KeepAliveResults]) -> None:
+    def _clear(self, lease: LeaseId, ask: KeepAlive) -> None:
         """Reply to a renewal only when the lease's checkpoint is cleared, so that no later leader uses it."""
         waiting = self._clearing.setdefault(lease, [])
-        waiting.append((token, reply_to))
+        waiting.append(ask)
         if len(waiting) == 1:
             self._propose_checkpoints([Checkpoint(lease, 0)])
 
     def _end_clearing(self, lease: LeaseId, ttl_s: int | EtcdError) -> None:
-        for token, reply_to in self._clearing.pop(lease, ()):
-            self._renewed_count += isinstance(ttl_s, int) and ttl_s > 0
-            reply_to.tell(KeepAliveResults([(token, ttl_s)]))
+        asks = self._clearing.pop(lease, ())
+        if isinstance(ttl_s, int) and ttl_s > 0:
+            self._renewed_count += len(asks)
+        _answer_all(asks, ttl_s)
 
     def _checkpoint(self, now_s: float) -> None:
         while due := self._lessor.due_checkpoints(now_s, CHECKPOINTS_PER_ENTRY_MAX):
@@ -400,3 +372,8 @@ class LeaseActor(NodeActor[LeaseMessage]):
         # Propose it only in this term: after a change of leader, it would revoke leases that the next leader has
         # renewed.
         self._proposals.propose(*requests, led_term=self._role.term)
+
+
+def _answer_all(asks: Sequence[KeepAlive], ttl_s: int | EtcdError) -> None:
+    for ask in asks:
+        ask.reply_to.tell(KeepAliveResults([(token, ttl_s) for token, _ in ask.asks]))

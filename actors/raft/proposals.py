@@ -1,0 +1,140 @@
+"""A part of RaftActor: the proposals of this member, from their arrival until their outcome is known."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from actcd.actors.messages.serve import ProposalsDropped
+from actcd.core.errors import EtcdError, LeaderChanged, NoSpace, ProposalDropped, TimeoutDueToConnectionLost
+from actcd.core.raft.open_proposals import OpenProposals
+from actcd.core.raft.role import ProposeResult, Role
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from actcd.actors.messages.raft import Propose
+    from actcd.actors.runtime.address import Address
+    from actcd.core.raft.node import RaftNode
+    from actcd.core.raft.ready import Ready
+    from actcd.core.types import RequestId
+
+HELD_PROPOSALS_MAX = 10_000
+"""Maximum number of proposals that wait for a leader. Further ones are rejected."""
+
+HELD_BYTES_MAX = 64 << 20
+"""Maximum total size of these proposals: each may be as large as the largest request."""
+
+DOUBT_TIMEOUTS: Final = 2
+"""Election timeouts for which proposals wait after the connection to the leader broke. By then they are committed, or a
+new term has begun and decides their outcome."""
+
+
+class Proposals:
+    """Belongs to RaftActor's thread. A proposal is *gathered* during a write, *held* without a leader, then *open*."""
+
+    def __init__(self, node: RaftNode, ticks_max: int, *, is_new: bool) -> None:
+        """Proposers wait for at most *ticks_max*."""
+        self.is_new = is_new
+        """Whether this member has only its founding log, and must not propose yet."""
+        self._node = node
+        self._ticks_max = ticks_max
+        self._tick_count = 0
+        self._gathered: list[Propose] = []
+        self._gathered_bytes = 0
+        self._is_gathering = True
+        self._held: list[tuple[int, Propose]] = []
+        """Each with the tick at which it started to wait."""
+        self._held_count = self._held_bytes = 0
+        self._open: OpenProposals[Address[ProposalsDropped]] = OpenProposals()
+        self._breaks: dict[int, int] = {}
+        """The term of each recent tick at which messages to the leader were lost."""
+
+    def add(self, message: Propose) -> None:
+        """Propose, or gather while the leader writes: each follower then gets one message instead of many."""
+        if self._may_gather():
+            self._gathered.append(message)
+            self._gathered_bytes += _size_bytes(message)
+        else:
+            self._propose(message, self._tick_count)
+
+    def release_gathered(self) -> None:
+        """Propose what was gathered, unless it can wait without missing a sync."""
+        if self._gathered and not self._may_gather():
+            gathered, self._gathered, self._gathered_bytes = self._gathered, [], 0
+            for message in gathered:
+                self._propose(message, self._tick_count)
+
+    def release_held(self) -> None:
+        """Try again, because a leader may accept proposals now."""
+        held, self._held = self._held, []
+        self._held_count = self._held_bytes = 0
+        for tick, message in held:
+            self._propose(message, tick)
+
+    def note_sync(self) -> None:
+        self._is_gathering = True
+
+    def note_break(self) -> None:
+        """Record that messages to the leader were lost. Within its term, proposals must not be repeated."""
+        self._breaks[self._tick_count] = self._node.term
+
+    def follow(self, ready: Ready) -> None:
+        """Report the proposals whose outcome *ready* decides or hides."""
+        if ready.must_sync and len(self._node.writes) > 1:
+            self._is_gathering = False  # the next sync begins as soon as the current one ends
+            self.release_gathered()
+        if ready.snapshot is not None:
+            _report(self._open.take_up_to_term(ready.snapshot.metadata.term), TimeoutDueToConnectionLost)
+        if ready.committed:
+            _report(self._open.take_lost(ready.committed), LeaderChanged)
+
+    def tick(self) -> None:
+        node = self._node
+        self._tick_count += 1
+        overdue = self._tick_count - self._ticks_max - 1
+        self._open.take_up_to_tick(overdue)
+        while self._held and self._held[0][0] <= overdue:
+            _, message = self._held.pop(0)
+            self._held_count -= len(message.proposals)
+            self._held_bytes -= _size_bytes(message)
+            _refuse(message, ProposalDropped)
+        doubted = self._tick_count - DOUBT_TIMEOUTS * node.config.election_ticks
+        if self._breaks.pop(doubted, None) == node.term and node.leader_id:
+            _report(self._open.take_up_to_tick(doubted), TimeoutDueToConnectionLost)
+
+    def _may_gather(self) -> bool:
+        node = self._node
+        has_room = self._gathered_bytes < node.config.message_bytes_max
+        # A single member sends no messages, and WalActor combines its writes.
+        return len(node.progress) > 1 and bool(node.writes) and self._is_gathering and has_room
+
+    def _propose(self, message: Propose, since_tick: int) -> None:
+        node, led_term = self._node, message.led_term
+        if led_term is not None and (node.role is not Role.LEADER or node.term != led_term):
+            _refuse(message, ProposalDropped)
+            return
+        result = ProposeResult.NO_LEADER if self.is_new else node.propose([data for _, data in message.proposals])
+        if result.accepted:
+            if led_term is None and len(node.progress) != 1:  # a single member loses none
+                self._open.add(message.proposals, message.refuse_to, node.term, self._tick_count)
+            return
+        count, size_bytes = self._held_count + len(message.proposals), self._held_bytes + _size_bytes(message)
+        may_wait = result is ProposeResult.NO_LEADER or result is ProposeResult.TRANSFERRING
+        if may_wait and count <= HELD_PROPOSALS_MAX and size_bytes <= HELD_BYTES_MAX:
+            self._held.append((since_tick, message))
+            self._held_count, self._held_bytes = count, size_bytes
+        else:
+            _refuse(message, NoSpace if result is ProposeResult.DISK_FULL else ProposalDropped)
+
+
+def _size_bytes(message: Propose) -> int:
+    return sum([len(data) for _, data in message.proposals])
+
+
+def _refuse(message: Propose, reason: type[EtcdError]) -> None:
+    message.refuse_to.tell(ProposalsDropped([request_id for request_id, _ in message.proposals], reason()))
+
+
+def _report(taken: Sequence[tuple[Address[ProposalsDropped], list[RequestId]]], reason: type[EtcdError]) -> None:
+    for proposer, request_ids in taken:
+        proposer.tell(ProposalsDropped(request_ids, reason()))

@@ -1,0 +1,75 @@
+"""Whether a leader should hand over, because it is stalled or slow and the other members are not.
+
+Each verdict needs evidence that the others do better. If all members share the trouble, an election only adds to it.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+STALL_MARGIN_TICKS: Final = 3
+"""A stall must outlast the others' commit by this long, because shared storage does not resume for all at once."""
+
+MINORITY_TIMEOUTS: Final = 5
+"""Election timeouts after which a single better voter is enough. It may reach a majority that the leader does not."""
+
+SLOW_FACTOR: Final = 4
+"""A slow leader takes this many times as long as the others."""
+
+SLOW_TIMEOUTS: Final = 10
+"""A leader hands over when it has been slow for this many more election timeouts than it has been fast."""
+
+TENURE_TIMEOUTS: Final = 300
+"""For this many election timeouts after a transfer, slowness causes no other. So leadership cannot flap."""
+
+
+class Fitness:
+    """The record of one leader in one term."""
+
+    def __init__(self, election_ticks: int, *, transferred: bool) -> None:
+        self._election_ticks = election_ticks
+        self._tenure_ticks = TENURE_TIMEOUTS * election_ticks if transferred else 0
+        self._slow_ticks = 0
+        self._commit = 0
+        """The commit index at the previous tick."""
+        self._trial_index = 0
+        """An entry that was appended during the current stall; 0 without a stall."""
+        self._acknowledged_ticks = self._committed_ticks = 0
+        """For how long another voter has had that entry, and a majority."""
+
+    def note_stall(self, trial_index: int) -> None:
+        """Record that the disk has stalled, and that the entry at *trial_index* was appended after that."""
+        self._trial_index = trial_index
+        self._acknowledged_ticks = self._committed_ticks = 0
+
+    def note_late(self, ticks: int) -> None:
+        """Record that the last tick took as long as *ticks*, while a quorum responded promptly."""
+        self._slow_ticks += min(ticks, self._election_ticks) + 1  # that tick was counted as fast
+
+    def tick(self, last: int, acknowledged: int, commit: int, synced: int, *, is_stalled: bool) -> None:
+        """Compare the ends of the log: in memory, and on the disks of the best voter, a majority and the leader."""
+        if not is_stalled:
+            self.note_stall(0)
+        self._acknowledged_ticks += 0 < self._trial_index <= acknowledged
+        self._committed_ticks += 0 < self._trial_index <= commit
+        # The numbers of waiting entries are in the ratio of the waiting times.
+        is_slow = synced < self._commit and last - synced > SLOW_FACTOR * (last - commit)
+        slow_ticks = self._slow_ticks + (1 if is_slow else -1)
+        self._slow_ticks = max(0, min(slow_ticks, SLOW_TIMEOUTS * self._election_ticks))
+        self._tenure_ticks = max(0, self._tenure_ticks - 1)
+        self._commit = commit
+
+    @property
+    def is_stalled_alone(self) -> bool:
+        """Whether others have received and synced an entry during one sync of the leader."""
+        return (
+            self._committed_ticks >= STALL_MARGIN_TICKS
+            or self._acknowledged_ticks >= MINORITY_TIMEOUTS * self._election_ticks
+        )
+
+    def take_slow(self) -> bool:
+        """Return whether to hand over for slowness now. An attempt that fails is not repeated for a tenure."""
+        if self._tenure_ticks or self._slow_ticks < SLOW_TIMEOUTS * self._election_ticks:
+            return False
+        self._tenure_ticks = TENURE_TIMEOUTS * self._election_ticks
+        return True

@@ -1,0 +1,72 @@
+"""This member's proposals whose outcome is not known yet.
+
+A proposal can only become an entry of the term in which it was made, and terms never decrease along the log. So once an
+entry of a later term is committed, a proposal that has not appeared never will, and can be made again.
+docs/internals/failover.md has the whole argument.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Generic, TypeVar
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from actcd.core.raft.messages import Entry
+    from actcd.core.types import RequestId, Term
+
+P = TypeVar("P")
+
+
+class _Batch(Generic[P]):
+    __slots__ = ("proposals", "proposer", "term", "tick")
+
+    def __init__(self, proposals: Sequence[tuple[RequestId, bytes]], proposer: P, term: Term, tick: int) -> None:
+        self.proposals = proposals
+        self.proposer = proposer
+        self.term = term
+        self.tick = tick
+
+
+class OpenProposals(Generic[P]):
+    """The `take` methods remove proposals, and return their ids with their proposers, oldest first."""
+
+    def __init__(self) -> None:
+        self._open: dict[bytes, _Batch[P]] = {}
+        """By their data, which contains the request's id. Neither terms nor ticks decrease in this order."""
+        self._committed_term = 0
+
+    def add(self, proposals: Sequence[tuple[RequestId, bytes]], proposer: P, term: Term, tick: int) -> None:
+        """Record proposals that raft has appended or forwarded in *term*."""
+        batch = _Batch(proposals, proposer, term, tick)
+        for _, data in proposals:
+            self._open.setdefault(data, batch)
+
+    def take_lost(self, committed: Sequence[Entry]) -> list[tuple[P, list[RequestId]]]:
+        """Take the proposals that can no longer be committed. Call it with all *committed* entries, in order."""
+        for entry in committed:
+            if not self._open:
+                break
+            self._open.pop(entry.data, None)
+        term = committed[-1].term
+        if term == self._committed_term:
+            return []
+        self._committed_term = term
+        return self.take_up_to_term(term - 1)
+
+    def take_up_to_term(self, term: int) -> list[tuple[P, list[RequestId]]]:
+        return self._take_while(lambda batch: batch.term <= term)
+
+    def take_up_to_tick(self, tick: int) -> list[tuple[P, list[RequestId]]]:
+        return self._take_while(lambda batch: batch.tick <= tick)
+
+    def _take_while(self, is_due: Callable[[_Batch[P]], bool]) -> list[tuple[P, list[RequestId]]]:
+        due: dict[_Batch[P], None] = {}
+        for batch in self._open.values():
+            if not is_due(batch):
+                break
+            due[batch] = None
+        return [
+            (batch.proposer, [request_id for request_id, data in batch.proposals if self._open.pop(data, None)])
+            for batch in due
+        ]

@@ -1,0 +1,96 @@
+"""The end of a leader: who is elected how soon, and what becomes of proposals."""
+
+from __future__ import annotations
+
+import pytest
+
+from actcd.core.raft.candidate import SPLIT_VOTE_TICKS
+from actcd.core.raft.messages import EntryType, MessageType
+from actcd.core.raft.open_proposals import OpenProposals
+from actcd.core.raft.role import Role, bare_entry
+from tests.unit.core.raft.nodes import acknowledge, drain, entries, make_leader, make_node, message
+
+
+def follower(**config):
+    """Return member 1, which follows member 3 in term 1."""
+    node = make_node([1], **config)
+    node.step(message(MessageType.HEARTBEAT, 3, term=1))
+    drain(node)
+    return node
+
+
+def test_a_leader_that_is_gone_causes_a_poll_without_a_new_term():
+    node = follower()
+    node.report_gone(2)
+    assert node.leader_id == 3
+    node.report_gone(3)
+    assert len(drain(node).of(MessageType.PRE_VOTE)) == 2
+    node.step(message(MessageType.HEARTBEAT, 3, term=1))
+    assert (node.role, node.term, node.leader_id) == (Role.FOLLOWER, 1, 3)
+
+
+def test_without_pre_vote_a_member_waits_for_its_timeout():
+    """Its mistake would depose the leader."""
+    node = follower(pre_vote=False)
+    node.report_gone(3)
+    assert node.leader_id == 3
+
+
+def test_a_silent_leader_is_replaced_soon_after_one_timeout():
+    for drawn in range(10, 20):
+        node, ticks = follower(), 0
+        node.election_timeout = drawn
+        while node.role is Role.FOLLOWER:
+            node.tick()
+            ticks += 1
+        assert 10 < ticks <= 13
+
+
+@pytest.mark.parametrize(("rivals_last", "role"), [(1, Role.PRE_CANDIDATE), (2, Role.FOLLOWER)])
+def test_one_of_two_pre_candidates_withdraws(rivals_last, role):
+    """The other asks again before it grants, so that its rival cannot win first."""
+    node = follower()
+    node.report_gone(3)
+    drain(node)
+    node.step(message(MessageType.PRE_VOTE, term=2, log_term=1, index=rivals_last))
+    asked = [MessageType.PRE_VOTE] if role is Role.PRE_CANDIDATE else []
+    assert [each.type for each in drain(node).messages] == [*asked, MessageType.PRE_VOTE_RESPONSE]
+    assert node.role is role
+
+
+def test_the_first_candidate_repeats_a_split_vote_early():
+    node = follower()
+    node.campaign(transferred=True)
+    node.step(message(MessageType.VOTE, term=2, log_term=1, index=1))
+    for _ in range(SPLIT_VOTE_TICKS):
+        node.tick()
+    assert node.role is Role.PRE_CANDIDATE
+
+
+def test_a_change_of_members_is_forwarded_without_a_term():
+    """It is never repeated, so any leader may append it."""
+    node = follower()
+    node.propose_conf_change(b"change", EntryType.CONF_CHANGE)
+    assert [each.term for each in drain(node).messages] == [0]
+
+
+def test_proposals_that_were_forwarded_during_an_aborted_transfer_are_appended():
+    """No new term would tell their senders that they are lost."""
+    node = make_leader()
+    node.transfer_leader(3)
+    node.step(message(MessageType.PROPOSE, term=node.term, entries=(bare_entry(b"x"),)))
+    assert node.log.last == 1
+    for _ in range(node.config.election_ticks):
+        acknowledge(node, 2)
+        node.tick()
+    assert [entry.data for entry in node.log.entries(2, node.log.last + 1)] == [b"x"]
+
+
+def test_a_proposal_is_lost_when_a_later_term_commits_without_it():
+    proposals, log = OpenProposals(), entries([1, 1, 2, 2])
+    proposals.add([(1, b"2@1"), (2, b"lost")], "first", 1, 0)
+    proposals.add([(3, b"on its way")], "second", 2, 1)
+    assert proposals.take_lost(log[:1]) == []
+    assert proposals.take_lost(log[1:3]) == [("first", [2])]
+    assert proposals.take_lost(log[3:]) == proposals.take_up_to_tick(0) == []
+    assert proposals.take_up_to_tick(1) == [("second", [3])]
