@@ -1,0 +1,1 @@
+"""The simulation of service during faults: what clients see while a healthy majority exists."""

@@ -1,0 +1,60 @@
+"""Planted bugs, which prove that the checks of service work.  They replace methods, so they need the sources."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from actcd.core.raft.messages import MessageType
+
+
+class Plant(NamedTuple):
+    illness: str
+    symptom: str
+    """A part of the expected failure."""
+    target: str
+    replacement: object
+
+
+def _send_without_term(node, message):
+    node._messages.append(message._replace(term=0) if message.type is MessageType.PROPOSE else message)
+
+
+PLANTS = {
+    "gather-until-idle": Plant(
+        "disks-busy",
+        "takes more than",
+        "actcd.actors.raft.proposals.Proposals._may_gather",
+        lambda self: bool(self._node.progress and self._node.writes),
+    ),
+    "repeat-nothing": Plant(
+        "leader-paused", "takes more than", "actcd.core.raft.open_proposals.OpenProposals.take_lost", lambda *_: []
+    ),
+    "repeat-without-term": Plant(
+        "leader-moved-past-late-proposals", "and again at", "actcd.core.raft.node.RaftNode.send", _send_without_term
+    ),
+    "wait-for-a-dead-leader": Plant(
+        "leader-killed", "takes more than", "actcd.core.raft.node.RaftNode.report_gone", lambda *_: None
+    ),
+    "renew-at-the-former-leader": Plant(
+        "leader-loses-power",
+        "has not renewed",
+        "actcd.actors.lease.forwarding.Forwarding.follow",
+        lambda self, role, _now_s: setattr(self, "_role", role),
+    ),
+    "renew-unconfirmed": Plant("leader-paused", "promised", "actcd.actors.lease.actor.CONFIRMED_SHARE", 1e9),
+    "keep-renewals-without-leader": Plant(
+        "partial-partition", "was lost", "actcd.actors.serve.actor.RENEWAL_METHODS", frozenset()
+    ),
+    "expire-in-pauses": Plant(
+        "all-paused", "was lost", "actcd.core.lease.awake_time.AwakeTime.at", lambda _self, now_s: now_s
+    ),
+    "hand-over-at-any-stall": Plant(
+        "shared-storage-stalls",
+        "elections",
+        "actcd.core.raft.leader.Leader.disk_stalled",
+        lambda self: self.hand_over("stalled"),
+    ),
+    "keep-clients-when-behind": Plant(
+        "follower-disk-hangs", "has received nothing", "actcd.core.raft.lag.Lag.tick", lambda *_: None
+    ),
+}
