@@ -12,7 +12,7 @@ COMPILE_BEHIND = $(BIN)/python -m tools.compiled background
 # Earlier versions put compiled modules next to their sources, where Python prefers them even if they are outdated.
 REMOVE_OLD = find $(addprefix actcd/,actors/ core/ net/ services/ storage/ wal/) -name '*.so' -delete
 
-.PHONY: run cluster pure compiled test test-busy test-archive test-client test-console test-deploy test-extended test-lives test-programs test-pythons test-threads test-torchrun check docs lint types fast proto lock reference interop examples bench bench-page profile fuzz fuzz-decoders fuzz-wire sim sim-seats nemesis clean
+.PHONY: run cluster pure compiled test test-busy test-archive test-client test-console test-deploy test-extended test-lives test-programs test-pythons test-threads test-torchrun check docs lint types fast proto lock reference interop examples bench bench-faults bench-page profile fuzz fuzz-decoders fuzz-wire sim sim-seats sim-service nemesis clean
 
 # ACTCD_PURE skips compiling during the installation; "make run" and "make test" compile later (tools/compiled.py).
 $(VENV)/run.stamp: pyproject.toml constraints.txt
@@ -207,6 +207,11 @@ bench-page: $(VENV)/dev.stamp
 	$(BIN)/python -m tools.compiled build
 	$(BIN)/python -m tools.bench.page_run
 
+# Measures what clients see during faults beside etcd, and rewrites that table of docs/benchmark.md. Takes half an hour,
+# and needs root (python -m tests.illness lists what else, and all scenarios). RUNS=1 is faster.
+bench-faults: compiled $(if $(ACTCD_REFERENCE),,reference/3.7/etcd)
+	$(BIN)/python -m tests.illness.table $(RUNS)
+
 # Writes a flame graph of the server under load: make profile LOAD=txn; see python -m tools.bench.profile --help.
 LOAD ?= put
 profile: $(VENV)/dev.stamp
@@ -233,6 +238,10 @@ SEEDS ?= 200
 FROM ?= 1
 sim: $(VENV)/dev.stamp
 	$(BIN)/python -m tests.sim $(if $(SEED),--seed $(SEED) --trace,--seeds $(SEEDS) --from $(FROM))
+
+# Simulates what clients see while a minority is ill: make sim-service SEEDS=1000, make sim-service SEED=7.
+sim-service: $(VENV)/dev.stamp
+	$(BIN)/python -m tests.sim.service $(if $(SEED),$(SEED),$(FROM) $$(($(FROM) + $(SEEDS) - 1)))
 
 # Simulates clusters that follow the list "members", with lost, damaged and old disks: make sim-seats FROM=100 SEEDS=50.
 sim-seats: $(VENV)/dev.stamp

@@ -159,7 +159,7 @@ def _method(run: Run) -> str:
     )
 
 
-def _filled(path: Path, parts: Mapping[str, str]) -> str:
+def filled(path: Path, parts: Mapping[str, str]) -> str:
     """Return the text of *path*, with each part between its marks."""
     text = path.read_text()
     for name, part in parts.items():
@@ -174,8 +174,8 @@ def documents(run: Run) -> Mapping[Path, str]:
     parts = {"summary": _summary(run), "behind": _list(run), "table": _table(run), "run": _method(run)}
     bars = {figure.name: figure.factor for figure in run.figures if CHARTED.search(figure.name)}
     return {
-        page: _filled(page, {name: f"\n\n{part}\n\n" for name, part in parts.items()}),
-        readme: _filled(readme, {"summary": _summary(run)}),
+        page: filled(page, {name: f"\n\n{part}\n\n" for name, part in parts.items()}),
+        readme: filled(readme, {"summary": _summary(run)}),
         page.with_suffix(".svg"): chart.draw(bars),
     }
 
