@@ -27,6 +27,10 @@ SLICE_S: Final = 0.002
 NEW_SLICES_MAX: Final = 10
 """New jobs get this many slices together between two turns, because thousands may become ready at once."""
 
+REST_TURNS: Final = 16
+"""A read that has waited for a cold disk is followed by this many turns without reads, but at most by as much time. A
+request needs several turns, and would wait for the disk in each."""
+
 RUNNING_PER_CLIENT_MAX: Final = 4
 """This many jobs of a client take turns. Later ones wait for them, because each may gather a large response."""
 
@@ -84,6 +88,8 @@ class Scheduler:
         self._is_behind = False
         """Whether new jobs have used up their time since the last turn. Later ones then get a single step."""
         self._new_s = 0.0
+        self._rest_turns = 0
+        self._rest_until_s = 0.0
 
     def run(
         self,
@@ -120,11 +126,16 @@ class Scheduler:
         self._new_s = 0.0
         others_s = self._now_s() - self._woken_s
         for priority in (APPLYING, READING, UPKEEP):
+            if priority == READING and self._rest_turns and self._now_s() < self._rest_until_s:
+                self._rest_turns -= 1
+                continue
             until_s = self._now_s() + self._slice_of(priority, others_s)
             while self.counts[priority]:
                 self._continue_next(priority, until_s)
                 if self._now_s() >= until_s:
                     break
+            if priority == READING and (overrun_s := self._now_s() - until_s) > 2 * self._slice_s:
+                self._rest_turns, self._rest_until_s = REST_TURNS, until_s + 2 * overrun_s
         self._woken_s = self._now_s()
         if any(self.counts):
             self._wake_once()

@@ -4,7 +4,15 @@ from types import SimpleNamespace
 
 import pytest
 
-from actcd.actors.runtime.scheduler import APPLYING, READING, RUNNING_PER_CLIENT_MAX, UPKEEP, Scheduler, unsliced
+from actcd.actors.runtime.scheduler import (
+    APPLYING,
+    READING,
+    REST_TURNS,
+    RUNNING_PER_CLIENT_MAX,
+    UPKEEP,
+    Scheduler,
+    unsliced,
+)
 from actcd.core.errors import Compacted
 
 
@@ -70,6 +78,13 @@ def test_each_priority_gets_its_share_of_every_turn():
     assert loop.turn(2) == "aaaaaaaarruu"
     assert loop.turn(99) == "a" * 32 + "r" * 4 + "u" * 8, "the slices grow with the other work"
     assert loop.wakes_count == 3
+
+
+@pytest.mark.parametrize(("others_s", "turns_count"), [(0, REST_TURNS), (10, 2)])
+def test_reads_rest_after_a_step_that_waited_for_the_disk(others_s, turns_count):
+    loop, slow = Loop(), "r" * 30
+    loop.run(slow, 9, at_once=False)
+    assert [loop.turn(others_s) for _ in range(turns_count + 2)] == [slow, *[""] * turns_count, slow]
 
 
 def test_long_reads_take_no_more_time_than_the_other_work():
