@@ -290,7 +290,8 @@ def test_calls_without_permission_return_no_secrets(twins: tuple[AuthClient, Aut
     subject, reference = (Guests(client) for client in twins)
     assert secrets_are_noticed(subject.client)
     simple = subject.client.tokens["user"].count(".") == 1
-    assert [is_awaited(client) for client in twins] == [simple, simple]
+    # actcd rejects the token as soon as a ReadIndex round shows that its index is not committed.
+    assert [is_awaited(client) for client in twins] == [False, simple]
     for seed in seeds([1]):
         with Beside(subject.client) as beside:
             random = Random(seed)
