@@ -124,11 +124,14 @@ class DyingHolder:
         self._run = run
         self._lease = lease
         self._until_s = until_s
+        self._member = member
         self._stream = open_stream(run, member, "/etcdserverpb.Lease/LeaseKeepAlive", self._received, lambda _: None)
         self._renew()
 
     def check(self):
         run = self._run
+        if self._is_unanswered and self._member in run.sick:
+            self._until_s = max(self._until_s, run.now_s)  # the member forwards the last renewal when it recovers
         restarted_s = max(self._until_s, run.elected_s + 2.0)  # a new leader adds up to two election timeouts
         if run.now_s > restarted_s + SHORT_TTL_S + 1.0 + run.bound_s and not self.has_ended:
             raise Failure(f"lease {self._lease} still exists, although its holder died at {self._until_s:.3f}")
@@ -139,7 +142,8 @@ class DyingHolder:
 
     def _renew(self):
         self._asked_s = self._run.now_s
-        if self._asked_s < self._until_s:
+        self._is_unanswered = self._asked_s < self._until_s
+        if self._is_unanswered:
             self._stream.write(pb.LeaseKeepAliveRequest(ID=self._lease).SerializeToString())
 
     def _received(self, message):
