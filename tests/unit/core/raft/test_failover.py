@@ -46,6 +46,16 @@ def test_a_silent_leader_is_replaced_soon_after_one_timeout():
         assert 10 < ticks <= 13
 
 
+def test_a_follower_with_a_pending_write_waits_for_its_whole_timeout():
+    node = follower()
+    node.election_timeout = 19
+    node.step(message(MessageType.APPEND, 3, term=1, index=1, log_term=1, entries=tuple(entries([1], 2))))
+    node.take_ready()
+    for _ in range(18):
+        node.tick()
+    assert node.role is Role.FOLLOWER
+
+
 @pytest.mark.parametrize(("rivals_last", "role"), [(1, Role.PRE_CANDIDATE), (2, Role.FOLLOWER)])
 def test_one_of_two_pre_candidates_withdraws(rivals_last, role):
     """The other asks again before it grants, so that its rival cannot win first."""
