@@ -69,7 +69,7 @@ def main(runs_count):
         lines.append(f"| {' | '.join([fault, '; '.join(figures), *cells])} |")
         print(lines[-1], flush=True)
     page = ROOT / "docs" / "benchmark.md"
-    page.write_text(filled(page.read_text(), {"faults": "\n\n" + "\n".join(lines) + "\n\n"}))
+    page.write_text(filled(page, {"faults": "\n\n" + "\n".join(lines) + "\n\n"}))
 
 
 if __name__ == "__main__":
