@@ -63,11 +63,15 @@ nav:
       - Run:
           - Run a cluster: cluster.md
           - Recover a cluster: recovery.md
-          - Configure and operate: operating.md
+          - Configure and run members: operating.md
+          - Size and tune: sizing.md
+          - Maintain: maintenance.md
           - Know what happens in a failure: failures.md
           - Secure: securing.md
           - Add proxies: proxies.md
       - Observe:
+          - Monitor: monitoring.md
+          - Troubleshoot: troubleshooting.md
           - Use the console: console.md
           - Find and limit heavy users: tenants.md
           - Handle a full disk: full-disks.md
