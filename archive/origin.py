@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import json
+from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.archive.errors import NoSuchObject
+from actcd.archive.errors import Denied, NoSuchObject, ObjectExists
 from actcd.archive.layout import Position
 
 if TYPE_CHECKING:
@@ -30,6 +31,11 @@ class Origin(NamedTuple):
     """Whether its store had more revisions than its raft log can have made, and therefore did not begin empty."""
     is_adopted: bool = False
     """Whether a person has declared it the cluster's history."""
+
+    @property
+    def is_guessed(self) -> bool:
+        """Whether it was derived from the segments that were left, because the writer's own was missing."""
+        return self.position == Position() and not self.cluster_id
 
     def encode(self) -> bytes:
         """Return the content of the object."""
@@ -57,3 +63,13 @@ def read_origin(objects: Objects, timeline: int) -> Origin | None:
         )
     except (NoSuchObject, AttributeError, KeyError, OverflowError, TypeError, ValueError):
         return None
+
+
+def keep_origin(objects: Objects, timeline: int, known: Origin | None) -> Origin | None:
+    """Write the *known* origin again if it has expired, or if pruning has stored a guess for it. Return the origin."""
+    stored = read_origin(objects, timeline)
+    if known is None or (stored is not None and (known.is_guessed or not stored.is_guessed)):
+        return stored
+    with suppress(Denied, ObjectExists):
+        objects.put(origin_path(timeline), known.encode())
+    return known

@@ -15,7 +15,7 @@ from actcd.archive.jobs.job import Job
 from actcd.archive.jobs.messages import Check, CheckDue, Checked, Doubted
 from actcd.archive.joins import agree, check, sound_cover
 from actcd.archive.lineage import Line, lines_of
-from actcd.archive.origin import read_origin
+from actcd.archive.origin import keep_origin, read_origin
 from actcd.archive.recognition import confirm, read_tip
 from actcd.archive.writer_lock import read_claim
 from actcd.override import override
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.actor import Dispatcher
     from actcd.archive.catalog import Cover, Entry
     from actcd.archive.jobs.job import World
-    from actcd.archive.origin import Origin
+    from actcd.archive.jobs.messages import Acquired
     from actcd.archive.segment import Segment
 
 ROUND_S: Final = 60.0
@@ -47,14 +47,14 @@ class UpkeepActor(Job):
     name = "upkeep"
 
     def __init__(
-        self, dispatcher: Dispatcher, world: World, tell: Callable[[object], None], timeline: int, cluster_id: int
+        self, dispatcher: Dispatcher, world: World, tell: Callable[[object], None], start: Acquired
     ) -> None:
         super().__init__(dispatcher, world, tell)
-        self._timeline = timeline
-        self._cluster_id = cluster_id
+        self._timeline = start.tip.line.number
+        self._cluster_id = start.cluster_id
         self._order: Check | None = None
         self._has_worked = False
-        self._origin: Origin | None = None
+        self._origin = start.tip.line.origin
         self._doubt = ""
         self._others: object = None
         """What the timelines before and after this one showed in the last round."""
@@ -96,6 +96,7 @@ class UpkeepActor(Job):
         world = self.world
         if keep_claim(world.objects, self._cluster_id, order.time_ms):
             world.logger.warning("wrote the missing archive.json again", url=world.objects.url)
+        self._origin = keep_origin(world.objects, self._timeline, self._origin)  # needs neither a base nor the store
         timeline = self._list()
         cover = self._check(timeline, order)
         self._settle()
@@ -170,13 +171,13 @@ class UpkeepActor(Job):
         self._reread_bytes = 0
 
     def _settle(self) -> None:
-        """Store the timeline's descent, or an origin that has expired, and report whether it is the default.
+        """Store the timeline's descent, and report whether it is the default.
 
         That lists the whole archive, so it is repeated only while there is a doubt, or a neighbour has changed.
         """
         objects, number = self.world.objects, self._timeline
         others = read_claim(objects, number - 1), read_origin(objects, number + 1)
-        if self._origin and not self._doubt and others == self._others and read_origin(objects, number):
+        if self._origin and not self._doubt and others == self._others:
             return
         lines = lines_of(objects, Catalog.of(objects.list()))
         for line in lines:

@@ -82,7 +82,7 @@ class Session:
         self._upload = spawn(UploadActor, world, tell, self.timeline)
         self._bases = spawn(BaseActor, world, tell, maker)
         self._users = spawn(AuthActor, world, tell, maker, start.position)
-        self._upkeep = spawn(UpkeepActor, world, tell, self.timeline, start.cluster_id)
+        self._upkeep = spawn(UpkeepActor, world, tell, start)
         self._others = [spawn(ProbeActor, world, tell, start.position)]
         if world.options.prune is not None:
             self._others.append(spawn(PruneActor, world, tell))

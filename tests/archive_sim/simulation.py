@@ -7,7 +7,7 @@
 import random
 import tempfile
 from concurrent.futures import Future
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from itertools import count
 from pathlib import Path
 from typing import NamedTuple
@@ -121,7 +121,8 @@ class Simulation:
     def now_s(self):
         return self.scheduler.now_s
 
-    def run(self):
+    @contextmanager
+    def started(self):
         with self._cleanup as cleanup:
             self._folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory()))
             cleanup.enter_context(patch.object(maintain, "REREAD_BYTES", 1 << 30))
@@ -130,6 +131,10 @@ class Simulation:
             self._start_writers(has_user=self.chance.random() < 0.7)
             self._work()
             self.scheduler.run(30)
+            yield self
+
+    def run(self):
+        with self.started():
             events = (
                 *(self.wipe, self.restore, self.restore, self.drill, self.copy_disk, self.copy_disk, self.end_others),
                 *(self.restart_writer, self.pause_writer, self.store_outage, self.compact, self.change_users),
