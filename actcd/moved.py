@@ -16,12 +16,19 @@ FORMER: Final = {
     "actcd.actors.applying": "actcd.actors.apply",
     "actcd.actors.checking": "actcd.actors.corruption",
     "actcd.actors.serving": "actcd.actors.serve",
+    "actcd.archive.jobs": "actcd.archive.writing.jobs",
 }
 """Former packages, and the packages that now contain their modules."""
 
 _SPLIT: Final = (
     ("actors", "actors.peer_transport", "incoming_snapshots outgoing_snapshots"),
     ("actors", "actors.raft", "history_check"),
+    ("archive", "archive.format", "base catalog digests encryption joins layout segment segment_writer"),
+    ("archive", "archive.buckets", "objects places"),
+    ("archive", "archive.timelines", "identity lineage origin pruning retention upkeep writer_lock"),
+    ("archive", "archive.reading", "copies listing points restoring state undelete verify"),
+    ("archive", "archive.writing", "error_log events messages on_demand options recognition recorder recording"),
+    ("archive", "archive.writing", "snapshots source takeover"),
     ("core.mvcc", "core.mvcc.index", "churn key_block key_index past_keys predecessors sorted_keys"),
     ("core.mvcc", "core.mvcc.upkeep", "auto_compaction compaction hashing integrity_check kept_revisions rebuild"),
     ("core.mvcc", "core.mvcc.upkeep", "revision_set revived_rows"),
@@ -35,6 +42,8 @@ MOVED: Final = {
     **{f"actcd.{old}.{name}": f"actcd.{new}.{name}" for old, new, names in _SPLIT for name in names.split()},
     **{f"actcd.core.mvcc.watch_{n}": f"actcd.core.mvcc.watch.{n}" for n in ("hub", "messages", "replay", "streams")},
     "actcd.actors.raft_events": "actcd.actors.raft.events",
+    "actcd.archive.beside": "actcd.archive.writing.child_process",
+    "actcd.archive.bucket_settings": "actcd.archive.buckets.settings",
     "actcd.core.mvcc.key_shelf": "actcd.core.mvcc.index.block_list",
     "actcd.cli.client.archive": "actcd.cli.archive",
     "actcd.core.apply.alarm_entry": "actcd.core.apply.applier",
@@ -53,15 +62,15 @@ def _present_name(name: str) -> str | None:
     return FORMER[package] + name.removeprefix(package) if package in FORMER else MOVED.get(name)
 
 
-def names_of_actor(package: str) -> Callable[[str], object]:
-    """Return the ``__getattr__`` of an actor's package, which was a single module: it finds the names of actor.py."""
+def names_of_module(package: str, module: str) -> Callable[[str], object]:
+    """Return the ``__getattr__`` of a package that was a single module: it finds the names of its *module*."""
 
     def find(name: str) -> object:
         from importlib.util import find_spec
 
         if name.startswith("__") or find_spec(f"{package}.{name}"):
             raise AttributeError(name)
-        return getattr(import_module(f"{package}.actor"), name)
+        return getattr(import_module(f"{package}.{module}"), name)
 
     return find
 

@@ -4,7 +4,7 @@
     - actor: "actcd.extensions.archive:ArchiveActor"
       options: {to: "s3://backups/etcd", every-s: 1}
 
-The recording runs in a process of its own (archive/beside.py), whose calls this actor forwards. If several
+The recording runs in a process of its own (archive/writing/child_process.py), whose calls this actor forwards. If several
 members have this extension, one of them writes, and another one takes over when it ends.
 """
 
@@ -21,13 +21,13 @@ from typing import TYPE_CHECKING, Final, NamedTuple, final
 
 from pykka import ActorDeadError
 
-from actcd.archive.encryption import Recipients
+from actcd.archive.buckets.places import read_place
 from actcd.archive.errors import ArchiveError
-from actcd.archive.messages import Answer, Call, Close, Ended, Failed, Log, Open, Start
-from actcd.archive.options import BASE_EVERY_S, EVERY_S, Options, Status
-from actcd.archive.places import read_place
-from actcd.archive.retention import Policy
-from actcd.archive.source import CALLS
+from actcd.archive.format.encryption import Recipients
+from actcd.archive.timelines.retention import Policy
+from actcd.archive.writing.messages import Answer, Call, Close, Ended, Failed, Log, Open, Start
+from actcd.archive.writing.options import BASE_EVERY_S, EVERY_S, Options, Status
+from actcd.archive.writing.source import CALLS
 from actcd.core.metrics import Sample
 from actcd.extension import CallResult, ExtensionActor, StreamEnded, StreamMessage
 from actcd.override import override
@@ -193,7 +193,8 @@ class ArchiveActor(ExtensionActor):
         ours, its = socket.socketpair()
         with its:
             self._process = subprocess.Popen(  # noqa: S603 - actcd itself
-                [sys.executable, "-P", "-m", "actcd.archive.beside", str(its.fileno())], pass_fds=[its.fileno()]
+                [sys.executable, "-P", "-m", "actcd.archive.writing.child_process", str(its.fileno())],
+                pass_fds=[its.fileno()],
             )
         self._line = Connection(ours.detach())
         name = f"{self.node.member_name}-{self.node.member_id:x}"

@@ -8,10 +8,10 @@ import sys
 import time
 from typing import TYPE_CHECKING, Final
 
-from actcd.archive.catalog import Catalog
+from actcd.archive.buckets.objects import open_objects
 from actcd.archive.errors import ArchiveError
-from actcd.archive.objects import open_objects
-from actcd.archive.takeover import predecessor_in
+from actcd.archive.format.catalog import Catalog
+from actcd.archive.writing.takeover import predecessor_in
 from actcd.extension import FoundingRefused
 
 if TYPE_CHECKING:

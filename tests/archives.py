@@ -6,10 +6,10 @@ import io
 
 import google_crc32c
 
-from actcd.archive.catalog import BASE, CHANGES, Entry
-from actcd.archive.identity import claim
-from actcd.archive.layout import Checkpoint, Lease, Stamp
-from actcd.archive.segment_writer import SegmentWriter
+from actcd.archive.format.catalog import BASE, CHANGES, Entry
+from actcd.archive.format.layout import Checkpoint, Lease, Stamp
+from actcd.archive.format.segment_writer import SegmentWriter
+from actcd.archive.timelines.identity import claim
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.key_encoding import Bucket, record_revision
 from actcd.core.mvcc.store import Store

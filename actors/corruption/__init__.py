@@ -1,5 +1,5 @@
 """CorruptionActor (actor.py) and its parts."""
 
-from actcd.moved import names_of_actor
+from actcd.moved import names_of_module
 
-__getattr__ = names_of_actor(__name__)
+__getattr__ = names_of_module(__name__, "actor")

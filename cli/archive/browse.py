@@ -6,7 +6,7 @@ import sys
 from typing import TYPE_CHECKING
 
 from actcd.archive.moments import milliseconds, show_moment
-from actcd.archive.points import missing
+from actcd.archive.reading.points import missing
 from actcd.cli.archive.common import (
     AT,
     IDENTITY,
@@ -42,8 +42,8 @@ from actcd.proto.rpc_pb2 import RangeResponse, ResponseHeader
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from actcd.archive.lineage import Line
-    from actcd.archive.reading import Moment
+    from actcd.archive.reading.archive import Moment
+    from actcd.archive.timelines.lineage import Line
     from actcd.cli.tools.commands import Given
     from actcd.client.items import Item
 

@@ -9,13 +9,13 @@ from contextlib import contextmanager
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final
 
-from actcd.archive.encryption import IDENTITY_VARIABLE
+from actcd.archive.buckets.objects import open_objects
+from actcd.archive.buckets.places import read_place
 from actcd.archive.errors import ArchiveError
+from actcd.archive.format.encryption import IDENTITY_VARIABLE
 from actcd.archive.moments import read_moment, show_moment
-from actcd.archive.objects import open_objects
-from actcd.archive.places import read_place
-from actcd.archive.reading import Archive, date_of
-from actcd.archive.retention import Policy
+from actcd.archive.reading.archive import Archive, date_of
+from actcd.archive.timelines.retention import Policy
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, EXIT_INTERRUPTED, CommandError
 from actcd.cli.tools.commands import Option, Word, number_option, switch
 from actcd.config.errors import BadValue
@@ -23,8 +23,8 @@ from actcd.config.errors import BadValue
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from actcd.archive.objects import Objects
-    from actcd.archive.points import Point
+    from actcd.archive.buckets.objects import Objects
+    from actcd.archive.reading.points import Point
     from actcd.cli.tools.commands import Given
 
 VARIABLE: Final = "ACTCD_ARCHIVE"

@@ -15,7 +15,7 @@ from actcd.services.http.metric_families import FAMILIES
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from actcd.archive.recording import Recording
+    from actcd.archive.writing.recording import Recording
 
 
 class _RecordingCollector(Collector):

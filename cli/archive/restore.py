@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from actcd.archive.moments import show_moment
-from actcd.archive.restoring import prepare, write_snapshot
-from actcd.archive.state import UNKNOWN_TTL_S
+from actcd.archive.reading.restoring import prepare, write_snapshot
+from actcd.archive.reading.state import UNKNOWN_TTL_S
 from actcd.cli.archive.common import (
     AT,
     BEFORE_DELETE,
@@ -45,8 +45,8 @@ from actcd.storage.schema import StorageError
 from actcd.wal.errors import WalError
 
 if TYPE_CHECKING:
-    from actcd.archive.reading import Archive
-    from actcd.archive.restoring import Plan
+    from actcd.archive.reading.archive import Archive
+    from actcd.archive.reading.restoring import Plan
     from actcd.cli.tools.commands import Given
 
 OLD_USERS = switch("accept-old-users", "Restore the keys even if the archive has only earlier users and roles")

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from actcd.archive.identity import read_identity
-from actcd.archive.undelete import batches, plan, transaction
+from actcd.archive.reading.undelete import batches, plan, transaction
+from actcd.archive.timelines.identity import read_identity
 from actcd.cli.archive.common import (
     AT,
     BEFORE_DELETE,
@@ -32,8 +32,8 @@ from actcd.proto.rpc_pb2 import LeaseLeasesRequest, RangeRequest
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from actcd.archive.reading import Archive
-    from actcd.archive.undelete import Plan, Write
+    from actcd.archive.reading.archive import Archive
+    from actcd.archive.reading.undelete import Plan, Write
     from actcd.cli.client.connection import CommandClient
     from actcd.cli.tools.commands import Given
     from actcd.client.items import Item

@@ -8,14 +8,14 @@ from contextlib import closing
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from actcd.archive.buckets.objects import open_objects
 from actcd.archive.errors import ArchiveError
-from actcd.archive.objects import open_objects
-from actcd.archive.on_demand import add_base
-from actcd.archive.options import BASE_EVERY_S, EVERY_S, Options
-from actcd.archive.recording import Recording, read_clocks
-from actcd.archive.retention import Policy
-from actcd.archive.source import ClientSource
-from actcd.archive.takeover import adopt
+from actcd.archive.timelines.retention import Policy
+from actcd.archive.writing.on_demand import add_base
+from actcd.archive.writing.options import BASE_EVERY_S, EVERY_S, Options
+from actcd.archive.writing.recording import Recording, read_clocks
+from actcd.archive.writing.source import ClientSource
+from actcd.archive.writing.takeover import adopt
 from actcd.cli.archive.common import KEEP_FLAGS, checked_url, filled_option, objects_at, place, reported
 from actcd.cli.client.connection import client_settings
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError

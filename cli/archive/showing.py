@@ -16,7 +16,7 @@ from actcd.cli.tools.output import put_line
 from actcd.client.items import encode
 
 if TYPE_CHECKING:
-    from actcd.archive.reading import Change, Difference
+    from actcd.archive.reading.archive import Change, Difference
     from actcd.client.items import Item
 
 _VALUE_LENGTH_MAX: Final = 100

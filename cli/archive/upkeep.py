@@ -9,14 +9,14 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from actcd.archive.catalog import BASE
-from actcd.archive.copies import Copies
 from actcd.archive.errors import ArchiveError, MissingKey, ObjectsError
+from actcd.archive.format.catalog import BASE
 from actcd.archive.moments import show_moment
-from actcd.archive.pruning import plan_pruning, prune
-from actcd.archive.restoring import prepare
-from actcd.archive.retention import DAY_MS, Policy
-from actcd.archive.verify import verify
+from actcd.archive.reading.copies import Copies
+from actcd.archive.reading.restoring import prepare
+from actcd.archive.reading.verify import verify
+from actcd.archive.timelines.pruning import plan_pruning, prune
+from actcd.archive.timelines.retention import DAY_MS, Policy
 from actcd.cli.archive.common import IDENTITY, KEEP_FLAGS, TIMELINE, URL, YES, described, opened, place, reported
 from actcd.cli.client.connection import Method
 from actcd.cli.client.errors import CallError, CommandError
@@ -27,7 +27,7 @@ from actcd.core.mvcc.upkeep.compaction import NEVER
 from actcd.proto.rpc_pb2 import HashKVRequest, HashKVResponse
 
 if TYPE_CHECKING:
-    from actcd.archive.restoring import Plan
+    from actcd.archive.reading.restoring import Plan
     from actcd.cli.tools.commands import Given
 
 _HASH_KV = Method("/etcdserverpb.Maintenance/HashKV", HashKVResponse, reads=True)

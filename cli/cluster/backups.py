@@ -5,8 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from actcd.archive.places import read_place
-from actcd.archive.takeover import predecessor_in
+from actcd.archive.buckets.places import read_place
+from actcd.archive.writing.takeover import predecessor_in
 from actcd.cli.archive.common import AT, BEFORE_DELETE, IDENTITY, REVISION, TIMELINE, checked_url, described, opened
 from actcd.cli.archive.restore import OLD_USERS, chosen_state, save_state
 from actcd.cli.tools.commands import BadArguments, switch

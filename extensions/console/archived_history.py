@@ -28,8 +28,8 @@ class ArchivedHistory(NamedTuple):
 
 def read_history(token: int, url: str, timeline: int, cluster_id: int, key: bytes, before: int) -> ArchivedHistory:
     """Return the changes of *key* before a revision (0: the latest ones). Blocks on the folder or bucket."""
-    from actcd.archive.identity import claim  # most members have no archive
-    from actcd.archive.reading import Archive
+    from actcd.archive.reading.archive import Archive
+    from actcd.archive.timelines.identity import claim  # most members have no archive
 
     try:
         archive = Archive(url, timeline=timeline)

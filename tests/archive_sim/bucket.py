@@ -2,9 +2,9 @@
 
 from pathlib import Path
 
-from actcd.archive.catalog import Catalog, parse
+from actcd.archive.buckets.objects import Objects
 from actcd.archive.errors import Denied, NoSuchObject, ObjectExists, ObjectsError
-from actcd.archive.objects import Objects
+from actcd.archive.format.catalog import Catalog, parse
 
 _UNRECORDED_ENTRIES = 30
 """Writers read the index of the raft log only at intervals."""

@@ -2,9 +2,13 @@
 
 import pytest
 
-from actcd.archive import joins, lineage, listing, pruning, reading, recognition, restoring
-from actcd.archive.jobs import maintain, session, writer
-from actcd.archive.source import cluster_and_revision
+from actcd.archive.format import joins
+from actcd.archive.reading import archive as reading
+from actcd.archive.reading import listing, restoring
+from actcd.archive.timelines import lineage, pruning
+from actcd.archive.writing import recognition
+from actcd.archive.writing.jobs import maintain, session, writer
+from actcd.archive.writing.source import cluster_and_revision
 from tests.archive_sim.simulation import Simulation
 
 SEED_COUNT = 150

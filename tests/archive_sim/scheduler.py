@@ -7,7 +7,7 @@ from itertools import count
 from pykka._envelope import Envelope
 
 from actcd.actors.runtime.actor import Mailbox, deliver
-from actcd.archive.recorder import Now
+from actcd.archive.writing.recorder import Now
 from tests.archives import BEGAN_MS
 
 

@@ -15,22 +15,22 @@ from unittest.mock import patch
 
 import structlog
 
-from actcd.archive import listing
-from actcd.archive.base import auth_version_of
-from actcd.archive.catalog import BASE, Catalog, parse
-from actcd.archive.copies import Copies
 from actcd.archive.errors import ArchiveError, NoSuchObject
-from actcd.archive.jobs import maintain
-from actcd.archive.jobs.job import World
-from actcd.archive.jobs.messages import Report, Stop
-from actcd.archive.jobs.writer import WriterActor
-from actcd.archive.lineage import lines_of
-from actcd.archive.options import Options
-from actcd.archive.pruning import plan_pruning, prune
-from actcd.archive.reading import Archive, date_of
-from actcd.archive.restoring import prepare
-from actcd.archive.retention import Policy
-from actcd.archive.verify import verify
+from actcd.archive.format.base import auth_version_of
+from actcd.archive.format.catalog import BASE, Catalog, parse
+from actcd.archive.reading import listing
+from actcd.archive.reading.archive import Archive, date_of
+from actcd.archive.reading.copies import Copies
+from actcd.archive.reading.restoring import prepare
+from actcd.archive.reading.verify import verify
+from actcd.archive.timelines.lineage import lines_of
+from actcd.archive.timelines.pruning import plan_pruning, prune
+from actcd.archive.timelines.retention import Policy
+from actcd.archive.writing.jobs import maintain
+from actcd.archive.writing.jobs.job import World
+from actcd.archive.writing.jobs.messages import Report, Stop
+from actcd.archive.writing.jobs.writer import WriterActor
+from actcd.archive.writing.options import Options
 from tests.archive_sim.bucket import Access, SimulatedBucket
 from tests.archive_sim.scheduler import Process, Scheduler
 from tests.archive_sim.store import Endpoint, SimulatedSource, Store, live_of

@@ -5,7 +5,7 @@ import io
 from bisect import bisect_left, bisect_right
 from hashlib import sha256
 
-from actcd.archive.layout import AuthVersion, Row
+from actcd.archive.format.layout import AuthVersion, Row
 from actcd.client.errors import Compacted, InvalidRequest, NotSupported, Unavailable
 from actcd.core.mvcc.record import encode_key_only
 from actcd.proto import rpc_pb2 as rpc

@@ -2,7 +2,7 @@
 
 import pytest
 
-from actcd.archive.origin import origin_path, read_origin
+from actcd.archive.timelines.origin import origin_path, read_origin
 from tests.archive_sim.bucket import Access
 from tests.archive_sim.simulation import Simulation
 from tests.samples import sampled

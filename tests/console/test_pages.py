@@ -18,8 +18,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 import pytest
 
-from actcd.archive.catalog import Catalog
-from actcd.archive.objects import Folder
+from actcd.archive.buckets.objects import Folder
+from actcd.archive.format.catalog import Catalog
 from actcd.proto import rpc_pb2 as pb
 from tests.e2e.client import connect
 from tests.e2e.cluster import cluster_of

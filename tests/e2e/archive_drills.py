@@ -10,13 +10,13 @@ from random import Random
 import pytest
 
 from actcd import Client
-from actcd.archive.catalog import Catalog
-from actcd.archive.jobs import maintain
-from actcd.archive.lineage import ChoiceNeeded
-from actcd.archive.objects import Folder
-from actcd.archive.reading import Archive
-from actcd.archive.retention import Policy
-from actcd.archive.writer_lock import read_claim
+from actcd.archive.buckets.objects import Folder
+from actcd.archive.format.catalog import Catalog
+from actcd.archive.reading.archive import Archive
+from actcd.archive.timelines.lineage import ChoiceNeeded
+from actcd.archive.timelines.retention import Policy
+from actcd.archive.timelines.writer_lock import read_claim
+from actcd.archive.writing.jobs import maintain
 from tests.e2e import releases
 from tests.e2e.harness import ACTCD, ROOT, Server, actcd, running, wait_for
 from tests.e2e.test_archive_bad_days import copy_of, run

@@ -9,8 +9,8 @@ from typing import Final
 
 import pytest
 
+from actcd.archive.buckets.objects import open_objects
 from actcd.archive.errors import ArchiveError
-from actcd.archive.objects import open_objects
 from tests.e2e.harness import ROOT, reserve_port, wait_for
 
 PATH: Final = os.pathsep.join((str(ROOT / "build" / "seaweedfs" / "bin"), os.environ["PATH"]))

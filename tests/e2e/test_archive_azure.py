@@ -11,9 +11,9 @@ from http.client import HTTPConnection
 import pytest
 
 from actcd import Client
-from actcd.archive.catalog import Catalog
+from actcd.archive.buckets.objects import open_objects
 from actcd.archive.errors import ObjectExists, ObjectsError
-from actcd.archive.objects import open_objects
+from actcd.archive.format.catalog import Catalog
 from tests.e2e.harness import ROOT, reserve_port, wait_for
 from tests.e2e.test_archive_run import assert_equal, recording
 

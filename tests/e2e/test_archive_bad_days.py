@@ -11,15 +11,15 @@ import pytest
 import structlog
 
 from actcd import Client
-from actcd.archive import upkeep
-from actcd.archive.catalog import Catalog
-from actcd.archive.identity import Refused
-from actcd.archive.jobs import lock, maintain
-from actcd.archive.objects import Folder
-from actcd.archive.options import Options
-from actcd.archive.reading import Archive
-from actcd.archive.recording import Recording, read_clocks
-from actcd.archive.source import cluster_and_revision
+from actcd.archive.buckets.objects import Folder
+from actcd.archive.format.catalog import Catalog
+from actcd.archive.reading.archive import Archive
+from actcd.archive.timelines import upkeep
+from actcd.archive.timelines.identity import Refused
+from actcd.archive.writing.jobs import lock, maintain
+from actcd.archive.writing.options import Options
+from actcd.archive.writing.recording import Recording, read_clocks
+from actcd.archive.writing.source import cluster_and_revision
 from actcd.cli.client import program
 from actcd.proto import rpc_pb2 as rpc
 from tests.e2e.client import connect

@@ -14,8 +14,8 @@ from pathlib import Path
 import pytest
 
 from actcd import Client
-from actcd.archive.catalog import Catalog
-from actcd.archive.objects import Folder
+from actcd.archive.buckets.objects import Folder
+from actcd.archive.format.catalog import Catalog
 from actcd.cli.client import program
 from actcd.services.http.metric_families import FAMILIES
 from tests.e2e.harness import ROOT, actcd, reserve_port, wait_for

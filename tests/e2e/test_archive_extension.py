@@ -8,10 +8,10 @@ from http.client import HTTPConnection
 import pytest
 
 from actcd import Client
-from actcd.archive.base import auth_version_of
-from actcd.archive.catalog import Catalog
-from actcd.archive.identity import claim
-from actcd.archive.objects import Folder
+from actcd.archive.buckets.objects import Folder
+from actcd.archive.format.base import auth_version_of
+from actcd.archive.format.catalog import Catalog
+from actcd.archive.timelines.identity import claim
 from actcd.proto import rpc_pb2 as rpc
 from tests.e2e.client import connect
 from tests.e2e.harness import wait_for

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from actcd import Client
-from actcd.archive.objects import Folder
+from actcd.archive.buckets.objects import Folder
 from actcd.cli.client import program
 from tests.archives import Source
 

@@ -9,8 +9,8 @@ import subprocess
 import pytest
 
 from actcd import Client
-from actcd.archive.catalog import Catalog
-from actcd.archive.objects import Folder
+from actcd.archive.buckets.objects import Folder
+from actcd.archive.format.catalog import Catalog
 from actcd.cli.client import program
 from actcd.proto.rpc_pb2 import HashKVRequest
 from tests.e2e import releases

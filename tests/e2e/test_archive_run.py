@@ -11,19 +11,19 @@ import structlog
 from obstore.store import MemoryStore
 
 from actcd import Client
-from actcd.archive import recorder
-from actcd.archive.catalog import BASE, Catalog, Gap
+from actcd.archive.buckets.objects import Bucket
 from actcd.archive.errors import ObjectsError
-from actcd.archive.identity import Refused
-from actcd.archive.jobs import job, maintain, upload
-from actcd.archive.lineage import ChoiceNeeded
-from actcd.archive.objects import Bucket
-from actcd.archive.options import Options
-from actcd.archive.reading import Archive
-from actcd.archive.recording import Recording, read_clocks
-from actcd.archive.restoring import prepare
-from actcd.archive.source import ClientSource, cluster_and_revision
-from actcd.archive.writer_lock import read_claim
+from actcd.archive.format.catalog import BASE, Catalog, Gap
+from actcd.archive.reading.archive import Archive
+from actcd.archive.reading.restoring import prepare
+from actcd.archive.timelines.identity import Refused
+from actcd.archive.timelines.lineage import ChoiceNeeded
+from actcd.archive.timelines.writer_lock import read_claim
+from actcd.archive.writing import recorder
+from actcd.archive.writing.jobs import job, maintain, upload
+from actcd.archive.writing.options import Options
+from actcd.archive.writing.recording import Recording, read_clocks
+from actcd.archive.writing.source import ClientSource, cluster_and_revision
 from actcd.client import Delete, Put
 from actcd.client.settings import read_settings
 from actcd.proto import rpc_pb2 as rpc

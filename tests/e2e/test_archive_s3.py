@@ -14,8 +14,8 @@ from contextlib import ExitStack, suppress
 import pytest
 
 from actcd import AsyncClient, Client
+from actcd.archive.buckets.objects import open_objects
 from actcd.archive.errors import ObjectsError
-from actcd.archive.objects import open_objects
 from actcd.client import EtcdError
 from actcd.proto import rpc_pb2 as rpc
 from tests.e2e import releases

@@ -5,11 +5,11 @@ import shutil
 import pytest
 
 from actcd import Client
-from actcd.archive import takeover
-from actcd.archive.jobs import maintain
-from actcd.archive.lineage import ChoiceNeeded
-from actcd.archive.objects import Folder
-from actcd.archive.reading import Archive
+from actcd.archive.buckets.objects import Folder
+from actcd.archive.reading.archive import Archive
+from actcd.archive.timelines.lineage import ChoiceNeeded
+from actcd.archive.writing import takeover
+from actcd.archive.writing.jobs import maintain
 from actcd.cli.client import program
 from tests.e2e.harness import actcd, running, wait_for
 from tests.e2e.test_archive_bad_days import copy_of, reaches, run

@@ -5,8 +5,8 @@ from contextlib import closing
 import pytest
 
 from actcd import Client
-from actcd.archive.catalog import Catalog
-from actcd.archive.objects import open_objects
+from actcd.archive.buckets.objects import open_objects
+from actcd.archive.format.catalog import Catalog
 from actcd.client.errors import EtcdError
 from tests.e2e.cluster import Cluster
 from tests.e2e.forked import run_command

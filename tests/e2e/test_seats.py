@@ -9,8 +9,8 @@ from http.client import HTTPConnection, HTTPException, HTTPSConnection
 
 import pytest
 
-from actcd.archive.catalog import Catalog
-from actcd.archive.objects import open_objects
+from actcd.archive.buckets.objects import open_objects
+from actcd.archive.format.catalog import Catalog
 from actcd.proto import rpc_pb2 as rpc
 from tests.e2e import small_disks
 from tests.e2e.client import connect

@@ -13,10 +13,10 @@ from typing import Any, NamedTuple
 
 from google.protobuf.message import DecodeError
 
-from actcd.archive import layout
 from actcd.archive.errors import DamagedSegment
-from actcd.archive.segment import Segment
-from actcd.archive.segment_writer import SegmentWriter
+from actcd.archive.format import layout
+from actcd.archive.format.segment import Segment
+from actcd.archive.format.segment_writer import SegmentWriter
 from actcd.client import columns, http2
 from actcd.client.items import events_of
 from actcd.client.outcome import WireError

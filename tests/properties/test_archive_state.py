@@ -8,8 +8,8 @@ import google_crc32c
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from actcd.archive.segment import Segment
-from actcd.archive.state import Size, State, measure
+from actcd.archive.format.segment import Segment
+from actcd.archive.reading.state import Size, State, measure
 from actcd.core.mvcc.upkeep.hashing import hash_kv
 from tests.archives import Source
 

@@ -183,6 +183,19 @@ def test_modules_of_messages_import_each_other_without_circles() -> None:
     assert set(TopologicalSorter(graph).static_order()) >= graph.keys()
 
 
+def test_the_packages_of_the_archive_import_one_way() -> None:
+    """Writers and readers share the packages below them, and do not know each other."""
+    levels = {"format": 0, "buckets": 1, "timelines": 2, "reading": 3, "writing": 3}
+    wrong = [
+        f"{path.relative_to(ROOT)} imports {name}"
+        for package, level in levels.items()
+        for path in modules(f"archive/{package}")
+        for name in named_imports(path)
+        if (other := name.removeprefix("actcd.archive.").split(".")[0]) != package and levels.get(other, -1) >= level
+    ]
+    assert wrong == []
+
+
 def test_unit_tests_mirror_the_source() -> None:
     """The tests of a module are in the folder of the same path below tests/unit."""
     unit = ROOT / "tests" / "unit"

@@ -11,6 +11,7 @@ from actcd.moved import MOVED
     ("former", "present"),
     [
         *MOVED.items(),
+        ("actcd.archive.jobs.lock", "actcd.archive.writing.jobs.lock"),
         ("actcd.daemon.client.kv", "actcd.cli.client.kv"),
         ("actcd.actors.serving.reads", "actcd.actors.serve.reads"),
     ],
@@ -19,5 +20,6 @@ def test_a_former_name_imports_the_present_module(former, present):
     assert import_module(former) is import_module(present)
 
 
-def test_the_package_of_an_actor_has_the_names_of_its_former_module():
+def test_a_package_has_the_names_of_its_former_module():
     assert import_module("actcd.actors.apply").ApplyActor is import_module("actcd.actors.apply.actor").ApplyActor
+    assert import_module("actcd.archive.reading").Archive is import_module("actcd.archive").Archive

@@ -13,7 +13,7 @@ from pathlib import Path
 from statistics import fmean
 from typing import Final
 
-from actcd.archive.options import EVERY_S
+from actcd.archive.writing.options import EVERY_S
 from tests.e2e.harness import ACTCD, ROOT, Server, running, wait_for
 from tools.bench.rows import PUT, Bench, Row
 

@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING
 import google_crc32c
 import pytest
 
-from actcd.archive.layout import Position, Stamp
+from actcd.archive.buckets.objects import Folder
+from actcd.archive.format.layout import Position, Stamp
 from actcd.archive.moments import show_moment
-from actcd.archive.objects import Folder
-from actcd.archive.writer_lock import Progress, WriterLock
+from actcd.archive.timelines.writer_lock import Progress, WriterLock
 from actcd.cli.client import program
 from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.mvcc.store import Store

@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from actcd.archive.options import Status
+from actcd.archive.writing.options import Status
 from actcd.cli.cluster.showing import status_text
 from actcd.core.expiry import Expiry
 from actcd.core.metrics import Sample

@@ -3,7 +3,7 @@
 import pytest
 import structlog
 
-from actcd.archive.objects import Folder
+from actcd.archive.buckets.objects import Folder
 from actcd.extension import Founding, FoundingRefused
 from actcd.extensions.archive_start import guard_founding
 from tests.archives import Source

@@ -4,7 +4,7 @@ import itertools
 import shutil
 from contextlib import closing
 
-from actcd.archive.objects import Folder
+from actcd.archive.buckets.objects import Folder
 from actcd.cli.client import program
 from actcd.core.membership.succession import are_related
 from actcd.core.mvcc.key_encoding import Bucket

@@ -1,0 +1,376 @@
+"""Objects of an archive: files in a folder, or objects in a bucket of S3, Google Cloud Storage or Azure.
+
+Buckets are accessed by the library obstore, with the settings of the clouds' own tools: AWS_ACCESS_KEY_ID, AWS_REGION,
+AWS_ENDPOINT and so on (bucket_settings.py has more). Folders do not use obstore, because its files are world-readable
+and not synced.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import secrets
+import shutil
+from abc import ABC, abstractmethod
+from contextlib import contextmanager, suppress
+from datetime import timedelta
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, NoReturn, final
+
+from actcd.archive.buckets.places import read_place
+from actcd.archive.buckets.settings import aws_profile, open_endpoint, private_ca, timeout_of
+from actcd.archive.errors import ArchiveError, Denied, MissingPackages, NoSuchObject, ObjectExists, ObjectsError
+from actcd.archive.format.segment import Segment
+from actcd.files.datasync import full_sync, sync_path
+from actcd.override import override
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator, Mapping
+
+    from actcd.archive.format.encryption import Identities
+
+TIMEOUT_S = 30.0
+"""Limit for a request with its repetitions. Large uploads consist of many requests."""
+LARGE_BYTES = 512 << 10
+PATIENCE = 10
+"""Requests of LARGE_BYTES and more get this multiple of the time limit."""
+PARTS_AT_ONCE = 2
+"""Parts of an upload in flight, 5 MiB each. With the default time limit, their link needs 0.3 Mbit/s."""
+CONNECT_TIMEOUT_S = 5.0
+RETRIES_MAX = 3
+PART = ".part"
+"""Suffix of files that are being written. They remain only after a crash."""
+_ANSWER = re.compile(r"<Code>(.*?)</Code>\s*<Message>(.*?)</Message>", re.DOTALL)
+"""The error in a response of S3 and Azure."""
+_ENDPOINT = re.compile(r"(https?://[^/\s]+)")
+_CAUSE = re.compile(r'(?:message|error|Error)[:(] ?"(.*?)"')
+_DENIED = re.compile(r"status code: 40[13] |Immutab")
+_NO_CONDITIONS = re.compile(r"status code: (?:501|400 .*(?:If-None-Match|[Cc]ondition|NotImplemented))", re.DOTALL)
+_NEEDS_CHECKSUM = re.compile(r"status code: 400 .*(?:Content-MD5|x-amz-checksum)", re.DOTALL | re.IGNORECASE)
+"""S3's response to an upload without a checksum, if the bucket has Object Lock."""
+_MISSING_BUCKETS = ("NoSuchBucket", "ContainerNotFound", "The specified bucket does not exist")
+
+
+def open_objects(url: str, *, timeout_s: float = 0, options: Mapping[str, str] | None = None) -> Objects:
+    """Return the objects below *url*: a folder's path, `file:/folder`, `s3://bucket/prefix`, `gs://` or `az://`.
+
+    *options* are obstore's settings for this kind of bucket, such as `endpoint` or `region`. The others come from the
+    environment. Nothing is read yet. Raises ArchiveError.
+    """
+    url, folder, _ = read_place(url)
+    if folder:
+        return Folder(Path(folder).absolute(), url)
+    scheme = url.partition(":")[0]
+    try:
+        from obstore import exceptions, store
+    except ImportError:
+        raise MissingPackages("an archive in a bucket needs obstore: pip install 'actcd[archive]'") from None
+    timeout_s = timeout_s or timeout_of(os.environ, TIMEOUT_S)
+    trusted = private_ca(os.environ, scheme)
+    given = {
+        name.lower().removeprefix("aws_") if scheme == "s3" else name: each for name, each in (options or {}).items()
+    }
+    profile, credentials = aws_profile(os.environ) if scheme == "s3" and "access_key_id" not in given else ({}, None)
+    # Objects are deleted one by one anyway, and not all servers have the request for many.
+    config = {**({"disable_bulk_delete": "true"} if scheme == "s3" else {}), **profile, **given}
+
+    def connect(patience: int, more: Mapping[str, str]) -> Any:
+        limit = timedelta(seconds=timeout_s * patience)
+        client = {"allow_http": True, "connect_timeout": timedelta(seconds=CONNECT_TIMEOUT_S), "timeout": limit}
+        settings: Any = {
+            "config": {**config, **more},
+            "client_options": {**client, **trusted},
+            "retry_config": {"max_retries": RETRIES_MAX, "retry_timeout": limit},
+            "credential_provider": credentials,
+        }
+        return store.from_url(url, **settings)
+
+    try:
+        bucket = Bucket(connect(1, {}), url, connect)
+    except (exceptions.BaseError, ValueError) as error:
+        raise ArchiveError(f"{url} cannot be used: {_summary(error)}") from error
+    bucket.open_endpoint = open_endpoint(os.environ, scheme, config)
+    return bucket
+
+
+class Objects(ABC):
+    """Named byte strings, each written and replaced as a whole. Can be used by several threads.
+
+    All methods raise ObjectsError if the folder or bucket refuses a request, or does not respond.
+    """
+
+    def __init__(self, url: str) -> None:
+        self.url = url
+        self.identities: Identities | None = None
+        """The keys for encrypted segments."""
+        self.open_endpoint = ""
+        """The endpoint if it is another host, and is reached without TLS."""
+
+    @abstractmethod
+    def list(self, folder: str = "", after: str = "") -> list[tuple[str, int]]:
+        """Return names and sizes in bytes of the objects below *folder* that sort behind *after*, in any order."""
+
+    @abstractmethod
+    def size(self, path: str) -> int:
+        """Return the size of an object in bytes."""
+
+    @abstractmethod
+    def get(self, path: str) -> bytes:
+        """Return an object."""
+
+    @abstractmethod
+    def get_range(self, path: str, start: int, size_bytes: int) -> bytes:
+        """Return a part of an object."""
+
+    @abstractmethod
+    def put(self, path: str, data: bytes | Path) -> None:
+        """Write an object durably, from bytes or from a file. An existing one is replaced."""
+
+    @abstractmethod
+    def put_new(self, path: str, data: bytes) -> None:
+        """Write an object durably. Raises ObjectExists if there is one of this name."""
+
+    @abstractmethod
+    def delete(self, paths: Iterable[str]) -> None:
+        """Delete objects. Missing ones are ignored."""
+
+    def segment(self, path: str, size_bytes: int = 0) -> Segment:
+        """Open a segment. If its size is unknown (0), it is requested first. Raises DamagedSegment, too."""
+        return Segment(
+            lambda start, size: self.get_range(path, start, size),
+            size_bytes or self.size(path),
+            f"{self.url}: {path}",
+            self.identities,
+        )
+
+    def put_segment(self, path: str, data: bytes | Path) -> None:
+        """Like `put`, but an object that must not be replaced is accepted: an earlier attempt has written it."""
+        try:
+            self.put(path, data)
+        except Denied:
+            with suppress(ObjectsError):
+                self.size(path)
+                return
+            raise
+
+    def _put_unless_there(self, path: str, data: bytes) -> None:
+        """Replace `put_new` where it is not supported. Two writers at the same moment may both succeed."""
+        with suppress(NoSuchObject):
+            self.size(path)
+            raise ObjectExists(f"{self.url}: {path} exists")
+        self.put(path, data)
+        if self.get(path) != data:
+            raise ObjectExists(f"{self.url}: {path} exists")
+
+
+@final
+class Bucket(Objects):
+    """Objects in a bucket."""
+
+    def __init__(self, store: Any, url: str, connect: Callable[[int, Mapping[str, str]], Any] | None = None) -> None:
+        """Use obstore's *store*. *connect* returns another one, for a multiple of the time limit and more settings."""
+        super().__init__(url)
+        self._connect = connect
+        self._store = store
+        self._patient_store = connect(PATIENCE, {}) if connect else store
+        self._has_conditions = True
+
+    @override
+    def list(self, folder: str = "", after: str = "") -> list[tuple[str, int]]:
+        with self._errors():
+            pages = self._store.list(folder or None, offset=after or None)
+            return [(each["path"], each["size"]) for page in pages for each in page if each["path"] > after]
+
+    @override
+    def size(self, path: str) -> int:
+        with self._errors(path):
+            return int(self._store.head(path)["size"])
+
+    @override
+    def get(self, path: str) -> bytes:
+        with self._errors(path):
+            return bytes(self._store.get(path).bytes())
+
+    @override
+    def get_range(self, path: str, start: int, size_bytes: int) -> bytes:
+        with self._errors(path):
+            return bytes(self._store_for(size_bytes).get_range(path, start=start, length=size_bytes))
+
+    @override
+    def put(self, path: str, data: bytes | Path) -> None:
+        with self._errors(path):
+            self._upload(path, data, "overwrite")
+
+    @override
+    def put_new(self, path: str, data: bytes) -> None:
+        if self._has_conditions:
+            try:
+                with self._errors(path):
+                    self._upload(path, data, "create")
+            except ObjectsError as error:
+                if not _NO_CONDITIONS.search(str(error.__cause__)):
+                    raise
+                self._has_conditions = False
+            else:
+                return
+        self._put_unless_there(path, data)
+
+    @override
+    def delete(self, paths: Iterable[str]) -> None:
+        for path in paths:
+            with suppress(NoSuchObject), self._errors(path):
+                self._store.delete(path)
+
+    def _store_for(self, size_bytes: int) -> Any:
+        return self._patient_store if size_bytes >= LARGE_BYTES else self._store
+
+    def _upload(self, path: str, data: bytes | Path, mode: str) -> None:
+        from obstore import exceptions
+
+        size_bytes = data.stat().st_size if isinstance(data, Path) else len(data)
+        try:
+            self._store_for(size_bytes).put(path, data, mode=mode, max_concurrency=PARTS_AT_ONCE)
+        except exceptions.BaseError as error:
+            if self._connect is None or not _NEEDS_CHECKSUM.search(str(error)):
+                raise
+            checksums = {"checksum_algorithm": "SHA256"}  # only on request, because some servers reject them
+            self._store, self._patient_store = self._connect(1, checksums), self._connect(PATIENCE, checksums)
+            self._store_for(size_bytes).put(path, data, mode=mode, max_concurrency=PARTS_AT_ONCE)
+
+    @contextmanager
+    def _errors(self, path: str = "") -> Iterator[None]:
+        from obstore import exceptions
+
+        where = f"{self.url}: {path}" if path else self.url
+        try:
+            yield
+        except (exceptions.BaseError, OSError, ValueError) as error:
+            if any(each in str(error) for each in _MISSING_BUCKETS):
+                raise ObjectsError(f"{self.url} cannot be used: its bucket does not exist. Create it first") from error
+            self._raise(error, where)
+
+    def _raise(self, error: Exception, where: str) -> NoReturn:
+        from obstore import exceptions
+
+        if isinstance(error, FileNotFoundError | exceptions.NotFoundError):
+            raise NoSuchObject(f"{where} does not exist") from error
+        if isinstance(error, exceptions.AlreadyExistsError | exceptions.PreconditionError):
+            raise ObjectExists(f"{where} exists") from error
+        denials = (exceptions.UnauthenticatedError, exceptions.PermissionDeniedError, PermissionError)
+        if isinstance(error, denials) or _DENIED.search(str(error)):
+            raise Denied(f"{self.url} refuses access: check the credentials: {_summary(error)}") from error
+        raise ObjectsError(f"{self.url} cannot be reached: {_summary(error)}") from error
+
+
+@final
+class Folder(Objects):
+    """Objects as files below a folder, which is created with the first one."""
+
+    def __init__(self, folder: Path, url: str = "") -> None:
+        super().__init__(url or str(folder))
+        self._folder = folder
+
+    @override
+    def list(self, folder: str = "", after: str = "") -> list[tuple[str, int]]:
+        found = []
+        with self._errors():
+            for place, _, names in os.walk(self._folder / folder, onerror=_raise_unless_missing):
+                below = "".join(f"{part}/" for part in Path(place).relative_to(self._folder).parts)
+                for name in names:
+                    if below + name > after and not name.endswith(PART):
+                        with suppress(FileNotFoundError):  # deleted since the listing
+                            found.append((below + name, Path(place, name).stat().st_size))
+        return found
+
+    @override
+    def size(self, path: str) -> int:
+        with self._errors(path):
+            return (self._folder / path).stat().st_size
+
+    @override
+    def get(self, path: str) -> bytes:
+        with self._errors(path):
+            return (self._folder / path).read_bytes()
+
+    @override
+    def get_range(self, path: str, start: int, size_bytes: int) -> bytes:
+        with self._errors(path), (self._folder / path).open("rb") as file:
+            file.seek(start)
+            return file.read(size_bytes)
+
+    @override
+    def put(self, path: str, data: bytes | Path) -> None:
+        with self._errors(path), self._written(path, data) as part:
+            part.replace(self._folder / path)
+
+    @override
+    def put_new(self, path: str, data: bytes) -> None:
+        with self._errors(path), self._written(path, data) as part:
+            try:
+                (self._folder / path).hardlink_to(part)
+            except FileExistsError as error:
+                raise ObjectExists(f"{self.url}: {path} exists") from error
+            except OSError:  # many SMB and FUSE mounts have no hard links
+                self._put_unless_there(path, data)
+
+    @override
+    def delete(self, paths: Iterable[str]) -> None:
+        for path in paths:
+            with self._errors(path):
+                (self._folder / path).unlink(missing_ok=True)
+
+    @contextmanager
+    def _written(self, path: str, data: bytes | Path) -> Iterator[Path]:
+        """Write a temporary file durably. The block gives it its final name."""
+        target = self._folder / path
+        _make_folder(target.parent)
+        part = target.with_name(f"{target.name}.{secrets.token_hex(8)}{PART}")  # containers have equal process ids
+        try:
+            with os.fdopen(os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600), "wb") as file:
+                if isinstance(data, Path):
+                    with data.open("rb") as source:
+                        shutil.copyfileobj(source, file, 1 << 20)
+                else:
+                    file.write(data)
+                file.flush()
+                full_sync(file.fileno())
+            yield part
+            sync_path(target.parent)
+        finally:
+            part.unlink(missing_ok=True)
+
+    @contextmanager
+    def _errors(self, path: str = "") -> Iterator[None]:
+        where = f"{self.url}: {path}" if path else self.url
+        try:
+            yield
+        except FileNotFoundError as error:
+            raise NoSuchObject(f"{where} does not exist") from error
+        except PermissionError as error:
+            raise Denied(f"{where}: {error.strerror}") from error
+        except OSError as error:
+            raise ObjectsError(f"{where}: {error.strerror}") from error
+
+
+def _raise_unless_missing(error: OSError) -> None:
+    """Fail a listing at an unreadable folder: without its segments, an older state would appear to be the last one."""
+    if not isinstance(error, FileNotFoundError):
+        raise error
+
+
+def _make_folder(folder: Path) -> None:
+    """Create *folder* and its parents durably."""
+    if not folder.is_dir():
+        _make_folder(folder.parent)
+        folder.mkdir(exist_ok=True)
+        sync_path(folder.parent)
+
+
+def _summary(error: Exception) -> str:
+    """Return the cause of an error of obstore, which prints a tree of them in many lines."""
+    text = str(error)
+    if answer := _ANSWER.search(text):
+        return f"{answer[1]}: {answer[2]}".partition("\n")[0]  # Azure adds lines with the request's id and time
+    endpoint, causes = _ENDPOINT.search(text), _CAUSE.findall(text)
+    first = text.partition("\n")[0].rpartition(" - ")[2] or type(error).__name__
+    return ": ".join((*(endpoint.groups() if endpoint else ()), causes[-1] if causes else first))

@@ -1,0 +1,1 @@
+"""The segments of an archive and their names (docs/internals/archive-format.md)."""

@@ -1,0 +1,83 @@
+"""Choose segments that belong together: names give candidates (catalog.py), and digests confirm each join. Pure."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from actcd.archive.errors import BrokenTimeline, DamagedSegment
+from actcd.archive.format.catalog import CHANGES
+from actcd.archive.format.digests import WINDOW, first_difference
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from actcd.archive.format.catalog import Cover, Entry, Timeline
+    from actcd.archive.format.segment import Segment
+
+
+def agree(earlier: Segment, later: Segment) -> bool:
+    """Return whether *later*, which follows or overlaps *earlier*, has the same history at the end of *earlier*."""
+    end = earlier.last_revision
+    theirs = later.digests(max(end - WINDOW, later.compact_revision) + 1, end)
+    # During an upgrade, a writer of the first release writes and merges the same revisions, without a chain.
+    is_exempt = _is_of_first_release(later) or (_is_of_first_release(earlier) and end in theirs)
+    if earlier.stamp.chain != later.stamp.chain and not is_exempt:
+        return False
+    return not theirs or not first_difference(earlier.window(end), theirs)
+
+
+def _is_of_first_release(segment: Segment) -> bool:
+    return not (segment.stamp.chain or segment.stamp.position.log_index)
+
+
+def check(segment: Segment, entry: Entry) -> Segment:
+    """Read all of *segment*, which needs no key, and compare it with its name. Raises DamagedSegment."""
+    segment.check()
+    first, last = entry.first_revision, entry.last_revision
+    if (segment.first_revision, segment.last_revision) != (first, last):
+        raise DamagedSegment(f"{segment.name} contains revisions {segment.first_revision} to {segment.last_revision}")
+    if entry.kind == CHANGES and (count := last - first + 1 - len(segment.digests(first, last))):
+        raise DamagedSegment(f"{segment.name} lacks {count} of its revisions")
+    return segment
+
+
+def sound_cover(
+    timeline: Timeline, revision: int, opened: Callable[[Entry], Segment], faults: dict[Entry, str]
+) -> Cover:
+    """Return segments for the state at *revision* that can be *opened*, and that one store has written.
+
+    Segments in *faults* are avoided, and others that are unusable are added with the reason. Raises NotCovered if too
+    few remain, and BrokenTimeline if two stores have written *revision*.
+    """
+    while True:
+        sound = timeline.without(faults)
+        cover = sound.cover(revision)
+        later: Segment | None = None
+        for entry in (*reversed(cover.changes), cover.base):
+            try:
+                segment = opened(entry)
+                if later is not None and not agree(segment, later):
+                    faults[entry] = f"{later.name} does not continue {entry.path}, which another store may have written"
+                    break
+            except DamagedSegment as error:
+                faults[entry] = str(error)
+                break
+            later = segment
+        else:
+            _check_unique(sound, revision, opened((cover.base, *cover.changes)[-1]), opened)
+            return cover
+
+
+def _check_unique(timeline: Timeline, revision: int, chosen: Segment, opened: Callable[[Entry], Segment]) -> None:
+    for entry in timeline.changes:
+        if entry.first_revision <= revision <= entry.last_revision:
+            try:
+                other = opened(entry)
+                differs = 0 if other is chosen else first_difference(other.window(revision), chosen.window(revision))
+            except DamagedSegment:
+                continue
+            if differs:
+                raise BrokenTimeline(
+                    f"two stores have written timeline {timeline.number}: {chosen.name} and {entry.path} differ at "
+                    f"revision {differs}. Choose an earlier revision, or a later timeline"
+                )

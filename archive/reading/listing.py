@@ -1,0 +1,86 @@
+"""The segments of an archive as a reader has listed them. The writer may merge and prune them at any moment."""
+
+from __future__ import annotations
+
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from functools import lru_cache
+from typing import TYPE_CHECKING, Final, TypeVar
+
+from actcd.archive.errors import ArchiveError, DamagedSegment, NoSuchObject
+from actcd.archive.format.catalog import Catalog, NotCovered
+from actcd.archive.format.joins import sound_cover
+from actcd.archive.timelines.lineage import lines_of
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Sequence
+
+    from actcd.archive.buckets.objects import Objects
+    from actcd.archive.format.catalog import Cover, Entry
+    from actcd.archive.format.segment import Segment
+    from actcd.archive.timelines.lineage import Line
+
+T = TypeVar("T")
+
+_SEGMENTS_OPEN_MAX: Final = 512
+_REQUESTS_MAX: Final = 16
+"""Segments that are read at the same time: a bucket needs tens of milliseconds for each request."""
+_LISTINGS_MAX: Final = 20
+
+
+class Listing:
+    """Can be used by several threads. All methods raise ArchiveError."""
+
+    def __init__(self, objects: Objects, chosen: int = 0) -> None:
+        """List *objects*. *chosen* is the only timeline of interest, unless it is 0."""
+        self.objects = objects
+        self.chosen = chosen
+        self.open = lru_cache(_SEGMENTS_OPEN_MAX)(lambda entry: objects.segment(entry.path, entry.size_bytes))
+        self.refresh()
+
+    def refresh(self) -> None:
+        """List the objects again."""
+        catalog = Catalog.of(self.objects.list())
+        lines = [each for each in lines_of(self.objects, catalog) if self.chosen in {0, each.number}]
+        if not any(each.timeline.bases for each in lines):
+            what = f"no timeline {self.chosen}" if self.chosen and catalog.timelines else "no archive"
+            raise ArchiveError(f"{self.objects.url} contains {what} with a base")
+        self.catalog, self.lines = catalog, lines
+
+    def line(self, number: int) -> Line:
+        """Return a timeline by its number."""
+        found = next((each for each in self.lines if each.number == number), None)
+        if found is None:
+            raise NotCovered(f"{self.objects.url} contains no timeline {number}")
+        return found
+
+    def again(self, read: Callable[[], T]) -> T:
+        """Return the result of *read*. If it misses a segment, list the archive again, and repeat it."""
+        for _ in range(_LISTINGS_MAX):
+            before = [each.timeline.entries for each in self.lines]
+            try:
+                return read()
+            except NoSuchObject:
+                self.refresh()
+                if before == [each.timeline.entries for each in self.lines]:
+                    break
+        return read()
+
+    def cover(self, timeline: int, revision: int) -> Cover:
+        """Return segments for the state at *revision* that belong together. Only their directories are checked."""
+        found, faults = self.line(timeline).timeline, dict["Entry", str]()
+        named = found.cover(revision)
+        with suppress(DamagedSegment):  # only to open them at the same time
+            list(self.each((named.base, *named.changes), lambda _: None))
+        try:
+            return sound_cover(found, revision, self.open, faults)
+        except NotCovered as error:
+            raise DamagedSegment("; ".join(faults.values())) from error
+
+    def each(self, entries: Sequence[Entry], read: Callable[[Segment], T]) -> Iterator[T]:
+        """Yield the result of *read* for each segment, in order."""
+        if min(len(entries), _REQUESTS_MAX) <= 1:
+            yield from (read(self.open(entry)) for entry in entries)
+            return
+        with ThreadPoolExecutor(_REQUESTS_MAX) as pool:
+            yield from pool.map(lambda entry: read(self.open(entry)), entries)

@@ -1,0 +1,169 @@
+"""Restore a state of an archive as a snapshot file, which etcdutl and `actcd snapshot restore` accept.
+
+All segments are read and checked before anything is written. Memory does not depend on the size of the store; segments
+are copied to a temporary folder first (copies.py).
+"""
+
+from __future__ import annotations
+
+import os
+from hashlib import sha256
+from typing import TYPE_CHECKING, BinaryIO, Final, NamedTuple
+
+from actcd.archive.errors import ArchiveError, DamagedSegment
+from actcd.archive.format.base import auth_version_in
+from actcd.archive.format.catalog import AUTH, NotCovered, Timeline
+from actcd.archive.format.joins import sound_cover
+from actcd.archive.format.layout import AUTH_BUCKETS, UNREADABLE_AUTH
+from actcd.archive.moments import show_moment
+from actcd.archive.reading.copies import Copies
+from actcd.archive.reading.points import auth_mark
+from actcd.archive.reading.state import ALARM, Size, State, measure
+from actcd.files.datasync import full_sync
+from actcd.proto.rpc_pb2 import CORRUPT, AlarmMember
+from actcd.storage.bbolt.writer import write_buckets
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator
+    from pathlib import Path
+
+    from actcd.archive.format.catalog import Entry
+    from actcd.archive.reading.archive import Archive
+    from actcd.archive.reading.points import Point
+    from actcd.archive.reading.state import Items
+
+    Progress = Callable[[str, int], None]
+
+_READ_AT_ONCE: Final = 8 << 20
+_ROWS_PER_REPORT: Final = 10_000
+
+
+class Plan(NamedTuple):
+    """A state whose segments were checked."""
+
+    point: Point
+    state: State
+    size: Size
+    warnings: tuple[str, ...]
+    """Descriptions of damaged segments that others could replace, and of what is less exact than usual."""
+
+
+class OldUsers(ArchiveError):
+    """The keys of a state can be restored, but not its users and roles."""
+
+
+def prepare(
+    archive: Archive, point: Point, folder: Path, progress: Progress, *, accepts_old_users: bool = False
+) -> Plan:
+    """Read and check the segments of the state at *point*, with temporary copies in *folder*.
+
+    Other segments with the same revisions replace damaged ones. Raises ArchiveError, which names the damage and
+    the last state before it, if there are none.
+    """
+    copies = Copies(archive.objects, folder)
+    plan, old_users = archive.listing.again(lambda: _prepare(archive, point, copies, progress))
+    if old_users and not accepts_old_users:
+        raise OldUsers(
+            f"{old_users}. With --accept-old-users, the keys are restored with earlier users and roles, and "
+            "authentication may be off"
+        )
+    if old_users:
+        warning = f"{old_users}; users, roles and whether authentication is on are those of an earlier moment"
+        return plan._replace(warnings=(*plan.warnings, warning))
+    return plan
+
+
+def _prepare(archive: Archive, point: Point, copies: Copies, progress: Progress) -> tuple[Plan, str]:
+    timeline = archive.timeline(point.timeline)
+    faults: dict[Entry, str] = {}
+    try:
+        cover = sound_cover(timeline, point.revision, copies.segment, faults)
+    except NotCovered as error:
+        if not faults:
+            raise
+        raise ArchiveError(
+            "; ".join((*faults.values(), _last_before(archive, timeline.without(faults), point)))
+        ) from error
+    warnings = [f"{each}; other segments contain the same revisions" for each in faults.values()]
+    if cover.base.last_revision > point.revision:
+        warnings.append(
+            f"revision {point.revision} is only in the history of a later base: leases, users and roles are those of "
+            f"revision {cover.base.last_revision}"
+        )
+        auth, old_users = dict[str, "Items"](), ""
+    else:
+        auth, old_users = _auth(archive, timeline, point, copies)
+    segments = [copies.segment(each) for each in (cover.base, *cover.changes)]
+    if any(AlarmMember.FromString(key).alarm == CORRUPT for key, _ in segments[0].bucket(ALARM)):
+        warnings.append(f"the source had the alarm CORRUPT at revision {cover.base.last_revision}: check the data")
+    size, after = Size(0, 0, 0), 0
+    for segment in segments:
+        size, after = measure(segment, after + 1, point.revision, size, progress), segment.last_revision
+    return Plan(point, State(point.revision, segments[0], segments[1:], auth), size, tuple(warnings)), old_users
+
+
+def _auth(archive: Archive, timeline: Timeline, point: Point, copies: Copies) -> tuple[dict[str, Items], str]:
+    """Return the buckets of users and roles at *point*, and why they are older ones, if they are."""
+    mark = auth_mark(archive.listing, archive.listing.line(point.timeline), point.revision, point.requested_ms)
+    damage = ""
+    while entry := timeline.auth_at(point.revision, point.requested_ms):
+        try:
+            segment = copies.segment(entry)
+        except DamagedSegment as error:
+            if entry.kind == AUTH:  # a base does not mean that they were changed
+                damage = damage or str(error)
+            timeline = timeline.without({entry})
+            continue
+        buckets: dict[str, Items] = {name: list(segment.bucket(name)) for name in AUTH_BUCKETS}
+        if damage or mark is None or mark[:2] < entry[1:3]:
+            return buckets, damage
+        if UNREADABLE_AUTH != mark.version <= auth_version_in(segment):  # a snapshot may be later than the poll
+            return buckets, damage
+        return buckets, (
+            f"the users and roles that the source had since revision {mark.revision} of {show_moment(mark.time_ms)} "
+            "are not in the archive"
+        )
+    return {}, damage
+
+
+def _last_before(archive: Archive, sound: Timeline, point: Point) -> str:
+    before = [min(last, point.revision) for first, last in sound.spans if first <= point.revision]
+    if not before:
+        return "the archive has no earlier state"
+    time_ms = archive.time_ms(sound, before[-1])
+    made = f" of {show_moment(time_ms)}" if time_ms else ""
+    return f"the last state before that is revision {before[-1]}{made}: restore it with --revision {before[-1]}"
+
+
+def write_snapshot(state: State, path: Path, progress: Progress) -> int:
+    """Durably write *state* to a new file, followed by its SHA-256 as in snapshots of etcd. Return the size in bytes.
+
+    Raises ArchiveError, BoltError or OSError; then the file is removed.
+    """
+    descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
+    try:
+        with os.fdopen(descriptor, "w+b") as file:
+            write_buckets(file, ((name.encode(), _counted(items, progress)) for name, items in state.buckets()))
+            size_bytes = _add_digest(file)
+            file.flush()
+            full_sync(descriptor)
+            return size_bytes
+    except BaseException:
+        path.unlink(missing_ok=True)
+        raise
+
+
+def _counted(items: Iterable[tuple[bytes, bytes]], progress: Progress) -> Iterator[list[bytes]]:
+    for count, item in enumerate(items, 1):
+        yield list(item)
+        if not count % _ROWS_PER_REPORT:
+            progress("revisions written", count)
+
+
+def _add_digest(file: BinaryIO) -> int:
+    digest = sha256()
+    file.seek(0)
+    while data := file.read(_READ_AT_ONCE):
+        digest.update(data)
+    file.write(digest.digest())
+    return file.tell()

@@ -1,0 +1,79 @@
+"""Remove the segments that a policy (retention.py) does not keep, after reading the bases that stand in for them."""
+
+from __future__ import annotations
+
+from functools import cache
+from typing import TYPE_CHECKING, NamedTuple
+
+from actcd.archive.errors import DamagedSegment
+from actcd.archive.format.catalog import BASE
+from actcd.archive.format.joins import agree, check
+from actcd.archive.timelines.retention import expendable
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from actcd.archive.buckets.objects import Objects
+    from actcd.archive.format.catalog import Entry, Timeline
+    from actcd.archive.format.segment import Segment
+    from actcd.archive.timelines.lineage import Line
+    from actcd.archive.timelines.retention import Policy
+
+
+class Pruning(NamedTuple):
+    """The segments to remove, changes first."""
+
+    entries: Sequence[Entry]
+    faults: Sequence[str]
+    """Descriptions of bases that cannot replace older segments. They stay, and so do those."""
+
+
+def plan_pruning(objects: Objects, lines: Sequence[Line], now_ms: int, policy: Policy) -> Pruning:
+    """Choose the segments to remove. No key is needed. Raises ObjectsError."""
+    read = cache(lambda entry: check(objects.segment(entry.path, entry.size_bytes), entry))
+    entries: list[Entry] = []
+    faults: dict[Entry, str] = {}
+    for line in lines:
+        while True:
+            timeline = line.timeline.without(faults)
+            old = expendable([timeline], now_ms, policy)
+            found = {base: fault for base in sorted(_heirs(timeline, old)) if (fault := _fault(base, timeline, read))}
+            if not found:
+                break
+            faults |= found
+        entries += old
+    return Pruning(entries, list(faults.values()))
+
+
+def prune(objects: Objects, lines: Sequence[Line], plan: Pruning) -> None:
+    """Carry out *plan*. Raises ObjectsError."""
+    for line in lines:
+        if line.timeline.bases:
+            line.settle()
+    objects.delete(entry.path for entry in plan.entries)
+
+
+def _heirs(timeline: Timeline, old: Sequence[Entry]) -> set[Entry]:
+    """Return the bases that take the place of *old* segments: for each, the next one that remains."""
+    removed = set(old)
+    kept = sorted((each for each in timeline.bases if each not in removed), key=lambda each: each[1:3])
+    ends = {each[1:3] for each in old if each.kind == BASE}
+    ends |= {(max(each.last_revision for each in old), 0)} if old else set()
+    return {next((base for base in kept if base[1:3] >= end), kept[-1]) for end in ends}
+
+
+def _fault(base: Entry, timeline: Timeline, read: Callable[[Entry], Segment]) -> str:
+    """Return why later states cannot be restored from *base*; empty if they can."""
+    try:
+        segment = read(base)
+    except DamagedSegment as error:
+        return str(error)
+    following = [
+        each for each in timeline.changes if each.first_revision <= base.last_revision + 1 <= each.last_revision
+    ]
+    try:
+        if not following or any(agree(segment, read(each)) for each in following):
+            return ""
+    except DamagedSegment:  # an older base would not help
+        return ""
+    return f"{following[0].path} does not continue {base.path}"

@@ -1,0 +1,1 @@
+"""Recording a store into an archive. recording.py starts the actors in jobs/."""

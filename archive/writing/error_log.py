@@ -1,0 +1,61 @@
+"""The current errors of a recording, each logged once a minute however often its job retries."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from actcd.core.errors import NotSupportedForLearner
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    import structlog
+
+    from actcd.archive.writing.recorder import Now
+
+_REPEATED_MS: Final = 60_000
+
+
+class ErrorLog:
+    """The last error of each job."""
+
+    def __init__(self, logger: structlog.stdlib.BoundLogger, clocks: Callable[[], Now]) -> None:
+        self._logger = logger
+        self._clocks = clocks
+        self._errors: dict[str, tuple[str, int]] = {}
+        """The text and the time at which it was logged, by job."""
+        self.failure_count = 0
+
+    def __contains__(self, job: str) -> bool:
+        return job in self._errors
+
+    def __len__(self) -> int:
+        return len(self._errors)
+
+    @property
+    def current(self) -> str:
+        """The error of the job that has failed for the longest time; empty if all jobs work."""
+        return next((text for text, _ in self._errors.values()), "")
+
+    def note(self, job: str, error: Exception) -> None:
+        """Record that *job* has failed."""
+        text, now_ms = str(error), self._clocks().monotonic_ms
+        self.failure_count += 1
+        before, logged_ms = self._errors.get(job, ("", 0))
+        if text != before or now_ms - logged_ms >= _REPEATED_MS:
+            self._errors[job] = text, now_ms
+            if NotSupportedForLearner.text.removeprefix("etcdserver: ") in text:
+                self._logger.info("this member writes the archive only after its promotion", job=job)
+            else:
+                self._logger.error("the archive is interrupted", job=job, error=text)
+
+    def keep_only(self, job: str) -> None:
+        """Forget the errors of all other jobs, which have ended."""
+        self._errors = {each: error for each, error in self._errors.items() if each == job}
+
+    def clear(self, job: str | None = None) -> None:
+        """Record that *job* works; by default, that all do."""
+        jobs = list(self._errors) if job is None else [job]
+        cleared = [each for each in jobs if self._errors.pop(each, None)]
+        if cleared and not self._errors:
+            self._logger.info("the archive continues")

@@ -1,0 +1,281 @@
+"""LockActor: finds the timeline of the store or begins one, and takes, renews or watches its lock."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final, final
+
+from actcd.archive.errors import ArchiveError, ObjectExists, ObjectsError, OtherHistory
+from actcd.archive.format.catalog import Catalog, Timeline, changes_from
+from actcd.archive.timelines.identity import keep_claim
+from actcd.archive.timelines.lineage import Line, lines_of
+from actcd.archive.timelines.origin import origin_path
+from actcd.archive.timelines.writer_lock import RENEW_S, STALE_S, Progress, WriterLock, read_claim
+from actcd.archive.writing.jobs.job import RETRY_S, Job
+from actcd.archive.writing.jobs.messages import Acquired, Displaced, Release, Released, StandingBy
+from actcd.archive.writing.recognition import (
+    Known,
+    archived_auth,
+    check_encryption,
+    check_position,
+    confirm,
+    find_timeline,
+    new_origin,
+    read_tip,
+)
+from actcd.archive.writing.source import cluster_and_revision
+from actcd.override import override
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from actcd.actors.runtime.actor import Dispatcher
+    from actcd.archive.format.layout import Position
+    from actcd.archive.writing.jobs.job import World
+    from actcd.archive.writing.recognition import Tip
+
+_COMPARE_S: Final = 10.0
+"""Interval at which a writer that stands by compares the end of the timeline with its store."""
+_STANDBY_TIMEOUT_S: Final = 2.0
+_COPY_S: Final = 60.0
+"""Interval at which the writer of a copy looks at the archive."""
+
+
+class AnotherStore(ArchiveError):
+    """The archive is being written for another store with the same or a related cluster id."""
+
+
+@final
+class LockActor(Job):
+    """A store without a timeline gets one only if no other store is being archived, so a drill cannot take over."""
+
+    name = "lock"
+
+    def __init__(self, dispatcher: Dispatcher, world: World, tell: Callable[[object], None], process: str) -> None:
+        super().__init__(dispatcher, world, tell)
+        self._process = process
+        self._cluster_id = 0
+        self._lock: WriterLock | None = None
+        self._is_held = False
+        self._holder = ""
+        self._progress = Progress()
+        self._release: Release | None = None
+        self._has_written = False
+        """Whether the last timeline was held by this process, so that no other writer has to be waited for."""
+        self._held_at: Position | None = None
+        """The last position of the store while this process held a lock."""
+        self._broken = 0
+        """This timeline and earlier ones must not be continued."""
+        self._tip: Tip | None = None
+        """The end of the timeline at the last comparison with the store, while this writer stands by."""
+        self._looked_s = self._compared_s = 0.0
+        self._newest = Timeline(0, ())
+        self._sample = 0, 0
+        """A revision of the store, and when it was read."""
+        self._activity: object = None
+        self._first_active_s = self._last_active_s = 0.0
+        """When the writer of another store was first and last seen to be active."""
+
+    @override
+    def take(self, message: Progress | Release) -> None:
+        if isinstance(message, Progress):
+            self._progress, self._held_at = message, message.position
+        else:
+            self._release = message
+            self.wake()
+
+    @override
+    def retry_pause_s(self, error: Exception) -> float:
+        if isinstance(error, AnotherStore):
+            return _COPY_S if self._is_copy else min(RENEW_S, 4 * self.world.poll_s)
+        return RETRY_S
+
+    @override
+    def has_recovered(self) -> bool:
+        return self._is_held or self._tip is not None
+
+    @override
+    def step(self) -> float | None:
+        world = self.world
+        if self._release is not None:
+            return self._end(self._release)
+        if self._lock is None or not (self._is_held or self._tip):
+            self._find()
+        elif not self._is_held:
+            self._stand_by(self._lock)
+        elif not self._lock.keep(world.now_s(), self._progress):
+            self._is_held = False
+            world.logger.warning("another writer has taken over the archive", writer=_name(self._lock))
+            self.tell(Displaced())
+            return None
+        if not (self._is_held or self._tip):  # a timeline has just been begun
+            return 0.01
+        return min(2 * world.poll_s, 1.0) if self._is_held else min(world.poll_s, RENEW_S)
+
+    def _end(self, release: Release) -> float | None:
+        lock, now_s = self._lock, self.world.now_s()
+        if lock is not None and release.is_broken and not release.is_last:
+            self._broken, self._release = lock.timeline, None  # released only later, or others would continue it
+            self._is_held = False
+            return 0.0
+        if lock is not None and self._is_held:
+            with suppress(ObjectsError):  # it will be stale
+                lock.release(now_s, release.progress)
+        self._is_held, self._release, self._tip = False, None, None
+        if release.is_last:
+            self.tell(Released())
+            return None
+        return min(RETRY_S, self.world.poll_s)
+
+    # -- the timeline ------------------------------------------------------------------------------------------------
+
+    def _find(self) -> None:
+        """Find the timeline of the store, and take its lock if that is free."""
+        world, objects, self._tip = self.world, self.world.objects, None
+        cluster_id, _ = cluster_and_revision(world.source)
+        if keep_claim(objects, cluster_id, world.clocks().wall_ms, is_first=not self._cluster_id):
+            world.logger.info("created an archive", url=objects.url, cluster_id=f"{cluster_id:x}")
+        self._cluster_id = cluster_id
+        lines = lines_of(objects, Catalog.of(objects.list()))
+        try:
+            tip = find_timeline(world.source, objects, [each for each in lines if each.number > self._broken])
+        except OtherHistory as error:
+            if lines:
+                check_encryption(objects, read_tip(objects, lines[-1]), world.recipients)
+            self._wait_for_others(lines, error)
+            self._begin(lines, error)
+            return
+        check_encryption(objects, tip, world.recipients)
+        self._activity = None
+        if self._lock is None or self._lock.timeline != tip.line.number:
+            self._lock = WriterLock(objects, tip.line.number, world.options.name, self._process, world.options.every_s)
+        lock, now_s, was_writer = self._lock, world.now_s(), self._has_written
+        position = check_position(world.source, tip.known)
+        self._note(tip, position.revision)
+        auth = archived_auth(objects, tip.line)
+        if lock.is_free(now_s, self._archived, self._comparable(position.revision)) and lock.take(now_s):
+            self._is_held, self._has_written, self._tip, self._progress = True, True, None, Progress()
+            if lock.is_frozen:
+                world.logger.warning("the lock cannot be replaced, so several writers may write", url=objects.url)
+            complete_ms = tip.line.complete_ms if tip.known.revision else 0
+            self.tell(Acquired(tip, cluster_id, position, auth, complete_ms))
+            return
+        if was_writer or _name(lock) != self._holder:
+            world.logger.info("another writer writes the archive", writer=_name(lock))
+        self._holder = _name(lock)
+        self._report(position.revision)
+
+    @property
+    def _is_copy(self) -> bool:
+        """Whether another store was archived for a while beside this one. Then this one does not replace it."""
+        return self._activity is not None and self._last_active_s - self._first_active_s > STALE_S
+
+    def _wait_for_others(self, lines: Sequence[Line], reason: OtherHistory) -> None:
+        """Raise AnotherStore unless all writers of other stores have ended."""
+        if self._has_written or not lines or self._was_displaced():
+            return
+        ends = lines[-1].origin.ends if lines[-1].origin else {}  # their writers were waited for then
+        claims = [(it.claim, it.timeline.last_revision) for it in lines if it.complete_ms != ends.get(it.number)]
+        claims.append((read_claim(self.world.objects, 0), 0))
+        active = [each for each in claims if each[0] is not None and not each[0].is_released]
+        now_s = self.world.now_s()
+        if self._activity is None:
+            self._first_active_s = now_s
+        if active != self._activity:
+            self._activity, self._last_active_s = active, now_s
+        if self._is_copy:
+            raise AnotherStore(
+                f"this store is not archived, because another one of the same cluster was archived in "
+                f"{self.world.objects.url} while this one ran, as in a drill. If it is to replace that one, stop that "
+                "one, and restart this writer. Otherwise give it another archive"
+            )
+        if active and now_s - self._last_active_s < STALE_S:
+            raise AnotherStore(
+                f"this store is not archived yet: it continues no timeline of {self.world.objects.url}, and begins "
+                f"one when the writer of the other store has been silent for {STALE_S:.0f} s"
+            ) from reason
+
+    def _was_displaced(self) -> bool:
+        """Return whether this process has written for the present store, whose timeline a copy of its disk now has."""
+        if self._held_at is None:
+            return False
+        try:
+            check_position(self.world.source, Known(0, self._held_at, {}))
+        except OtherHistory:
+            self._held_at = None
+        return self._held_at is not None
+
+    def _begin(self, lines: Sequence[Line], reason: OtherHistory) -> None:
+        world = self.world
+        number = lines[-1].number + 1 if lines else 1
+        origin = new_origin(world.source, lines, world.clocks().wall_ms)
+        with suppress(ObjectExists):  # another writer was faster, perhaps for the same store
+            world.objects.put_new(origin_path(number), origin.encode())
+            if lines:
+                world.logger.warning("began a new timeline", timeline=number, reason=str(reason))
+            if self._broken and self._lock is not None:
+                self._lock.release(world.now_s(), Progress())
+            self._broken = 0
+        self._has_written = False
+
+    # -- standing by -------------------------------------------------------------------------------------------------
+
+    @property
+    def _archived(self) -> int:
+        return max(self._newest.last_revision, self._tip.known.revision if self._tip else 0)
+
+    def _comparable(self, store_revision: int) -> int:
+        """Return 0 for a store that may be another one, so that it displaces no writer that is alive."""
+        return store_revision if self._tip and self._tip.is_confirmed else 0
+
+    def _note(self, tip: Tip, store_revision: int) -> None:
+        now = self.world.clocks()
+        self._tip, self._newest, self._has_written = tip, tip.line.timeline, False
+        self._looked_s = self._compared_s = now.monotonic_ms / 1000
+        if not self._sample[0] or self._sample[0] > store_revision:
+            self._sample = store_revision, now.monotonic_ms
+
+    def _stand_by(self, lock: WriterLock) -> None:
+        """Poll the lock. Less often, see whether the archive follows the store, by a listing if that changes."""
+        world, now_s = self.world, self.world.now_s()
+        revision = None
+        if now_s - self._looked_s >= min(lock.claim.within_s if lock.claim else 0, RENEW_S):
+            self._looked_s = now_s
+            _, revision = cluster_and_revision(world.source, _STANDBY_TIMEOUT_S)
+            is_due = now_s - self._compared_s >= _COMPARE_S
+            if revision != self._archived or is_due:
+                first = self._newest.changes[-1].first_revision if self._newest.changes else 0
+                found = Catalog.of(world.objects.list(*changes_from(lock.timeline, first))).newest
+                if first and not found.changes:  # merged, or lost
+                    self._find()
+                    return
+                self._newest = found if found.changes else self._newest
+            if (is_due or not self._comparable(1)) and not self._compare(lock):
+                self._find()
+                return
+            self._report(revision)
+        if lock.is_free(now_s, self._archived, None if revision is None else self._comparable(revision)):
+            self._find()
+
+    def _compare(self, lock: WriterLock) -> bool:
+        """Return whether the end of the timeline is still that of this store."""
+        world = self.world
+        line = Line(world.objects, Timeline(lock.timeline, self._newest.entries), ())
+        try:
+            self._tip = confirm(world.source, read_tip(world.objects, line))
+        except (ObjectsError, OtherHistory):  # a segment may have been merged; if the archive is down, _find fails too
+            return False
+        self._compared_s = world.now_s()
+        return True
+
+    def _report(self, store_revision: int) -> None:
+        assert self._lock is not None
+        is_behind = self._archived < self._sample[0] and self._sample[1] < self._looked_s * 1000 - 1
+        missing = max(store_revision - self._archived, 0)
+        self.tell(StandingBy(self._lock.timeline, self._archived, missing, self._sample[1] if is_behind else None))
+        if not is_behind:
+            self._sample = store_revision, self.world.clocks().monotonic_ms
+
+
+def _name(lock: WriterLock) -> str:
+    return lock.claim.name if lock.claim else ""

@@ -1,0 +1,247 @@
+"""UpkeepActor: checks each minute that the timeline can be restored, and merges segments (archive/timelines/upkeep.py)."""
+
+from __future__ import annotations
+
+import io
+from contextlib import suppress
+from functools import cache
+from typing import TYPE_CHECKING, Final, final
+
+from actcd.archive.errors import BrokenTimeline, DamagedSegment, Denied, OtherHistory
+from actcd.archive.format.catalog import AUTH, BASE, Catalog, NotCovered, Timeline, changes_from
+from actcd.archive.format.joins import agree, check, sound_cover
+from actcd.archive.timelines import upkeep
+from actcd.archive.timelines.identity import keep_claim
+from actcd.archive.timelines.lineage import Line, lines_of
+from actcd.archive.timelines.origin import keep_origin, read_origin
+from actcd.archive.timelines.writer_lock import read_claim
+from actcd.archive.writing.jobs.job import Job
+from actcd.archive.writing.jobs.messages import Check, CheckDue, Checked, Doubted
+from actcd.archive.writing.recognition import confirm, read_tip
+from actcd.override import override
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from actcd.actors.runtime.actor import Dispatcher
+    from actcd.archive.format.catalog import Cover, Entry
+    from actcd.archive.format.segment import Segment
+    from actcd.archive.writing.jobs.job import World
+    from actcd.archive.writing.jobs.messages import Acquired
+
+ROUND_S: Final = 60.0
+"""Interval between listings of the archive."""
+REREAD_BYTES: Final = 1 << 20
+"""Each segment is read back once. After that, a round rereads on average this many bytes of the segments that a restore
+needs."""
+_REQUEST_BYTES: Final = 64 << 10
+"""The size that a small segment counts for in REREAD_BYTES."""
+_DENIED_S: Final = 3600.0
+"""Pause of deletions after one was denied."""
+
+
+@final
+class UpkeepActor(Job):
+    """Reports the result of the check before it merges or deletes, so that neither can hold up a base."""
+
+    name = "upkeep"
+
+    def __init__(self, dispatcher: Dispatcher, world: World, tell: Callable[[object], None], start: Acquired) -> None:
+        super().__init__(dispatcher, world, tell)
+        self._timeline = start.tip.line.number
+        self._cluster_id = start.cluster_id
+        self._order: Check | None = None
+        self._has_worked = False
+        self._origin = start.tip.line.origin
+        self._doubt = ""
+        self._others: object = None
+        """What the timelines before and after this one showed in the last round."""
+        self._first_revision = 0
+        """Changes before this revision are no longer listed: they are merged, and the last state does not need them."""
+        self._read: dict[Entry, Segment] = {}
+        """Segments that were read back and are sound, the least recently read first."""
+        self._reread_bytes = 0
+        self._damaged: dict[Entry, str] = {}
+        self._replaced: set[Entry] = set()
+        """Segments that were superseded a round ago."""
+        self._denied_s: float | None = None
+        self._auth: Entry | None = None
+        """The newest segment with users and roles in the last round."""
+
+    @override
+    def setup(self) -> None:
+        pass
+
+    @override
+    def take(self, message: Check) -> None:
+        self._order = message
+        self.wake()
+
+    @override
+    def retry_pause_s(self, error: Exception) -> float:
+        return max(ROUND_S / 4, 0.05)
+
+    @override
+    def has_recovered(self) -> bool:
+        return self._has_worked
+
+    @override
+    def step(self) -> float | None:
+        order, self._order, self._has_worked = self._order, None, False
+        if order is None:
+            self.tell(CheckDue())
+            return None
+        world = self.world
+        if keep_claim(world.objects, self._cluster_id, order.time_ms):
+            world.logger.warning("wrote the missing archive.json again", url=world.objects.url)
+        self._origin = keep_origin(world.objects, self._timeline, self._origin)  # needs neither a base nor the store
+        timeline = self._list()
+        cover = self._check(timeline, order)
+        self._settle()
+        sound = timeline.without(self._damaged)
+        for group in upkeep.merges(sound, order.time_ms):
+            self._merge(group)
+        # If two stores have written, the wider segment may be that of the other one.
+        needed = set(cover.changes if cover else sound.changes)
+        self._delete({entry: wider for entry, wider in upkeep.superseded(sound).items() if entry not in needed})
+        self._forget(timeline, cover, order.time_ms)
+        self._has_worked = True
+        return ROUND_S
+
+    def _list(self) -> Timeline:
+        objects, folder = self.world.objects, f"{self._timeline:04}"
+        listed = objects.list(f"{folder}/{BASE}") + objects.list(f"{folder}/{AUTH}")
+        listed += objects.list(*changes_from(self._timeline, self._first_revision))
+        return Catalog.of(listed).newest if listed else Timeline(self._timeline, ())
+
+    def _segment(self, entry: Entry) -> Segment:
+        """Return a segment that has been read back. Raises DamagedSegment."""
+        if entry not in self._read:
+            try:
+                self._read[entry] = check(self.world.objects.segment(entry.path, entry.size_bytes), entry)
+            except DamagedSegment as error:
+                if entry not in self._damaged:
+                    self.world.logger.warning("a segment is damaged", error=str(error))
+                self._damaged[entry] = str(error)
+                raise
+        return self._read[entry]
+
+    def _check(self, timeline: Timeline, order: Check) -> Cover | None:
+        """Report whether the last state can be restored, and return its segments. Raises OtherHistory."""
+        world = self.world
+        try:
+            confirm(world.source, read_tip(world.objects, Line(world.objects, timeline, ())))
+        except OtherHistory as error:
+            raise BrokenTimeline(f"the end of timeline {self._timeline} is of another store: {error}") from error
+        self._reread()
+        faults = dict(self._damaged)
+        revision = max(order.revision, timeline.last_revision)
+        try:
+            cover = sound_cover(timeline, revision, self._segment, faults)
+        except NotCovered as error:
+            self._first_revision = 0
+            self.tell(Checked(f"the last state cannot be restored: {next(iter(faults.values()), error)}", "", 0, False))
+            return None
+        reason = upkeep.base_reason(timeline.without(faults), order.time_ms, world.options.base_every_s)
+        if self._segment(cover.base).encrypted != (world.recipients.fingerprint if world.recipients else ""):
+            reason = "the keys for encryption have changed"
+        if any(self._segment(each).stamp.lacks_ttls_until > cover.base.last_revision for each in cover.changes):
+            reason = "the TTLs of some leases are missing"
+        auth = timeline.auth_at(revision)
+        with suppress(DamagedSegment):
+            self._segment(auth or cover.base)
+        self.tell(Checked("", reason, cover.base.time_ms, auth in self._damaged or self._has_lost(timeline)))
+        self._auth = auth
+        return cover
+
+    def _has_lost(self, timeline: Timeline) -> bool:
+        newest = timeline.auth_at(timeline.last_revision)
+        return bool(self._auth and newest and newest[1:3] < self._auth[1:3])
+
+    def _reread(self) -> None:
+        """Forget the segments that were read longest ago, so that damage to them is found."""
+        self._reread_bytes += REREAD_BYTES
+        for entry in list(self._read):
+            if entry.size_bytes > self._reread_bytes or self._reread_bytes < _REQUEST_BYTES:
+                return
+            self._reread_bytes -= max(entry.size_bytes, _REQUEST_BYTES)
+            del self._read[entry]
+        self._reread_bytes = 0
+
+    def _settle(self) -> None:
+        """Store the timeline's descent, and report whether it is the default.
+
+        That lists the whole archive, so it is repeated only while there is a doubt, or a neighbour has changed.
+        """
+        objects, number = self.world.objects, self._timeline
+        others = read_claim(objects, number - 1), read_origin(objects, number + 1)
+        if self._origin and not self._doubt and others == self._others:
+            return
+        lines = lines_of(objects, Catalog.of(objects.list()))
+        for line in lines:
+            if line.number == number and line.timeline.bases:
+                self._origin, self._others = line.settle(self._origin), others
+                doubt = line.doubt() if line is lines[-1] else f"another store has begun timeline {lines[-1].number}"
+                if doubt != self._doubt:
+                    self._doubt = doubt
+                    self.tell(Doubted(doubt))
+
+    def _merge(self, group: list[Entry]) -> None:
+        """Merge each run of segments in *group* that belong together."""
+        runs: list[list[Entry]] = [[]]
+        for entry in group:
+            try:
+                segment = self._segment(entry)
+                last = self._segment(runs[-1][-1]) if runs[-1] else None
+                if last is not None and not _may_merge(last, segment):
+                    runs.append([])
+                runs[-1].append(entry)
+            except DamagedSegment:
+                runs.append([])
+        for run in (each for each in runs if len(each) > 1):
+            out = io.BytesIO()
+            try:
+                upkeep.merge(map(self._segment, run), out.write)
+            except DamagedSegment:  # since it was read back: the next round finds it
+                self._read = {entry: each for entry, each in self._read.items() if entry not in run}
+            else:
+                path = run[-1]._replace(first_revision=run[0].first_revision).path
+                self.world.objects.put_segment(path, out.getvalue())
+                self._damaged = {entry: fault for entry, fault in self._damaged.items() if entry.path != path}
+
+    def _delete(self, superseded: dict[Entry, Entry]) -> None:
+        """Delete segments that were superseded a round ago, if their replacements are sound and of the same store."""
+        due, self._replaced = sorted(superseded.keys() & self._replaced), set(superseded)
+        if self._denied_s is not None and self.world.now_s() - self._denied_s < _DENIED_S:
+            return
+        objects = self.world.objects
+        reread = cache(lambda entry: check(objects.segment(entry.path, entry.size_bytes), entry))
+        for entry in due:
+            try:
+                if agree(self._segment(entry), reread(superseded[entry])):
+                    objects.delete([entry.path])
+            except DamagedSegment as error:
+                if entry not in self._damaged:
+                    self._damaged[superseded[entry]] = str(error)
+            except Denied as error:
+                if self._denied_s is None:
+                    self.world.logger.warning("merged segments cannot be deleted, so they stay", error=str(error))
+                self._denied_s = self.world.now_s()
+                return
+
+    def _forget(self, timeline: Timeline, cover: Cover | None, now_ms: int) -> None:
+        """Keep in memory and in listings only what the next round may need."""
+        if cover is None:
+            self._read.clear()
+            return
+        needed = {cover.base, *cover.changes, self._auth}
+        recent = {each for each in timeline.changes if now_ms - each.time_ms < 3 * upkeep.MINUTE_MS}
+        self._read = {entry: each for entry, each in self._read.items() if entry in needed or entry in recent}
+        open_ = [each for each in timeline.changes if now_ms - each.time_ms < 2 * upkeep.HOUR_MS or each in needed]
+        doomed = self._replaced if self._denied_s is None else ()
+        self._first_revision = min((each.first_revision for each in (*open_, *doomed)), default=self._first_revision)
+
+
+def _may_merge(earlier: Segment, later: Segment) -> bool:
+    """Return whether both fit in one segment, which has one chain and one set of keys."""
+    return (earlier.stamp.chain, earlier.encrypted) == (later.stamp.chain, later.encrypted) and agree(earlier, later)

@@ -1,0 +1,286 @@
+"""One session of a writer, from taking a timeline's lock to releasing it: its state, and what each message changes.
+
+It belongs to WriterActor, and makes no requests.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from actcd.archive.errors import ArchiveError, BrokenTimeline
+from actcd.archive.format.catalog import AUTH
+from actcd.archive.format.layout import AuthMark, Stamp
+from actcd.archive.timelines.writer_lock import Progress
+from actcd.archive.writing.events import Received
+from actcd.archive.writing.jobs import messages as m
+from actcd.archive.writing.jobs.auth import AuthActor
+from actcd.archive.writing.jobs.bases import BaseActor
+from actcd.archive.writing.jobs.maintain import UpkeepActor
+from actcd.archive.writing.jobs.probe import ProbeActor
+from actcd.archive.writing.jobs.prune import PruneActor
+from actcd.archive.writing.jobs.receive import WatchActor
+from actcd.archive.writing.jobs.upload import UploadActor
+from actcd.archive.writing.options import Status
+from actcd.archive.writing.recognition import Known
+from actcd.archive.writing.recorder import Recorder, SteadyClock
+from actcd.archive.writing.snapshots import Maker
+from actcd.archive.writing.source import Borrowed
+from actcd.client.errors import Unavailable
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from actcd.archive.writing.error_log import ErrorLog
+    from actcd.archive.writing.jobs.job import World
+
+_CLOCK_BEHIND_MS_MAX: Final = 3_600_000
+"""Recorded times stand still for at most this long. A clock that is set back further begins a new timeline."""
+_SILENT_MS_MAX: Final = 60_000
+"""A watch that delivers nothing for this long, although the store has later revisions, ends the session."""
+_COMPARED_AFTER_PAUSE: Final = 2
+"""Revisions that are read again after a full buffer has ended the watch. More would slow down catching up."""
+_CHECK: Final = "check"
+"""The name under which a timeline that cannot be restored counts as a failing job, until a base has mended it."""
+
+
+class Session:
+    """The buffer of changes, and the jobs that fill and empty it."""
+
+    def __init__(self, world: World, start: m.Acquired, errors: ErrorLog, tell: Callable[[object], None]) -> None:
+        """Start the jobs. *tell* sends their messages, which come back to `handle`."""
+        self._source = Borrowed(world.source)
+        self._world = world = world._replace(source=self._source)
+        self._errors = errors
+        tip, now = start.tip, world.clocks()
+        timeline = tip.line.timeline
+        self.timeline = timeline.number
+        self._position = start.position
+        self._chain = tip.chain if tip.is_confirmed else max(now.wall_ms, tip.chain + 1)
+        has_base = tip.is_confirmed and 0 < tip.known.revision <= timeline.latest()
+        last_ms = max((start.complete_ms, *(each.time_ms for each in timeline.entries))) or now.wall_ms
+        self._recorder = Recorder(
+            tip.known.revision or start.position.revision,
+            tip.known.digests if tip.is_confirmed else {},
+            SteadyClock(last_ms),
+            has_base=has_base,
+        )
+        self._uploaded_revision = tip.known.revision
+        self._complete_ms = start.complete_ms
+        self._unreached: list[tuple[int, int, int]] = []
+        """The first and the last probe whose revisions are not archived yet: revision, monotonic and wall time."""
+        self._received_ms = self._users_ms = now.monotonic_ms
+        self._is_check_outdated = False
+        """Whether a base was written since the last check was ordered, whose listing may therefore lack it."""
+        self._base_ms = max((each.time_ms for each in timeline.bases), default=now.wall_ms)
+        self._auth = tip.auth
+        self._fault_ms: int | None = None
+        """The time since which the timeline cannot be restored."""
+        self._is_base_ordered = self._is_uploader_ready = self._is_watch_waiting = self._is_checking = False
+        self.is_ending = self._was_full = self._needs_choice = False
+        spawn, maker = world.host.spawn, Maker(self._source, self.timeline, world.options.folder, world.recipients)
+        self._watch = spawn(WatchActor, world, tell)
+        self._upload = spawn(UploadActor, world, tell, self.timeline)
+        self._bases = spawn(BaseActor, world, tell, maker)
+        self._users = spawn(AuthActor, world, tell, maker, start.position)
+        self._upkeep = spawn(UpkeepActor, world, tell, start)
+        self._others = [spawn(ProbeActor, world, tell, start.position)]
+        if world.options.prune is not None:
+            self._others.append(spawn(PruneActor, world, tell))
+        world.logger.info(
+            "recording changes", url=world.objects.url, timeline=self.timeline, revision=self._recorder.next_revision
+        )
+        if has_base:
+            self._users.tell(m.AuthArchived(start.auth))
+            self._order_check()
+        self._advance()
+
+    @property
+    def is_flushed(self) -> bool:
+        """Whether all received changes are in the archive."""
+        return self._recorder.is_flushed
+
+    @property
+    def progress(self) -> Progress:
+        """The end of the timeline, for its lock."""
+        return Progress(self._uploaded_revision, self._complete_ms, self._position, self._auth)
+
+    def status(self) -> Status:
+        """Return the state of the timeline."""
+        now, recorder = self._world.clocks(), self._recorder
+        users_age_s = (now.monotonic_ms - self._users_ms) / 1000
+        since_ms = [each for each in (self._fault_ms, *(probe[1] for probe in self._unreached)) if each is not None]
+        lag_s = max(recorder.lag_s(now), (now.monotonic_ms - min(since_ms, default=now.monotonic_ms)) / 1000)
+        return Status(
+            writing=True,
+            lag_s=max(lag_s, users_age_s) if AUTH in self._errors else lag_s,
+            lag_revisions=recorder.lag_revisions,
+            revision=recorder.archived_revision,
+            timeline=self.timeline,
+            base_age_s=max(now.wall_ms - self._base_ms, 0) / 1000,
+            users_age_s=users_age_s,
+            needs_choice=self._needs_choice,
+        )
+
+    def end(self) -> None:
+        """Stop all jobs but the upload, which gets the remaining changes."""
+        if not self.is_ending:
+            self.is_ending = True
+            self._source.close()
+            self._recorder.disconnect(self._world.clocks())
+            for job in (self._watch, self._bases, self._users, self._upkeep, *self._others):
+                job.stop(block=False)
+            self._advance()
+
+    def close(self) -> None:
+        """Stop all jobs. Changes that are not uploaded are left to the next session, which reads them again."""
+        self._upload.stop(block=False)
+        self.end()
+
+    def handle(self, message: object) -> None:
+        """Process the message of a job. Raises the error for which the session has to end."""
+        recorder, now = self._recorder, self._world.clocks()
+        match message:
+            case Received() if not self.is_ending:
+                self._received_ms = now.monotonic_ms if message.rows else self._received_ms
+                recorder.take(message, now)
+            case m.Packed():
+                recorder.packed(*message)
+            case m.Uploaded(last_revision=revision):
+                recorder.archived()
+                self._note_archived(revision)
+            case m.Ready():
+                self._is_uploader_ready = True
+            case _ if self.is_ending:
+                pass
+            case m.Connected():
+                self._received_ms = now.monotonic_ms
+                recorder.connect(message.store_revision, now)
+            case m.Paused(is_open=True):
+                self._was_full = recorder.is_full
+                self._watch.tell(m.Disconnect() if recorder.is_full else m.Resume(None))
+            case m.Paused() | m.Failed(job=WatchActor.name):
+                recorder.disconnect(now)
+                self._is_watch_waiting = isinstance(message, m.Paused)
+            case m.Skipped(compact_revision=revision):
+                self._world.logger.warning(
+                    "changes were compacted before they could be archived",
+                    first_revision=recorder.next_revision,
+                    last_revision=revision,
+                )
+                recorder.skip(revision)
+            case m.Compacted():
+                recorder.compacted(*message)
+            case m.Probed():
+                self._take_probe(message)
+            case m.BaseArchived():
+                self._take_base(message)
+            case m.AuthSeen():
+                self._take_auth(message)
+            case m.CheckDue():
+                self._order_check()
+            case m.Checked():
+                self._take_check(message)
+            case m.Doubted(reason=reason):
+                self._needs_choice = bool(reason)
+                if reason:
+                    self._world.logger.warning("a restore of this store needs --timeline", reason=reason)
+        self._advance()
+
+    def _advance(self) -> None:
+        """Give the jobs the work that is due."""
+        recorder = self._recorder
+        # Only full segments are added during an outage, so that catching up takes few requests.
+        while recorder.has_segment or (recorder.has_changes and (self._is_uploader_ready or self.is_ending)):
+            cut = recorder.cut(self._stamp)
+            for jump in cut.jumps:
+                self._world.logger.warning(
+                    "the clock was changed, so recorded times are inexact",
+                    by_s=jump.jump_ms / 1000,
+                    revision=jump.revision,
+                )
+            self._upload.tell(m.Upload(cut, list(recorder.new_leases)))
+            recorder.new_leases.clear()
+            self._is_uploader_ready = False
+        if self.is_ending:
+            return
+        if self._is_watch_waiting and recorder.has_room:
+            self._is_watch_waiting = False
+            known = self._known
+            if self._was_full:
+                known = known._replace(digests=dict(sorted(known.digests.items())[-_COMPARED_AFTER_PAUSE:]))
+            self._was_full = False
+            self._watch.tell(m.Resume(known))
+        if recorder.needs_base:
+            self._order_base("the archive does not contain the whole state")
+
+    @property
+    def _known(self) -> Known:
+        return Known(self._recorder.received_revision, self._position, self._recorder.digests)
+
+    @property
+    def _stamp(self) -> Stamp:
+        return Stamp(self._chain, self._position, (self._auth,) if self._auth else ())
+
+    def _time_ms(self) -> int:
+        return self._recorder.time_ms(self._world.clocks())
+
+    def _order_base(self, reason: str) -> None:
+        if not self._is_base_ordered:
+            self._is_base_ordered = True
+            self._bases.tell(m.MakeBase(reason, self._known, self._stamp, self._time_ms()))
+
+    def _order_check(self) -> None:
+        self._is_checking, self._is_check_outdated = True, False
+        self._upkeep.tell(m.Check(self._uploaded_revision, self._time_ms()))
+
+    def _note_archived(self, revision: int) -> None:
+        self._uploaded_revision = max(self._uploaded_revision, revision)
+        for reached, _, time_ms in self._unreached:
+            if reached <= self._uploaded_revision:
+                self._complete_ms = max(self._complete_ms, time_ms)
+        self._unreached = [each for each in self._unreached if each[0] > self._uploaded_revision]
+
+    def _take_probe(self, probe: m.Probed) -> None:
+        recorder, now = self._recorder, self._world.clocks()
+        self._position = probe.position
+        recorder.store_revision = max(recorder.store_revision, probe.revision)
+        self._unreached[1:] = []
+        self._unreached.append((probe.revision, probe.began_ms, now.wall_ms - (now.monotonic_ms - probe.began_ms)))
+        self._note_archived(0)
+        if (behind_ms := self._time_ms() - now.wall_ms) > _CLOCK_BEHIND_MS_MAX:
+            raise BrokenTimeline(f"the clock is {behind_ms // 1000} s behind the last time in the archive")
+        if probe.revision <= recorder.received_revision or not recorder.is_flushed:
+            self._received_ms = now.monotonic_ms
+        elif now.monotonic_ms - self._received_ms > _SILENT_MS_MAX:
+            raise Unavailable(f"the watch does not deliver revision {recorder.next_revision}")
+
+    def _take_base(self, base: m.BaseArchived) -> None:
+        self._is_base_ordered, self._base_ms, self._fault_ms = False, base.entry.time_ms, None
+        self._is_check_outdated = True
+        self._errors.clear(_CHECK)
+        self._recorder.archived_base(base.entry.last_revision)
+        self._note_archived(base.entry.last_revision)
+        self._users.tell(m.AuthArchived(base.auth))
+        if not self._is_checking:
+            self._order_check()
+
+    def _take_auth(self, seen: m.AuthSeen) -> None:
+        if seen.is_archived:
+            self._users_ms = self._world.clocks().monotonic_ms
+        if self._auth is None or self._auth.version != seen.version:
+            self._auth = AuthMark(seen.revision or self._recorder.received_revision, self._time_ms(), seen.version)
+
+    def _take_check(self, checked: m.Checked) -> None:
+        if self._is_check_outdated:
+            return
+        if checked.fault:
+            if self._fault_ms is None:
+                self._fault_ms = self._world.clocks().monotonic_ms
+            self._errors.note(_CHECK, ArchiveError(checked.fault))
+            self._order_base("segments are missing or damaged")
+            return
+        self._base_ms = checked.base_ms
+        if checked.is_auth_missing:
+            self._users.tell(m.AuthArchived(None))
+        if checked.base_reason:
+            self._order_base(checked.base_reason)

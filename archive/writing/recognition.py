@@ -1,0 +1,172 @@
+"""Find the timeline of a store. The cluster id is not enough: a restored or emptied store may have the same.
+
+A store is identified by two things that etcd and actcd both report, so that nothing has to be written to it:
+
+- Its raft log, which every restore begins anew. In one log the index only grows, and each revision takes an entry. So
+  a store whose index is lower than recorded, or whose revision has risen by more than its index, is another one.
+- The digests of its last revisions. They tell copies of a disk apart, which have the same log, once these differ.
+"""
+
+from __future__ import annotations
+
+from contextlib import closing, suppress
+from typing import TYPE_CHECKING, NamedTuple
+
+from actcd.archive.errors import DamagedSegment, OtherHistory
+from actcd.archive.format.base import auth_version_in
+from actcd.archive.format.digests import digests_of, first_difference
+from actcd.archive.format.layout import Position
+from actcd.archive.timelines.identity import Refused, read_identity
+from actcd.archive.timelines.origin import Origin
+from actcd.archive.timelines.writer_lock import Claim
+from actcd.archive.writing.events import Fragments, rows_of
+from actcd.archive.writing.source import cluster_and_revision, log_index, watch
+from actcd.client.errors import Unavailable
+from actcd.proto.rpc_pb2 import WatchResponse
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from actcd.archive.buckets.objects import Objects
+    from actcd.archive.format.digests import Digests
+    from actcd.archive.format.encryption import Recipients
+    from actcd.archive.format.layout import AuthMark, AuthVersion
+    from actcd.archive.timelines.lineage import Line
+    from actcd.archive.writing.source import Source
+
+
+class Known(NamedTuple):
+    """What a store must have to be the one of a timeline."""
+
+    revision: int
+    """The last known revision."""
+    position: Position
+    digests: Digests
+    """The digests of the last revisions up to `revision`."""
+
+
+class Tip(NamedTuple):
+    """The end of a timeline, from which a writer continues."""
+
+    line: Line
+    known: Known
+    chain: int = 0
+    encrypted: str = ""
+    auth: AuthMark | None = None
+    """The last known version of the store's users and roles."""
+    is_confirmed: bool = False
+    """Whether digests were compared. If the store has compacted those revisions, only its raft log vouches for it."""
+
+
+def check_position(source: Source, known: Known) -> Position:
+    """Return the position of the store. Raises OtherHistory if it cannot follow the *known* one, and EtcdError."""
+    _, before = cluster_and_revision(source)
+    index = log_index(source)
+    _, after = cluster_and_revision(source)
+    then = known.position if known.position.log_index else Position(0, known.revision)
+    if before < max(known.revision, then.revision):
+        raise OtherHistory(f"the store is at revision {before}, and was at {max(known.revision, then.revision)} before")
+    if index < then.log_index or (then.revision and before - then.revision > index - then.log_index):
+        raise OtherHistory(
+            f"the store has another raft log, as after a restore: it is at entry {index} with revision {before}, and "
+            f"was at entry {then.log_index} with revision {then.revision} before"
+        )
+    return Position(index, after)
+
+
+def check_digests(source: Source, known: Known) -> bool:
+    """Return whether the store still has any of the *known* revisions. Call `check_position` first.
+
+    Raises OtherHistory if one of them differs, and EtcdError.
+    """
+    digests = known.digests
+    while digests:
+        found, compacted = _replay(source, min(digests), max(digests))
+        if not compacted:
+            if revision := first_difference(digests, dict.fromkeys(digests, -1) | found):
+                raise OtherHistory(f"revision {revision} of the store is not that of the archive")
+            return True
+        digests = {revision: digest for revision, digest in digests.items() if revision > compacted}
+    return known.revision <= 1
+
+
+def _replay(source: Source, first: int, last: int) -> tuple[dict[int, int], int]:
+    """Return the store's digests of these revisions, or else its compacted revision."""
+    found: dict[int, int] = {}
+    fragments = Fragments()
+    with closing(watch(source, max(first - 1, 1))) as stream:  # one more, because a compacted revision may lack rows
+        for response in map(WatchResponse.FromString, stream):
+            if response.compact_revision:
+                return {}, response.compact_revision
+            if response.canceled or (response.created and response.header.revision < last):
+                raise Unavailable(f"the watch was ended: {response.cancel_reason or 'the member lags behind'}")
+            found |= digests_of(rows_of(fragments.whole_revisions(response)))
+            if max(found, default=0) >= last:
+                return found, 0
+    raise Unavailable("the watch has ended")
+
+
+def read_tip(objects: Objects, line: Line) -> Tip:
+    """Return the end of *line* according to its newest readable segment. Raises ObjectsError."""
+    progress = (line.claim or Claim()).progress
+    positions = [progress.position, line.origin.position if line.origin else Position()]
+    entries = (*line.timeline.bases, *line.timeline.changes)
+    for entry in sorted(entries, key=lambda each: (each.last_revision, each.time_ms), reverse=True):
+        with suppress(DamagedSegment):
+            segment = objects.segment(entry.path, entry.size_bytes)
+            position = max(*positions, segment.stamp.position)
+            known = Known(entry.last_revision, position, segment.window(entry.last_revision))
+            auth = max(filter(None, (*segment.stamp.auth, progress.auth)), default=None)
+            return Tip(line, known, segment.stamp.chain, segment.encrypted, auth)
+    return Tip(line, Known(0, max(positions), {}))
+
+
+def confirm(source: Source, tip: Tip) -> Tip:
+    """Compare *tip* with the store. Raises OtherHistory and EtcdError."""
+    check_position(source, tip.known)
+    return tip._replace(is_confirmed=check_digests(source, tip.known))
+
+
+def find_timeline(source: Source, objects: Objects, lines: Sequence[Line]) -> Tip:
+    """Return the end of the timeline that the store continues. Raises OtherHistory if there is none."""
+    cluster_id, owner_id = cluster_and_revision(source)[0], read_identity(objects).owner_id
+    tips = [read_tip(objects, it) for it in lines if ((it.origin and it.origin.cluster_id) or owner_id) == cluster_id]
+    # Without positions, a restored store would revive an abandoned timeline of the first release.
+    tips = [tip for tip in tips if tip.known.position.log_index or tip is tips[-1]]
+    possible: Tip | None = None
+    fault: OtherHistory | None = None
+    for tip in sorted(tips, key=lambda tip: (tip.known.position, tip.line.number), reverse=True):  # the closest first
+        try:
+            found = confirm(source, tip)
+        except OtherHistory as error:
+            fault = fault or error
+            continue
+        if found.is_confirmed and (tip.known.digests or possible is None):
+            return found
+        possible = possible or found
+    if possible is None:
+        raise fault or OtherHistory("there is no timeline that it may continue")
+    return possible
+
+
+def new_origin(source: Source, lines: Sequence[Line], now_ms: int) -> Origin:
+    """Return the origin of a timeline that the store begins after *lines*. Raises EtcdError."""
+    cluster_id, revision = cluster_and_revision(source)  # before the index, which may grow meanwhile
+    position = check_position(source, Known(0, Position(), {}))
+    ends = {each.number: each.complete_ms for each in lines}
+    return Origin(now_ms, position, ends, {}, cluster_id, is_restored=revision > position.log_index)
+
+
+def check_encryption(objects: Objects, tip: Tip, recipients: Recipients | None) -> None:
+    """Raise Refused if a writer would add readable segments to an encrypted timeline."""
+    if tip.encrypted and recipients is None:
+        raise Refused(f"{objects.url} is encrypted: give this writer the public key, too, by encrypt-to")
+
+
+def archived_auth(objects: Objects, line: Line) -> AuthVersion | None:
+    """Return the version of the newest users and roles in *line*; None if they cannot be read."""
+    entry = line.timeline.auth_at(line.timeline.last_revision)
+    try:
+        return auth_version_in(objects.segment(entry.path, entry.size_bytes)) if entry else None
+    except DamagedSegment:
+        return None

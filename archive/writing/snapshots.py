@@ -1,0 +1,83 @@
+"""Segments that are made from a snapshot of the store, and wait in a temporary file until they are uploaded."""
+
+from __future__ import annotations
+
+import tempfile
+from contextlib import ExitStack, closing, contextmanager
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, NamedTuple
+
+from actcd.archive.format.base import write_auth, write_base
+from actcd.archive.format.catalog import AUTH, BASE, Entry
+from actcd.archive.writing.recognition import check_digests, check_position
+from actcd.archive.writing.source import SNAPSHOT, checkpoint, save_snapshot
+from actcd.client.errors import Unavailable
+from actcd.proto.rpc_pb2 import SnapshotRequest
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+    from typing import BinaryIO
+
+    from actcd.archive.buckets.objects import Objects
+    from actcd.archive.format.encryption import Recipients
+    from actcd.archive.format.layout import AuthVersion, Stamp
+    from actcd.archive.writing.recognition import Known
+    from actcd.archive.writing.source import Source
+
+
+class Made(NamedTuple):
+    """A segment in a file without a name, which disappears however the process ends: it contains secrets."""
+
+    entry: Entry
+    auth: AuthVersion
+    file: BinaryIO
+
+    def upload(self, objects: Objects) -> None:
+        """Write it to the archive, and close the file. After ObjectsError, this can be repeated."""
+        objects.put_segment(self.entry.path, _path_of(self.file))
+        self.file.close()
+
+
+class Maker(NamedTuple):
+    """Makes segments of one timeline. The methods raise ArchiveError, EtcdError and OSError."""
+
+    source: Source
+    timeline: int
+    folder: str
+    recipients: Recipients | None
+
+    def base(self, known: Known, stamp: Stamp, time_ms: Callable[[], int]) -> Made:
+        """Make a base, and check that it is of the *known* store."""
+        with self._snapshot(known) as (snapshot, file):
+            at_ms, hashed = time_ms(), partial(checkpoint, self.source)
+            made, auth = write_base(snapshot, file.write, hashed, at_ms, stamp, self.recipients)
+            if made.last_revision < known.revision:
+                raise Unavailable(
+                    f"the snapshot is of revision {made.last_revision}, and {known.revision} was seen before"
+                )
+            entry = Entry(made.first_revision, made.last_revision, at_ms, self.timeline, BASE, made.size_bytes)
+            return Made(entry, auth, file)
+
+    def auth(self, known: Known, time_ms: int) -> Made:
+        """Make a segment with the users and roles of the *known* store, which counts from its revision on."""
+        with self._snapshot(known) as (snapshot, file):
+            version = write_auth(snapshot, file.write, known.revision, time_ms, self.recipients)
+            return Made(Entry(known.revision, known.revision, time_ms, self.timeline, AUTH), version, file)
+
+    @contextmanager
+    def _snapshot(self, known: Known) -> Iterator[tuple[Path, BinaryIO]]:
+        """Download a snapshot. The second file is for the segment, and stays open unless the block fails."""
+        with tempfile.TemporaryFile(dir=self.folder or None) as snapshot, ExitStack() as unless_made:
+            with closing(self.source.stream(SNAPSHOT, SnapshotRequest(), last=True)) as stream:
+                save_snapshot(stream, snapshot)
+            check_position(self.source, known)
+            check_digests(self.source, known)
+            yield _path_of(snapshot), unless_made.enter_context(tempfile.TemporaryFile(dir=self.folder or None))
+            unless_made.pop_all()
+
+
+def _path_of(file: BinaryIO) -> Path:
+    file.flush()
+    file.seek(0)
+    return Path(f"/dev/fd/{file.fileno()}")

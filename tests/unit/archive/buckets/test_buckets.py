@@ -1,0 +1,203 @@
+"""Buckets with restrictions and settings, played by a small S3 server on loopback; and folders without hard links."""
+
+import errno
+import os
+import ssl
+import threading
+from contextlib import contextmanager
+from datetime import UTC, datetime, timedelta
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from ipaddress import ip_address
+from pathlib import Path
+
+import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+
+from actcd.archive.buckets import objects as module
+from actcd.archive.buckets.objects import Folder, open_objects
+from actcd.archive.buckets.settings import open_endpoint
+from actcd.archive.errors import ArchiveError, Denied, ObjectExists, ObjectsError
+
+URL = "s3://backups/etcd"
+
+
+class Handler(BaseHTTPRequestHandler):
+    def serve(self):
+        server, body = self.server, self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        server.requests.append(self.headers)
+        status, data = server.refusal(self) or (200, server.objects.get(self.path))
+        if status != 200:
+            data = f"<Error><Code>Refused</Code><Message>{data}</Message></Error>".encode()
+        elif self.command == "PUT":
+            server.objects[self.path], data = body, b""
+        elif data is None:
+            status, data = 404, b""
+        self.send_response(status)
+        for name, value in {"ETag": '"1"', "Content-Length": str(len(data))}.items():
+            self.send_header(name, value)
+        self.send_header("Last-Modified", self.date_time_string())
+        self.end_headers()
+        self.wfile.write(b"" if self.command == "HEAD" else data)
+
+    do_GET = do_HEAD = do_PUT = do_DELETE = serve  # noqa: N815
+
+    def log_message(self, *_):
+        pass
+
+
+@contextmanager
+def serving(monkeypatch, context=None):
+    for name in [each for each in os.environ if each.startswith(("AWS_", "ACTCD_ARCHIVE"))]:
+        monkeypatch.delenv(name)
+    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        server.objects, server.requests, server.refusal = {}, [], lambda _: None
+        server.handle_error = lambda *_: None
+        if context is not None:
+            server.socket = context.wrap_socket(server.socket, server_side=True)
+        endpoint = f"http{'s' if context else ''}://127.0.0.1:{server.server_port}"
+        settings = {"ENDPOINT": endpoint, "ACCESS_KEY_ID": "key", "SECRET_ACCESS_KEY": "secret"}
+        # Without keys, nothing but this server may be asked for some.
+        for name, value in {**settings, "METADATA_ENDPOINT": endpoint, "EC2_METADATA_DISABLED": "true"}.items():
+            monkeypatch.setenv(f"AWS_{name}", value)
+        thread = threading.Thread(target=server.serve_forever, args=(0.01,))
+        thread.start()
+        try:
+            yield server
+        finally:
+            server.shutdown()
+            thread.join()
+
+
+@pytest.fixture
+def server(monkeypatch):
+    monkeypatch.setattr(module, "RETRIES_MAX", 0)
+    with serving(monkeypatch) as found:
+        yield found
+
+
+def assert_creates_once(objects):
+    objects.put_new("archive.json", b"first")
+    with pytest.raises(ObjectExists):
+        objects.put_new("archive.json", b"second")
+    assert objects.get("archive.json") == b"first"
+
+
+@pytest.mark.parametrize("status", [400, 501])
+def test_a_server_that_rejects_conditions_gets_plain_uploads(server, status):
+    server.refusal = lambda request: "If-None-Match" in request.headers and (status, "If-None-Match is unsupported")
+    assert_creates_once(open_objects(URL))
+
+
+def test_a_folder_needs_no_hard_links(tmp_path, monkeypatch):
+    def refuse(*_):
+        raise OSError(errno.EPERM, "no hard links")
+
+    monkeypatch.setattr(Path, "hardlink_to", refuse)
+    assert_creates_once(Folder(tmp_path))
+    assert [each.name for each in tmp_path.iterdir()] == ["archive.json"]
+
+
+def test_temporary_names_differ_although_process_ids_are_equal(tmp_path):
+    with Folder(tmp_path)._written("a", b"one") as first, Folder(tmp_path)._written("a", b"two") as second:
+        assert (first.read_bytes(), second.read_bytes()) == (b"one", b"two")
+
+
+def test_a_bucket_with_object_lock_gets_checksums(server):
+    text = "Content-MD5 OR x-amz-checksum- HTTP header is required for Put Object requests with Object Lock parameters"
+    server.refusal = lambda request: "x-amz-checksum-sha256" not in request.headers and (400, text)
+    objects = open_objects(URL)
+    objects.put("a", b"1")
+    objects.put("large", bytes(module.LARGE_BYTES))
+    assert (len(server.objects), len(server.requests)) == (2, 3)
+
+
+def test_a_denied_deletion_is_told_from_an_outage(server):
+    server.refusal = lambda request: request.command == "DELETE" and (403, "Access Denied")
+    with pytest.raises(Denied, match="Access Denied"):
+        open_objects(URL).delete(["a"])
+
+
+def test_keys_on_the_server_are_requested(server, monkeypatch):
+    monkeypatch.setenv("AWS_SERVER_SIDE_ENCRYPTION", "aws:kms")
+    monkeypatch.setenv("AWS_SSE_KMS_KEY_ID", "alias/backups")
+    open_objects(URL).put("a", b"1")
+    assert server.requests[0]["x-amz-server-side-encryption-aws-kms-key-id"] == "alias/backups"
+
+
+def test_a_profile_gives_credentials_and_the_region(server, monkeypatch, tmp_path):
+    pytest.importorskip("botocore")
+    (tmp_path / "config").write_text("[profile backup]\nregion = eu-north-1\n")
+    (tmp_path / "keys").write_text("[backup]\r\naws_access_key_id = OFPROFILE\r\naws_secret_access_key = x\r\n")
+    monkeypatch.setenv("AWS_CONFIG_FILE", str(tmp_path / "config"))
+    monkeypatch.setenv("AWS_SHARED_CREDENTIALS_FILE", str(tmp_path / "keys"))
+    monkeypatch.delenv("AWS_ACCESS_KEY_ID")
+    monkeypatch.delenv("AWS_SECRET_ACCESS_KEY")
+    monkeypatch.setenv("AWS_PROFILE", "backup")
+    open_objects(URL).put("a", b"1")
+    assert "Credential=OFPROFILE/" in server.requests[0]["Authorization"]
+    assert "/eu-north-1/" in server.requests[0]["Authorization"]
+    monkeypatch.setenv("AWS_PROFILE", "other")
+    with pytest.raises(ArchiveError, match=r"AWS_PROFILE cannot be used: .*other"):
+        open_objects(URL)
+
+
+def test_a_silent_server_is_given_up_after_the_timeout(server, monkeypatch):
+    answers = threading.Event()
+    server.refusal = lambda _: answers.wait() and None
+    monkeypatch.setenv("ACTCD_ARCHIVE_TIMEOUT", "50ms")
+    try:
+        with pytest.raises(ObjectsError, match="cannot be reached"):
+            open_objects(URL).get("a")
+    finally:
+        answers.set()
+    monkeypatch.setenv("ACTCD_ARCHIVE_TIMEOUT", "soon")
+    with pytest.raises(ArchiveError, match="ACTCD_ARCHIVE_TIMEOUT is 'soon': expected a duration"):
+        open_objects(URL)
+
+
+def test_a_private_ca_is_trusted_on_request(monkeypatch, tmp_path):
+    key, now = ec.generate_private_key(ec.SECP256R1()), datetime.now(UTC)
+    name = x509.Name.from_rfc4514_string("CN=bucket")
+    builder = x509.CertificateBuilder(name, name, key.public_key(), 1, now - timedelta(1), now + timedelta(1))
+    names = x509.SubjectAlternativeName([x509.IPAddress(ip_address("127.0.0.1"))])
+    certificate = builder.add_extension(names, critical=False).sign(key, hashes.SHA256())
+    pem = serialization.Encoding.PEM
+    (tmp_path / "ca").write_bytes(certificate.public_bytes(pem))
+    (tmp_path / "key").write_bytes(
+        key.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
+    )
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(tmp_path / "ca", tmp_path / "key")
+    (tmp_path / "saved").write_bytes(b"\xef\xbb\xbf" + certificate.public_bytes(pem).replace(b"\n", b"\r\n"))
+    monkeypatch.setattr(module, "RETRIES_MAX", 0)
+    with serving(monkeypatch, context) as server:
+        with pytest.raises(ObjectsError, match="cannot be reached"):
+            open_objects(URL).put("a", b"1")
+        monkeypatch.setenv("AWS_CA_BUNDLE", str(tmp_path / "saved"))
+        open_objects(URL).put("a", b"1")
+        assert list(server.objects.values()) == [b"1"]
+        for path, text in (("key", "contains no certificate"), ("missing", "cannot be read")):
+            monkeypatch.setenv("ACTCD_ARCHIVE_CACERT", str(tmp_path / path))
+            with pytest.raises(ArchiveError, match=text):
+                open_objects(URL)
+
+
+@pytest.mark.parametrize(
+    ("endpoint", "is_open"),
+    [("http://s3.test:9000", True), ("https://s3.test", False), ("http://localhost:1", False), ("http://[::1]", False)],
+)
+def test_plain_http_to_another_host_is_noticed(endpoint, is_open):
+    assert open_endpoint({"AWS_ENDPOINT": endpoint}, "s3", {}) == (endpoint if is_open else "")
+    assert open_endpoint({}, "az", {"endpoint": endpoint}) == (endpoint if is_open else "")
+
+
+def test_a_segment_that_must_not_be_replaced_counts_as_written(server):
+    """The response to the first attempt may have been lost."""
+    objects = open_objects(URL)
+    objects.put_segment("a", b"1")
+    server.refusal = lambda request: request.command == "PUT" and (403, "retained")
+    objects.put_segment("a", b"1")
+    with pytest.raises(Denied):
+        objects.put_segment("b", b"1")

@@ -1,0 +1,64 @@
+"""Objects of an archive behave alike in a folder and in a bucket."""
+
+import pytest
+from obstore.store import MemoryStore
+
+from actcd.archive.buckets.objects import Bucket, Folder, open_objects
+from actcd.archive.errors import ArchiveError, NoSuchObject, ObjectExists, ObjectsError
+
+
+@pytest.fixture(params=["folder", "bucket"])
+def objects(request, tmp_path):
+    return Folder(tmp_path / "archive") if request.param == "folder" else Bucket(MemoryStore(), "memory:")
+
+
+def test_objects_are_written_read_and_deleted(objects, tmp_path):
+    assert objects.list() == []
+    source = tmp_path / "source"
+    source.write_bytes(b"from a file")
+    objects.put("a/one", b"12345")
+    objects.put("a/two", source)
+    objects.put("b", b"")
+    objects.put("b", b"replaced")
+    assert sorted(objects.list()) == [("a/one", 5), ("a/two", 11), ("b", 8)]
+    assert sorted(objects.list("a")) == [("a/one", 5), ("a/two", 11)]
+    assert objects.get("a/two") == b"from a file"
+    assert objects.get_range("a/one", 1, 3) == b"234"
+    assert objects.size("b") == 8
+    objects.delete(["a/one", "missing"])
+    assert [path for path, _ in objects.list("a")] == ["a/two"]
+
+
+def test_a_new_object_replaces_none(objects):
+    objects.put_new("archive.json", b"first")
+    with pytest.raises(ObjectExists, match=r"archive\.json exists"):
+        objects.put_new("archive.json", b"second")
+    assert objects.get("archive.json") == b"first"
+
+
+def test_a_missing_object_is_named(objects):
+    for request in (objects.get, objects.size, lambda path: objects.get_range(path, 0, 1)):
+        with pytest.raises(NoSuchObject, match="0001/x does not exist"):
+            request("0001/x")
+
+
+@pytest.mark.parametrize("url", ["{}", "file:{}", "file://{}", "file://localhost{}"])
+def test_a_folder_is_named_by_its_path_or_a_url(url, tmp_path):
+    folder = tmp_path / "with space"
+    open_objects(url.format(str(folder).replace(" ", "%20" if "file" in url else " "))).put("x", b"1")
+    assert (folder / "x").read_bytes() == b"1"
+    assert (folder / "x").stat().st_mode & 0o777 == 0o600
+
+
+def test_a_folder_that_cannot_be_written_is_an_error(tmp_path):
+    (tmp_path / "file").write_text("")
+    with pytest.raises(ObjectsError, match=r"file: x: File exists"):
+        Folder(tmp_path / "file").put("x", b"")
+    with pytest.raises(ObjectsError, match="Not a directory"):
+        Folder(tmp_path / "file").list()
+
+
+@pytest.mark.parametrize("url", ["", "ftp://host/x", "s3:", "http://host/x"])
+def test_other_places_are_rejected(url):
+    with pytest.raises(ArchiveError, match=r"is no place for an archive|cannot be used"):
+        open_objects(url)

@@ -1,0 +1,94 @@
+"""Encrypted segments: what they hide, what a writer can do without a key, and files of keys as people save them."""
+
+import io
+
+import pyrage
+import pytest
+
+from actcd.archive.errors import ArchiveError, MissingKey
+from actcd.archive.format.encryption import Identities, Recipients
+from actcd.archive.format.joins import agree
+from actcd.archive.format.layout import codecs
+from actcd.archive.format.segment import Segment
+from actcd.archive.format.segment_writer import SegmentWriter
+from actcd.archive.timelines.upkeep import merge
+from actcd.proto.kv_pb2 import KeyValue
+
+KEY = pyrage.x25519.Identity.generate()
+PUBLIC = str(KEY.to_public())
+
+
+def written(revisions, recipients):
+    out = io.BytesIO()
+    writer = SegmentWriter(out.write, compact_revision=0, block_size_bytes=60, recipients=recipients)
+    for revision in revisions:
+        writer.add(
+            revision, 0, False, KeyValue(key=b"/secret/%d" % (revision % 3), value=b"secret").SerializeToString()
+        )
+    writer.add_bucket("authUsers", [(b"secret user", b"secret hash")])
+    writer.finish()
+    return out.getvalue()
+
+
+def opened(data, path=None):
+    return Segment(lambda at, size: data[at : at + size], len(data), "segment", path and Identities(str(path)))
+
+
+@pytest.fixture
+def key_file(tmp_path):
+    (tmp_path / "key").write_text(f"# public key: {PUBLIC}\n{KEY}\n")
+    return tmp_path / "key"
+
+
+def frames(data):
+    """Return the contents of all zstd frames that can be found in *data*."""
+    decompress, _ = codecs()
+    return b"".join(decompress(b"\x28\xb5\x2f\xfd" + each) for each in data.split(b"\x28\xb5\x2f\xfd")[1:])
+
+
+def test_no_key_value_or_user_can_be_read_without_the_secret_key(key_file, tmp_path):
+    plain, data = written(range(2, 20), None), written(range(2, 20), Recipients([PUBLIC]))
+    assert b"secret" in frames(plain)
+    assert b"secret" not in data + frames(data)
+    segment = opened(data, key_file)
+    assert list(segment.rows_of(b"/secret/1")) == list(opened(plain).rows_of(b"/secret/1")) != []
+    assert segment.buckets == opened(plain).buckets
+    (tmp_path / "other").write_text(str(pyrage.x25519.Identity.generate()))
+    for path, text in ((None, "--identity"), (tmp_path / "other", "cannot be decrypted with the keys in")):
+        with pytest.raises(MissingKey, match=text):
+            list(opened(data, path).rows())
+
+
+def test_a_writer_checks_and_merges_without_the_secret_key(key_file):
+    parts = [opened(written(range(first, first + 400), Recipients([PUBLIC]))) for first in (2, 402)]
+    out = io.BytesIO()
+    merge(parts, out.write)
+    opened(out.getvalue()).check()
+    assert all(agree(part, opened(out.getvalue())) for part in parts)
+    plain = opened(written(range(2, 802), None))
+    assert list(opened(out.getvalue(), key_file).rows()) == list(plain.rows())
+    assert opened(out.getvalue()).digests(0, 900) == plain.digests(0, 900)
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_files_of_keys_are_read_as_editors_save_them(tmp_path, encoding):
+    for name, key in (("public", PUBLIC), ("secret", KEY)):
+        (tmp_path / name).write_bytes(f"# backups\r\n\r\n  {key} \r\n".encode(encoding))
+    recipients = Recipients([f" {tmp_path / 'public'}", PUBLIC])
+    assert recipients.fingerprint == Recipients([PUBLIC]).fingerprint
+    assert Identities(str(tmp_path / "secret")).decrypt(recipients.encrypt(b"x"), "") == b"x"
+
+
+def test_wrong_keys_are_named_but_secrets_are_not_repeated(key_file, tmp_path):
+    (tmp_path / "public").write_text(PUBLIC)
+    for read, text in (
+        (lambda: Recipients([str(KEY)]), "takes no secret key"),
+        (lambda: Recipients([str(key_file)]), "takes no secret key"),
+        (lambda: Recipients([PUBLIC[:-1]]), "is not a public key"),
+        (lambda: Recipients([""]), "cannot be read"),
+        (lambda: Identities(str(KEY)), "not the key itself"),
+        (lambda: Identities(str(tmp_path / "public")), "line 1: expected a secret key"),
+    ):
+        with pytest.raises(ArchiveError, match=text) as raised:
+            read()
+        assert str(KEY) not in str(raised.value)

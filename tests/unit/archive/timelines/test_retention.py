@@ -1,0 +1,60 @@
+"""Which segments of an archive remain: first all, then fewer and fewer bases."""
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from actcd.archive.format.catalog import BASE, CHANGES, Entry, Timeline
+from actcd.archive.timelines.retention import DAY_MS, HOUR_MS, Policy, expendable
+
+NOW_MS = 1_798_000_000_000 // DAY_MS * DAY_MS
+POLICY = Policy(detail=2, hourly=4, daily=20, weekly=60)
+
+
+def archive(hours, base_every=1):
+    """A timeline of *hours* up to now, with a revision and a segment of changes every half hour."""
+    entries = []
+    for number in range(1, 2 * hours + 1):
+        time_ms = NOW_MS - (2 * hours - number) * HOUR_MS // 2
+        if number % (2 * base_every) == 1 or number == 1:
+            entries.append(Entry(number, number, time_ms, 1, BASE))
+        if number > 1:
+            entries.append(Entry(number, number, time_ms, 1, CHANGES))
+    return entries
+
+
+def kept(entries, now_ms=NOW_MS, policy=POLICY):
+    removed = expendable([Timeline(1, entries)], now_ms, policy)
+    return [entry for entry in entries if entry not in removed]
+
+
+def test_bases_become_fewer_with_their_age():
+    left = kept(archive(24 * 100))
+    bases = [(NOW_MS - entry.time_ms) / DAY_MS for entry in left if entry.kind == BASE]
+    assert sum(age <= 2 for age in bases) == 48
+    assert sum(2 < age <= 4 for age in bases) == 48
+    assert sum(4 < age <= 20 for age in bases) == 16
+    assert sum(20 < age <= 60 for age in bases) in {5, 6}
+    assert max(bases) <= 60
+    oldest = min(entry.last_revision for entry in left if entry.kind == CHANGES)
+    timeline = Timeline(1, left)
+    for revision in range(oldest, timeline.latest() + 1):
+        timeline.cover(revision)
+
+
+@given(st.integers(1, 400), st.integers(1, 60), st.integers(0, 800), st.builds(Policy, *[st.integers(0, 9)] * 4))
+def test_the_last_days_can_be_restored_entirely(hours, base_every, idle_hours, policy):
+    """Also when nothing was written for a long time. A second run removes nothing else."""
+    entries = archive(hours, base_every)
+    now_ms = NOW_MS + idle_hours * HOUR_MS
+    left = kept(entries, now_ms, policy)
+    assert kept(left, now_ms, policy) == left
+    timeline = Timeline(1, left)
+    assert timeline.latest() == 2 * hours
+    for entry in entries:
+        if not policy.detail or now_ms - entry.time_ms <= policy.detail * DAY_MS:
+            timeline.cover(entry.last_revision)
+
+
+def test_nothing_is_removed_without_a_limit():
+    entries = archive(1000)
+    assert kept(entries, policy=Policy(detail=0)) == entries

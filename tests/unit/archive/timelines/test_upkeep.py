@@ -1,0 +1,189 @@
+"""The care for an archive: merged segments, new bases, one writer, and one cluster."""
+
+import io
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+from obstore.store import MemoryStore
+
+from actcd.archive.buckets.objects import Bucket
+from actcd.archive.errors import NoSuchObject
+from actcd.archive.format.catalog import BASE, CHANGES, Entry, Timeline
+from actcd.archive.format.layout import ClockJump, Late, Lease
+from actcd.archive.format.segment import Segment
+from actcd.archive.format.segment_writer import SegmentWriter
+from actcd.archive.timelines.identity import Refused, claim, read_identity
+from actcd.archive.timelines.upkeep import (
+    GROWTH_BYTES_MIN,
+    HOUR_MS,
+    MERGED_SIZE_BYTES_MAX,
+    MINUTE_MS,
+    base_reason,
+    merge,
+    merges,
+    superseded,
+)
+from actcd.archive.timelines.writer_lock import RENEW_S, STALE_S, Progress, WriterLock, read_claim
+from actcd.core.mvcc.record import encode_key_only
+
+
+def changes(first, last, time_ms=0, size_bytes=1000):
+    return Entry(first, last, time_ms, 1, CHANGES, size_bytes)
+
+
+def merged(group):
+    """Return the entry of a merged segment."""
+    size_bytes = sum(each.size_bytes for each in group)
+    return group[-1]._replace(first_revision=group[0].first_revision, size_bytes=size_bytes)
+
+
+def test_segments_of_a_past_minute_become_one():
+    entries = [changes(number, number, 20_000 * number) for number in range(1, 9)]  # three a minute
+    assert merges(Timeline(1, entries), 3 * MINUTE_MS - 1) == [entries[0:2], entries[2:5]]
+    replaced = [merged(entries[0:2]), merged(entries[2:5])]
+    timeline = Timeline(1, [*entries, *replaced])
+    assert sorted(superseded(timeline)) == entries[0:5]
+    assert merges(timeline, 3 * MINUTE_MS - 1) == []
+    assert merges(timeline, HOUR_MS) == [[*replaced, *entries[5:]]]
+
+
+def test_large_segments_and_gaps_are_not_merged():
+    entries = [changes(1, 2, size_bytes=MERGED_SIZE_BYTES_MAX), changes(3, 3), changes(4, 4), changes(6, 6)]
+    assert merges(Timeline(1, entries), HOUR_MS) == [entries[1:3]]
+
+
+@given(st.lists(st.tuples(st.integers(1, 3), st.integers(0, 90_000), st.integers(1, 1 << 26)), max_size=40))
+def test_merges_end_with_few_segments_and_the_same_revisions(steps):
+    entries, revision, time_ms = [], 1, 0
+    for count, step_ms, size_bytes in steps:
+        time_ms += step_ms
+        entries.append(changes(revision, revision + count - 1, time_ms, size_bytes))
+        revision += count
+    for _ in range(9):
+        found = merges(Timeline(1, entries), 2 * HOUR_MS)
+        if not found:
+            break
+        for group in found:
+            entries = [each for each in entries if each not in group] + [merged(group)]
+    assert not found, "merges come to an end"
+    covered = [each for entry in sorted(entries) for each in range(entry.first_revision, entry.last_revision + 1)]
+    assert covered == list(range(1, revision))
+    for before, after in zip(sorted(entries), sorted(entries)[1:], strict=False):
+        same_hour = before.time_ms // HOUR_MS == after.time_ms // HOUR_MS
+        assert not same_hour or before.size_bytes + after.size_bytes > MERGED_SIZE_BYTES_MAX
+
+
+def test_a_merged_segment_has_everything():
+    parts = []
+    for revision in (2, 3, 4):
+        out = io.BytesIO()
+        writer = SegmentWriter(out.write, compact_revision=0, first_revision=revision)
+        writer.add(revision, 0, True, encode_key_only(b"k%d" % revision))
+        writer.add_time(revision, 1000 * revision)
+        writer.add_lease(Lease(revision, 60))
+        writer.add_late(Late(revision, revision, 5))
+        writer.add_clock_jump(ClockJump(revision, 2000))
+        writer.finish()
+        parts.append(Segment.of_bytes(out.getvalue()))
+    out = io.BytesIO()
+    merge(parts, out.write)
+    whole = Segment.of_bytes(out.getvalue())
+    assert [row.revision for row in whole.rows()] == [2, 3, 4]
+    assert whole.times == [(2, 2000), (3, 3000), (4, 4000)]
+    assert [each.id for each in whole.leases] == [2, 3, 4]
+    assert len(whole.late) == len(whole.clock_jumps) == 3
+
+
+def test_a_base_follows_an_old_one_or_many_changes():
+    base = Entry(1, 10, 1000, 1, BASE, 5000)
+    assert base_reason(Timeline(1, [base]), 10_000_000, 60) == ""
+    assert "old" in base_reason(Timeline(1, [base]), 25 * HOUR_MS, 60), "an idle store gets one each day"
+    assert base_reason(Timeline(1, [base, changes(11, 12)]), 60_999, 60) == ""
+    assert "old" in base_reason(Timeline(1, [base, changes(11, 12)]), 61_000, 60)
+    many = changes(11, 12, size_bytes=GROWTH_BYTES_MIN + 5001)
+    assert "many" in base_reason(Timeline(1, [base, many]), 2000, 60)
+
+
+@pytest.fixture
+def objects():
+    return Bucket(MemoryStore(), "memory:")
+
+
+def test_an_archive_belongs_to_one_cluster(objects):
+    with pytest.raises(NoSuchObject):
+        claim(objects, 0xABC, "2026", may_create=False)
+    assert claim(objects, 0xABC, "2026")
+    assert not claim(objects, 0xABC, "2027")
+    assert read_identity(objects) == (1, "abc", "2026")
+    with pytest.raises(Refused, match="archive of cluster abc, and this is cluster def: choose another"):
+        claim(objects, 0xDEF, "2027")
+
+
+@pytest.mark.parametrize("data", [b"", b"[]", b'{"format": "x"}', b'{"format": 2, "cluster_id": "1", "created": ""}'])
+def test_an_unknown_archive_is_not_touched(objects, data):
+    objects.put("archive.json", data)
+    with pytest.raises(Refused, match=r"is damaged or not that|use a newer version"):
+        claim(objects, 1, "2026")
+    assert objects.get("archive.json") == data
+
+
+def locks(objects, *names):
+    return [WriterLock(objects, 1, name, f"process {number}") for number, name in enumerate(names)]
+
+
+def takes(lock, now_s, archived=0, store=0):
+    return lock.is_free(now_s, archived, store) and lock.take(now_s)
+
+
+def test_another_writer_waits_until_the_lock_is_stale(objects):
+    first, second = locks(objects, "one", "two")
+    assert takes(first, 0)
+    for now_s in range(21):
+        assert first.keep(now_s, Progress())
+        assert not takes(second, now_s)
+    assert not takes(second, 20 + STALE_S - 1)
+    assert takes(second, 20 + STALE_S)
+    assert not first.keep(20 + STALE_S, Progress()), "it was paused, and notices the other writer"
+    second.release(60, Progress(7, 1234))
+    assert takes(first, 60)
+    assert read_claim(objects, 1).progress[:2] == (7, 1234), "the end of the timeline stays known"
+
+
+def test_segments_renew_the_lock(objects):
+    first, second = locks(objects, "one", "two")
+    assert takes(first, 0)
+    for now_s in range(60):
+        assert first.keep(now_s, Progress(10 + now_s, 1))
+        assert not takes(second, now_s, 10 + now_s, 100), "it is behind, but advances"
+    assert read_claim(objects, 1).renewals == 1
+    assert first.keep(59 + RENEW_S, Progress(69, 1))
+    assert read_claim(objects, 1).renewals == 2
+
+
+def test_a_restarted_writer_replaces_itself_at_once(objects):
+    before, after = locks(objects, "one", "one")
+    assert takes(before, 0)
+    assert takes(after, 0)
+    assert not before.keep(1, Progress())
+    before.release(1, Progress())
+    assert after.keep(1, Progress())
+    assert not takes(before, 2), "it does not take the lock back"
+
+
+def test_a_writer_is_replaced_when_the_archive_stands_still_behind_the_store(objects):
+    first, second = locks(objects, "one", "two")
+    assert takes(first, 0)
+    assert not takes(second, 10, 19, 19), "the store is idle"
+    assert [takes(second, now_s, 19, 20) for now_s in (11, 12.9, 13)] == [False, False, True]
+    assert not first.keep(13, Progress())
+    second.release(14, Progress())
+    assert takes(first, 14)
+    assert [takes(second, now_s, 20, 21) for now_s in (15, 18, 19)] == [False, False, True], "it announces more time"
+
+
+@pytest.mark.parametrize("data", [b"", b"[]", b'{"name": "one", "progress": [1]}'])
+def test_a_damaged_lock_lasts_until_it_is_stale(objects, data):
+    objects.put("0001/writer.json", data)
+    (lock,) = locks(objects, "two")
+    assert [takes(lock, now_s) for now_s in (0, STALE_S - 1, STALE_S)] == [False, False, True]

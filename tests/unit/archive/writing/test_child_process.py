@@ -1,0 +1,40 @@
+"""The recording process beside a member: what happens when the member's extension ends."""
+
+import threading
+from multiprocessing import Pipe
+
+import pytest
+
+from actcd.archive.writing.child_process import MemberSource
+from actcd.archive.writing.messages import Answer
+from actcd.archive.writing.source import cluster_and_revision, watch
+from actcd.client.errors import Unavailable
+
+WAIT_S = 20.0
+
+
+def test_responses_that_were_sent_before_the_end_are_processed_first():
+    extension, line = Pipe()
+    source = MemberSource(line)
+    responses = iter(watch(source, 1))
+    token = extension.recv().token
+    extension.send([Answer(token, b"first"), Answer(token, b"last")])
+    extension.close()
+    receiving = threading.Thread(target=source.receive)
+    receiving.start()
+
+    for expected in (b"first", b"last"):
+        assert next(responses) == expected
+        receiving.join(0.1)
+        assert receiving.is_alive(), "the reader is still processing the response"
+    waiting = threading.Thread(target=list, args=(responses,))
+    waiting.start()
+    receiving.join(WAIT_S)
+    assert not receiving.is_alive()
+
+    source.close()
+    waiting.join()
+    source.fail_calls()
+    with pytest.raises(Unavailable, match="has ended"):
+        cluster_and_revision(source)
+    line.close()
