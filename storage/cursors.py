@@ -32,7 +32,7 @@ class Cursor:
     def __init__(self, rows: Any, *, is_current: bool) -> None:
         self.rows = rows
         self.moving = Lock()
-        """Held during each use of *rows*."""
+        """Guards *rows*, whose position each read moves."""
         self.is_current = is_current
         """Whether the database accepts no writes any more, and has exactly these rows."""
         self.copy: RowFile | None = None

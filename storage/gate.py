@@ -16,6 +16,7 @@ class Gate:
 
     def __init__(self) -> None:
         self._lock = Lock()
+        """Guards _count and _is_closed. Threads inside the gate do not hold it."""
         self._left = Condition(self._lock)
         self._count = 0
         self._is_closed = False

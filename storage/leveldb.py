@@ -117,7 +117,8 @@ class LevelDbBackend(LevelDbWriter):
         self._log_sizes: deque[int] = deque(maxlen=_SLOW_GROWTH_CALLS + 1)
         """Sizes of LevelDB's log at the last collections of garbage."""
         self._cleaning = Lock()
-        """Held while record files are rewritten or deleted, which two threads may do. Acquired before _writing."""
+        """Guards the retired files of the record log, and a run of files from its choice until its replacement: a
+        defragmentation and the collection of garbage run on two threads."""
 
     def load(self) -> None:
         """Check the layout, and open the record log. Raises StorageError, OSError or DamagedRecord."""
@@ -222,8 +223,9 @@ class LevelDbBackend(LevelDbWriter):
         with self._gate, self._cleaning:
             self._delete_rows(self._row_keys(MANIFEST, GARBAGE_END))
             self.sync()
-            self._unlisted.clear()
-            self.log.clear()
+            with self._writing:
+                self._unlisted.clear()
+                self.log.clear()
             self.log.delete_obsolete()
             self._has_old_records = False
             self._delete_rows(self._row_keys(_FIRST_KEY, LAYOUT))
@@ -244,8 +246,8 @@ class LevelDbBackend(LevelDbWriter):
         """Return how much of the store LevelDB may rewrite at any time."""
         # LevelDB merges a level when it is full, or after many unsuccessful reads.
         levels = [line.split() for line in self._source.get_property(b"leveldb.stats").decode().splitlines()[3:]]
-        # the statistics are in whole MiB
-        tables_bytes = {int(level[0]): int(level[2]) + 1 << 20 for level in levels if int(level[1])}
+        # The statistics are rounded to whole MiB, so one more is an upper bound.
+        tables_bytes = {int(level): (int(size_mib) + 1) * 2**20 for level, files, size_mib, *_ in levels if int(files)}
         level_0_bytes, level_1_bytes = tables_bytes.pop(0, 0), tables_bytes.get(1, 0)
         # tables of level 0 overlap with all of level 1
         merged_bytes = level_0_bytes + level_1_bytes if level_0_bytes else 0
@@ -345,12 +347,14 @@ class LevelDbBackend(LevelDbWriter):
             return
         with self._writing:
             dying, self._dying = self._dying, set()
+            unmerged_count = self._unmerged_count
         with self._gate:
             self._clean(GARBAGE_SHARE_MIN, dying)
             history_bytes = self._source.approximate_size(HISTORY, after(HISTORY))
-            is_due = self._unmerged_count >= max(_UNMERGED_MIN, history_bytes // _MERGED_BYTES_PER_ROW)
+            is_due = unmerged_count >= max(_UNMERGED_MIN, history_bytes // _MERGED_BYTES_PER_ROW)
             if is_due and self._has_room(history_bytes + self._files.size_bytes(".log")):
-                self._unmerged_count = 0
+                with self._writing:
+                    self._unmerged_count = 0
                 self.compact(HISTORY, after(HISTORY))
             self._shorten_log()
 

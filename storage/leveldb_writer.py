@@ -107,16 +107,21 @@ class LevelDbWriter(LevelDbReader):
         self._directory = directory
         self._make_room = make_room
         self._gate = Gate()
+        """Guards `_source` and its iterators against being closed or replaced while a worker uses them."""
         self._is_cancelled = False
         self._writing = RLock()
-        """Held during each write, so that the files of the record log and their manifest change together."""
+        """Guards writes to LevelDB, the record log's list of files, and their frames and garbage, so that the files
+        and their manifest change together. It also guards the fields that say so."""
         self._unwritten: set[LevelDbBatch] = set()
+        """Batches that move to the new database if LevelDB is opened again."""
         self._unlisted: set[RecordSegment] = set()
-        """Record files with frames that the manifest does not cover, because the rest of their batch is unwritten."""
+        """Record files with frames that the manifest does not cover, because the rest of their batch is unwritten.
+        Guarded by _writing."""
         self._dying: set[int] = set()
-        """Numbers of the record files that have lost records since the last collection of garbage."""
+        """Numbers of the record files that have lost records since the last collection of garbage.
+        Guarded by _writing."""
         self._unmerged_count = 0
-        """Number of history rows that were deleted since the history was last merged."""
+        """Number of history rows that were deleted since the history was last merged. Guarded by _writing."""
 
     def batch(self) -> LevelDbBatch:
         """Return an empty batch."""

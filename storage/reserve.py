@@ -29,7 +29,7 @@ class ReserveFile:
         self._path = path
         self._fs = fs
         self._lock = threading.Lock()
-        """Held while the file is open or being deleted. Deleting an open file frees no space."""
+        """Guards the file and changes of can_hold and _size_bytes. Deleting an open file frees no space."""
         self.can_hold = True
         """Whether the file system can reserve space."""
         self.kept_bytes = 0

@@ -93,7 +93,7 @@ class RecordLog:
         self._number = max([segment.number for segment in segments], default=0)
         self._active: SegmentPlan | None = None
         self._planning = Condition()
-        """Protects the numbers and the active plan. It is never held during I/O."""
+        """Guards _number, _active and each plan's unwritten_count. It is never held during I/O."""
         self._retired: dict[int, tuple[Path, int]] = {}
         """Path and size of the files that have left the log, by number."""
         self._obsolete: list[int] = []
@@ -184,7 +184,8 @@ class RecordLog:
         self._cache = RecordCache()
         self.reader = RecordReader([], self._cache)
         self.first = BEHIND_ALL
-        self._active = None
+        with self._planning:
+            self._active = None
 
     def retire(self, segments: Sequence[RecordSegment]) -> None:
         """Allow the deletion of files that have durably left the manifest."""
