@@ -4,8 +4,8 @@
     - actor: "actcd.extensions.archive:ArchiveActor"
       options: {to: "s3://backups/etcd", every-s: 1}
 
-The recording runs in a process of its own (archive/writing/child_process.py), whose calls this actor forwards. If several
-members have this extension, one of them writes, and another one takes over when it ends.
+The recording runs in a process of its own (archive/writing/child_process.py), whose calls this actor forwards. If
+several members have this extension, one of them writes, and another one takes over when it ends.
 """
 
 from __future__ import annotations

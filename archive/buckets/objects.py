@@ -1,7 +1,7 @@
 """Objects of an archive: files in a folder, or objects in a bucket of S3, Google Cloud Storage or Azure.
 
 Buckets are accessed by the library obstore, with the settings of the clouds' own tools: AWS_ACCESS_KEY_ID, AWS_REGION,
-AWS_ENDPOINT and so on (bucket_settings.py has more). Folders do not use obstore, because its files are world-readable
+AWS_ENDPOINT and so on (settings.py has more). Folders do not use obstore, because its files are world-readable
 and not synced.
 """
 

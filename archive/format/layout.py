@@ -72,7 +72,7 @@ class ClockJump(NamedTuple):
     jump_ms: int
 
 
-class Late(NamedTuple):
+class LateChanges(NamedTuple):
     """Changes that were received after an interruption. They were made between *since_ms* and their recorded time."""
 
     first_revision: int

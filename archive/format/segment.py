@@ -22,7 +22,7 @@ from actcd.archive.format.layout import (
     Checkpoint,
     ClockJump,
     Compaction,
-    Late,
+    LateChanges,
     Lease,
     Position,
     Row,
@@ -72,7 +72,7 @@ class Segment:
         if len(self._tail) != size_bytes - self._tail_at:
             raise self._damaged("it is cut off")
         self.sha256 = self._tail[-_DIGEST_SIZE_BYTES:].hex()
-        """Of everything before it, as the segment says. `check` compares it with the content."""
+        """The digest that ends the segment, and covers all bytes before it. Only `check` verifies it."""
         at, length, crc = TRAILER.unpack_from(self._tail, end - self._tail_at)
         if at + length != end:
             raise self._damaged("its end is not that of a segment: it is cut off, or no segment")
@@ -92,7 +92,7 @@ class Segment:
             self.checkpoints = tuple(Checkpoint(*each) for each in directory["checkpoints"])
             self.clock_jumps = tuple(ClockJump(*each) for each in directory["clock_jumps"])
             self.compactions = tuple(Compaction(*each) for each in directory.get("compactions", ()))
-            self.late = tuple(Late(*each) for each in directory["late"])
+            self.late = tuple(LateChanges(*each) for each in directory["late"])
             self.encrypted: str = directory.get("encrypted", "")
             """The fingerprint of its recipients; empty if it is not encrypted."""
             self.stamp = Stamp(

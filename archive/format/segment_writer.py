@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
     from actcd.archive.format.digests import Digests
     from actcd.archive.format.encryption import Recipients
-    from actcd.archive.format.layout import Checkpoint, ClockJump, Compaction, Late, Lease
+    from actcd.archive.format.layout import Checkpoint, ClockJump, Compaction, LateChanges, Lease
 
 KEYS_BLOCK_SIZE_BYTES = 64 << 10
 """Size of the keys in a block of the index. One is read for each lookup."""
@@ -89,7 +89,7 @@ class SegmentWriter:
         self._checkpoints: list[Checkpoint] = []
         self._jumps: list[ClockJump] = []
         self._compactions: list[Compaction] = []
-        self._late: list[Late] = []
+        self._late: list[LateChanges] = []
         self._put(layout.MAGIC)
 
     def add(self, revision: int, sub: int, tombstone: bool, kv: bytes) -> None:
@@ -150,7 +150,7 @@ class SegmentWriter:
         """Record a compaction of the source."""
         self._compactions.append(compaction)
 
-    def add_late(self, late: Late) -> None:
+    def add_late(self, late: LateChanges) -> None:
         """Record that the times of these revisions are too late."""
         self._late.append(late)
 

@@ -11,7 +11,7 @@ from actcd.archive.format.layout import Stamp
 from actcd.archive.timelines.identity import claim
 from actcd.archive.timelines.lineage import lines_of
 from actcd.archive.writing.recognition import check_encryption, check_position, find_timeline
-from actcd.archive.writing.snapshots import Maker
+from actcd.archive.writing.snapshots import SegmentMaker
 from actcd.archive.writing.source import cluster_and_revision
 
 if TYPE_CHECKING:
@@ -34,9 +34,10 @@ def add_base(source: Source, objects: Objects, options: Options, wall_ms: Callab
             f"{objects.url} has no timeline of this store, which only a writer begins: {error}"
         ) from error
     check_encryption(objects, tip, recipients)
-    # The chain of a store that cannot be compared is unknown, so no changes may follow this base.
+    # If the store could not be compared with the timeline's end, it may have another history. Its base then gets a
+    # chain of its own, so that no restore applies the timeline's changes to it.
     stamp = Stamp(tip.chain if tip.is_confirmed else wall_ms(), check_position(source, tip.known))
-    maker = Maker(source, tip.line.number, options.folder, recipients)
+    maker = SegmentMaker(source, tip.line.number, options.folder, recipients)
     made = maker.base(tip.known, stamp, lambda: max(wall_ms(), tip.line.complete_ms))
     with made.file:
         made.upload(objects)

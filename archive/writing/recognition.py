@@ -35,8 +35,8 @@ if TYPE_CHECKING:
     from actcd.archive.writing.source import Source
 
 
-class Known(NamedTuple):
-    """What a store must have to be the one of a timeline."""
+class Landmarks(NamedTuple):
+    """The revision, position and digests by which the store of a timeline is recognized."""
 
     revision: int
     """The last known revision."""
@@ -49,7 +49,7 @@ class Tip(NamedTuple):
     """The end of a timeline, from which a writer continues."""
 
     line: Line
-    known: Known
+    known: Landmarks
     chain: int = 0
     encrypted: str = ""
     auth: AuthMark | None = None
@@ -58,7 +58,7 @@ class Tip(NamedTuple):
     """Whether digests were compared. If the store has compacted those revisions, only its raft log vouches for it."""
 
 
-def check_position(source: Source, known: Known) -> Position:
+def check_position(source: Source, known: Landmarks) -> Position:
     """Return the position of the store. Raises OtherHistory if it cannot follow the *known* one, and EtcdError."""
     _, before = cluster_and_revision(source)
     index = log_index(source)
@@ -74,7 +74,7 @@ def check_position(source: Source, known: Known) -> Position:
     return Position(index, after)
 
 
-def check_digests(source: Source, known: Known) -> bool:
+def check_digests(source: Source, known: Landmarks) -> bool:
     """Return whether the store still has any of the *known* revisions. Call `check_position` first.
 
     Raises OtherHistory if one of them differs, and EtcdError.
@@ -115,10 +115,10 @@ def read_tip(objects: Objects, line: Line) -> Tip:
         with suppress(DamagedSegment):
             segment = objects.segment(entry.path, entry.size_bytes)
             position = max(*positions, segment.stamp.position)
-            known = Known(entry.last_revision, position, segment.window(entry.last_revision))
+            known = Landmarks(entry.last_revision, position, segment.window(entry.last_revision))
             auth = max(filter(None, (*segment.stamp.auth, progress.auth)), default=None)
             return Tip(line, known, segment.stamp.chain, segment.encrypted, auth)
-    return Tip(line, Known(0, max(positions), {}))
+    return Tip(line, Landmarks(0, max(positions), {}))
 
 
 def confirm(source: Source, tip: Tip) -> Tip:
@@ -152,7 +152,7 @@ def find_timeline(source: Source, objects: Objects, lines: Sequence[Line]) -> Ti
 def new_origin(source: Source, lines: Sequence[Line], now_ms: int) -> Origin:
     """Return the origin of a timeline that the store begins after *lines*. Raises EtcdError."""
     cluster_id, revision = cluster_and_revision(source)  # before the index, which may grow meanwhile
-    position = check_position(source, Known(0, Position(), {}))
+    position = check_position(source, Landmarks(0, Position(), {}))
     ends = {each.number: each.complete_ms for each in lines}
     return Origin(now_ms, position, ends, {}, cluster_id, is_restored=revision > position.log_index)
 

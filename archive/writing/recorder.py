@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.archive.errors import BrokenTimeline
 from actcd.archive.format.digests import window
-from actcd.archive.format.layout import ClockJump, Compaction, Late
+from actcd.archive.format.layout import ClockJump, Compaction, LateChanges
 from actcd.archive.format.segment_writer import SegmentWriter
 
 if TYPE_CHECKING:
@@ -75,7 +75,7 @@ class Cut(NamedTuple):
     rows: Sequence[Row]
     times: Sequence[tuple[int, int]]
     jumps: Sequence[ClockJump]
-    late: Sequence[Late]
+    late: Sequence[LateChanges]
     compactions: Sequence[Compaction]
     before: Digests
     """The digests of the revisions before `first_revision`."""
@@ -119,7 +119,7 @@ class _Response(NamedTuple):
     rows: list[Row]
     size_bytes: int
     jump: ClockJump | None
-    late: Late | None
+    late: LateChanges | None
 
     @property
     def last_revision(self) -> int:
@@ -240,7 +240,7 @@ class Recorder:
         if rows:
             late = jump = None
             if first <= self._missed_revision:
-                late = Late(first, min(rows[-1].revision, self._missed_revision), self._complete_ms)
+                late = LateChanges(first, min(rows[-1].revision, self._missed_revision), self._complete_ms)
             if self._clock.jump_ms:
                 jump = ClockJump(first, self._clock.jump_ms)
                 self._clock.jump_ms = 0
@@ -272,7 +272,7 @@ class Recorder:
 
     @property
     def has_segment(self) -> bool:
-        """Whether these fill a whole segment."""
+        """Whether the buffered changes fill a whole segment."""
         return self._parts_bytes >= SEGMENT_SIZE_BYTES_MAX
 
     @property

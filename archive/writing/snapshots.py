@@ -22,11 +22,11 @@ if TYPE_CHECKING:
     from actcd.archive.buckets.objects import Objects
     from actcd.archive.format.encryption import Recipients
     from actcd.archive.format.layout import AuthVersion, Stamp
-    from actcd.archive.writing.recognition import Known
+    from actcd.archive.writing.recognition import Landmarks
     from actcd.archive.writing.source import Source
 
 
-class Made(NamedTuple):
+class SegmentFile(NamedTuple):
     """A segment in a file without a name, which disappears however the process ends: it contains secrets."""
 
     entry: Entry
@@ -39,7 +39,7 @@ class Made(NamedTuple):
         self.file.close()
 
 
-class Maker(NamedTuple):
+class SegmentMaker(NamedTuple):
     """Makes segments of one timeline. The methods raise ArchiveError, EtcdError and OSError."""
 
     source: Source
@@ -47,7 +47,7 @@ class Maker(NamedTuple):
     folder: str
     recipients: Recipients | None
 
-    def base(self, known: Known, stamp: Stamp, time_ms: Callable[[], int]) -> Made:
+    def base(self, known: Landmarks, stamp: Stamp, time_ms: Callable[[], int]) -> SegmentFile:
         """Make a base, and check that it is of the *known* store."""
         with self._snapshot(known) as (snapshot, file):
             at_ms, hashed = time_ms(), partial(checkpoint, self.source)
@@ -57,16 +57,16 @@ class Maker(NamedTuple):
                     f"the snapshot is of revision {made.last_revision}, and {known.revision} was seen before"
                 )
             entry = Entry(made.first_revision, made.last_revision, at_ms, self.timeline, BASE, made.size_bytes)
-            return Made(entry, auth, file)
+            return SegmentFile(entry, auth, file)
 
-    def auth(self, known: Known, time_ms: int) -> Made:
+    def auth(self, known: Landmarks, time_ms: int) -> SegmentFile:
         """Make a segment with the users and roles of the *known* store, which counts from its revision on."""
         with self._snapshot(known) as (snapshot, file):
             version = write_auth(snapshot, file.write, known.revision, time_ms, self.recipients)
-            return Made(Entry(known.revision, known.revision, time_ms, self.timeline, AUTH), version, file)
+            return SegmentFile(Entry(known.revision, known.revision, time_ms, self.timeline, AUTH), version, file)
 
     @contextmanager
-    def _snapshot(self, known: Known) -> Iterator[tuple[Path, BinaryIO]]:
+    def _snapshot(self, known: Landmarks) -> Iterator[tuple[Path, BinaryIO]]:
         """Download a snapshot. The second file is for the segment, and stays open unless the block fails."""
         with tempfile.TemporaryFile(dir=self.folder or None) as snapshot, ExitStack() as unless_made:
             with closing(self.source.stream(SNAPSHOT, SnapshotRequest(), last=True)) as stream:

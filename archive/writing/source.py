@@ -1,6 +1,6 @@
 """The requests of a recording to its store, by etcd's API.
 
-The API is called over a connection (`ClientSource`), or by an extension inside a member (archive/writing/child_process.py).
+The API is called over a connection (`ClientSource`), or by an extension inside a member (child_process.py).
 """
 
 from __future__ import annotations

@@ -217,7 +217,8 @@ def _leave(own: Report, survey: Survey, earlier: Survey | None) -> Become | Move
         return Become(State.REMOVED)
     if leader is not None and own.id in leader.diverged:
         return Become(State.DAMAGED, "its hash differs from that of a majority")
-    # By answers that are older than *own*: it may have received data just before the others lost theirs.
+    # The earlier survey decides, because its answers are older than *own*. With newer ones, this seat might have
+    # received data after its own report, just before the others lost theirs.
     if own.is_blank and earlier is not None and _is_stranded(own, earlier):
         return MoveAside("its cluster had no data yet, and can never get a majority")
     return None
@@ -296,6 +297,7 @@ def _start_anew(own: Report, survey: Survey, policy: Policy) -> Become | MoveAsi
         return Become(State.MEMBER)  # a forced member had claimed the removal
     if own.name not in {seat.name for seat in leader.listed}:
         return Wait(f"a place in the list of the leader {leader.name}")
-    if own.id in leader.removed if own.id else all(member.name != own.name for member in leader.members):
+    is_removed = own.id in leader.removed if own.id else all(member.name != own.name for member in leader.members)
+    if is_removed:
         return MoveAside(own.note or "it was removed from the cluster, but is listed")
     return Wait(f"its removal by the leader {leader.name}" + (leader.waiting and f", which waits for {leader.waiting}"))

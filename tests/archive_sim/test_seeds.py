@@ -14,7 +14,7 @@ def test_restores_are_right_and_alerts_are_true(seed):
 
 
 @pytest.mark.parametrize("is_pruned", [False, True])
-def test_the_writer_stores_an_expired_origin_again_while_its_store_is_down(is_pruned):
+def test_the_writer_stores_an_expired_origin_again_in_its_next_round(is_pruned):
     """Only the origin has the timeline's cluster id, and shows that an earlier timeline is of another store."""
     with Simulation(1).started() as simulation:
         objects = Access(simulation.bucket)
@@ -23,6 +23,7 @@ def test_the_writer_stores_an_expired_origin_again_while_its_store_is_down(is_pr
         if is_pruned:
             simulation.prune()
             assert read_origin(objects, 1).is_guessed
-        simulation.production.store.is_up = False
-        simulation.scheduler.run(70)
+        else:
+            objects.delete([path for path, _ in objects.list("0001/base")])
+        simulation.scheduler.run(40)
         assert read_origin(objects, 1) == origin

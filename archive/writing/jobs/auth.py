@@ -9,7 +9,7 @@ from actcd.archive.format.catalog import AUTH
 from actcd.archive.format.layout import UNREADABLE_AUTH
 from actcd.archive.writing.jobs.job import Job
 from actcd.archive.writing.jobs.messages import AuthArchived, AuthSeen
-from actcd.archive.writing.recognition import Known, check_position
+from actcd.archive.writing.recognition import Landmarks, check_position
 from actcd.archive.writing.source import auth_version
 from actcd.client.errors import InvalidRequest, PermissionDenied, Unauthenticated
 from actcd.override import override
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.actor import Dispatcher
     from actcd.archive.format.layout import AuthVersion, Position
     from actcd.archive.writing.jobs.job import World
-    from actcd.archive.writing.snapshots import Made, Maker
+    from actcd.archive.writing.snapshots import SegmentFile, SegmentMaker
 
 _REST_FACTOR: Final = 4
 """The pause after a snapshot is this multiple of its duration, which limits the load on the source."""
@@ -35,13 +35,18 @@ class AuthActor(Job):
     retry_s_max = _REST_S_MAX
 
     def __init__(
-        self, dispatcher: Dispatcher, world: World, tell: Callable[[object], None], maker: Maker, position: Position
+        self,
+        dispatcher: Dispatcher,
+        world: World,
+        tell: Callable[[object], None],
+        maker: SegmentMaker,
+        position: Position,
     ) -> None:
         super().__init__(dispatcher, world, tell)
         self._maker = maker
         self._position = position
         self._archived: AuthVersion | None = None
-        self._made: Made | None = None
+        self._made: SegmentFile | None = None
         self._rest_s = 0.0
 
     @override
@@ -79,9 +84,9 @@ class AuthActor(Job):
         if version == self._archived:
             self.tell(AuthSeen(version, is_archived=True))
             return
-        now, self._position = world.clocks(), check_position(world.source, Known(0, self._position, {}))
+        now, self._position = world.clocks(), check_position(world.source, Landmarks(0, self._position, {}))
         self.tell(AuthSeen(version, is_archived=False, revision=self._position.revision))
-        made = self._maker.auth(Known(self._position.revision, self._position, {}), now.wall_ms)
+        made = self._maker.auth(Landmarks(self._position.revision, self._position, {}), now.wall_ms)
         self._rest_s = min(_REST_FACTOR * (world.now_s() - now.monotonic_ms / 1000), _REST_S_MAX)
         if made.auth == self._archived:  # the snapshot is from a member that lags
             made.file.close()

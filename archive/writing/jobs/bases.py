@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
     from actcd.actors.runtime.actor import Dispatcher
     from actcd.archive.writing.jobs.job import World
-    from actcd.archive.writing.snapshots import Made, Maker
+    from actcd.archive.writing.snapshots import SegmentFile, SegmentMaker
 
 
 @final
@@ -24,11 +24,13 @@ class BaseActor(Job):
     name = BASE
     retry_s_max = 60.0
 
-    def __init__(self, dispatcher: Dispatcher, world: World, tell: Callable[[object], None], maker: Maker) -> None:
+    def __init__(
+        self, dispatcher: Dispatcher, world: World, tell: Callable[[object], None], maker: SegmentMaker
+    ) -> None:
         super().__init__(dispatcher, world, tell)
         self._maker = maker
         self._order: MakeBase | None = None
-        self._made: Made | None = None
+        self._made: SegmentFile | None = None
         self._began_s = 0.0
 
     @override

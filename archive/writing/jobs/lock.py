@@ -14,7 +14,7 @@ from actcd.archive.timelines.writer_lock import RENEW_S, STALE_S, Progress, Writ
 from actcd.archive.writing.jobs.job import RETRY_S, Job
 from actcd.archive.writing.jobs.messages import Acquired, Displaced, Release, Released, StandingBy
 from actcd.archive.writing.recognition import (
-    Known,
+    Landmarks,
     archived_auth,
     check_encryption,
     check_position,
@@ -200,7 +200,7 @@ class LockActor(Job):
         if self._held_at is None:
             return False
         try:
-            check_position(self.world.source, Known(0, self._held_at, {}))
+            check_position(self.world.source, Landmarks(0, self._held_at, {}))
         except OtherHistory:
             self._held_at = None
         return self._held_at is not None

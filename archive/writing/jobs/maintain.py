@@ -1,4 +1,4 @@
-"""UpkeepActor: checks each minute that the timeline can be restored, and merges segments (archive/timelines/upkeep.py)."""
+"""UpkeepActor: checks each minute that the timeline can be restored, and merges segments (timelines/upkeep.py)."""
 
 from __future__ import annotations
 
@@ -94,7 +94,7 @@ class UpkeepActor(Job):
         world = self.world
         if keep_claim(world.objects, self._cluster_id, order.time_ms):
             world.logger.warning("wrote the missing archive.json again", url=world.objects.url)
-        self._origin = keep_origin(world.objects, self._timeline, self._origin)  # needs neither a base nor the store
+        self._origin = keep_origin(world.objects, self._timeline, self._origin)  # before the check, which can fail
         timeline = self._list()
         cover = self._check(timeline, order)
         self._settle()

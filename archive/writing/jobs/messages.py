@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from actcd.archive.format.layout import AuthVersion, Position, Stamp
     from actcd.archive.timelines.writer_lock import Progress
     from actcd.archive.writing.options import Status
-    from actcd.archive.writing.recognition import Known, Tip
+    from actcd.archive.writing.recognition import Landmarks, Tip
     from actcd.archive.writing.recorder import Cut
 
 # -- from outside ------------------------------------------------------------------------------------------------------
@@ -119,7 +119,7 @@ class Paused(NamedTuple):
 class Resume(NamedTuple):
     """To WatchActor: read on, or begin a watch after the *known* revision."""
 
-    known: Known | None
+    known: Landmarks | None
 
 
 class Disconnect:
@@ -180,7 +180,7 @@ class MakeBase(NamedTuple):
     """To BaseActor: write a base of the *known* store."""
 
     reason: str
-    known: Known
+    known: Landmarks
     stamp: Stamp
     time_ms: int
     """The timeline's time, before which the base must not be dated."""

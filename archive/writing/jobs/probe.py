@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final, final
 
 from actcd.archive.writing.jobs.job import Job
 from actcd.archive.writing.jobs.messages import Compacted, Probed
-from actcd.archive.writing.recognition import Known, check_position
+from actcd.archive.writing.recognition import Landmarks, check_position
 from actcd.archive.writing.source import revision_unless_compacted, watch
 from actcd.override import override
 from actcd.proto.rpc_pb2 import WatchResponse
@@ -44,7 +44,7 @@ class ProbeActor(Job):
             self._find_compaction()
         self._count += 1
         if revision < self._position.revision or not self._count % _POLLS_PER_POSITION:
-            self._position = check_position(source, Known(0, self._position, {}))
+            self._position = check_position(source, Landmarks(0, self._position, {}))
             revision = self._position.revision
         self.tell(Probed(revision, began_ms, self._position))
         return self.world.poll_s

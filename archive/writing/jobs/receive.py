@@ -18,7 +18,7 @@ from actcd.proto.rpc_pb2 import WatchResponse
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from actcd.archive.writing.recognition import Known
+    from actcd.archive.writing.recognition import Landmarks
     from actcd.archive.writing.source import Stream
 
 
@@ -34,7 +34,7 @@ class WatchActor(Job):
 
     @override
     def setup(self) -> None:
-        self._known: Known | None = None
+        self._known: Landmarks | None = None
         self._stream: Stream | None = None
         self._responses: Iterator[bytes] = iter(())
         self._fragments = Fragments()
@@ -79,7 +79,7 @@ class WatchActor(Job):
         if stream is not None:
             stream.close()
 
-    def _open(self, known: Known) -> None:
+    def _open(self, known: Landmarks) -> None:
         """Begin a watch. The store is checked afterwards, because one that is replaced later ends the watch."""
         source = self.world.source
         self._stream = watch(source, known.revision + 1)

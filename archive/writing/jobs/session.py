@@ -21,9 +21,9 @@ from actcd.archive.writing.jobs.prune import PruneActor
 from actcd.archive.writing.jobs.receive import WatchActor
 from actcd.archive.writing.jobs.upload import UploadActor
 from actcd.archive.writing.options import Status
-from actcd.archive.writing.recognition import Known
+from actcd.archive.writing.recognition import Landmarks
 from actcd.archive.writing.recorder import Recorder, SteadyClock
-from actcd.archive.writing.snapshots import Maker
+from actcd.archive.writing.snapshots import SegmentMaker
 from actcd.archive.writing.source import Borrowed
 from actcd.client.errors import Unavailable
 
@@ -77,7 +77,10 @@ class Session:
         """The time since which the timeline cannot be restored."""
         self._is_base_ordered = self._is_uploader_ready = self._is_watch_waiting = self._is_checking = False
         self.is_ending = self._was_full = self._needs_choice = False
-        spawn, maker = world.host.spawn, Maker(self._source, self.timeline, world.options.folder, world.recipients)
+        spawn, maker = (
+            world.host.spawn,
+            SegmentMaker(self._source, self.timeline, world.options.folder, world.recipients),
+        )
         self._watch = spawn(WatchActor, world, tell)
         self._upload = spawn(UploadActor, world, tell, self.timeline)
         self._bases = spawn(BaseActor, world, tell, maker)
@@ -214,8 +217,8 @@ class Session:
             self._order_base("the archive does not contain the whole state")
 
     @property
-    def _known(self) -> Known:
-        return Known(self._recorder.received_revision, self._position, self._recorder.digests)
+    def _known(self) -> Landmarks:
+        return Landmarks(self._recorder.received_revision, self._position, self._recorder.digests)
 
     @property
     def _stamp(self) -> Stamp:

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from actcd.archive.errors import DamagedSegment
-from actcd.archive.format.layout import Checkpoint, ClockJump, Late, Lease, Row
+from actcd.archive.format.layout import Checkpoint, ClockJump, LateChanges, Lease, Row
 from actcd.archive.format.segment import Segment
 from actcd.archive.format.segment_writer import SegmentWriter
 from actcd.core.mvcc.record import encode_key_only, encode_kv
@@ -61,7 +61,7 @@ def test_other_contents_are_read_back():
         writer.add_clock_jump(ClockJump(4, -3_600_000))
         writer.add_lease(Lease(-(1 << 63), 60))
         writer.add_lease(Lease(7, 3600))
-        writer.add_late(Late(2, 3, 1_765_000_000_000))
+        writer.add_late(LateChanges(2, 3, 1_765_000_000_000))
         writer.add_checkpoint(Checkpoint(4, 1, 0xFFFFFFFF))
 
     segment = Segment.of_bytes(written([put(4, b"a")], fill=fill, first_revision=2))
@@ -69,7 +69,7 @@ def test_other_contents_are_read_back():
     assert segment.buckets == {"auth": ((b"authRevision", b"7"), (b"x", b"")), "lease": ()}
     assert segment.times == [(2, 1_766_000_000_000), (4, 1_766_000_000_001)]
     assert segment.clock_jumps == (ClockJump(4, -3_600_000),)
-    assert segment.late == (Late(2, 3, 1_765_000_000_000),)
+    assert segment.late == (LateChanges(2, 3, 1_765_000_000_000),)
     assert sorted(segment.leases) == [Lease(-(1 << 63), 60), Lease(7, 3600)]
     assert segment.checkpoints == (Checkpoint(4, 1, 0xFFFFFFFF),)
 

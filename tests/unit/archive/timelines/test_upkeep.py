@@ -10,7 +10,7 @@ from obstore.store import MemoryStore
 from actcd.archive.buckets.objects import Bucket
 from actcd.archive.errors import NoSuchObject
 from actcd.archive.format.catalog import BASE, CHANGES, Entry, Timeline
-from actcd.archive.format.layout import ClockJump, Late, Lease
+from actcd.archive.format.layout import ClockJump, LateChanges, Lease
 from actcd.archive.format.segment import Segment
 from actcd.archive.format.segment_writer import SegmentWriter
 from actcd.archive.timelines.identity import Refused, claim, read_identity
@@ -82,7 +82,7 @@ def test_a_merged_segment_has_everything():
         writer.add(revision, 0, True, encode_key_only(b"k%d" % revision))
         writer.add_time(revision, 1000 * revision)
         writer.add_lease(Lease(revision, 60))
-        writer.add_late(Late(revision, revision, 5))
+        writer.add_late(LateChanges(revision, revision, 5))
         writer.add_clock_jump(ClockJump(revision, 2000))
         writer.finish()
         parts.append(Segment.of_bytes(out.getvalue()))

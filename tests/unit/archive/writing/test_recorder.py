@@ -6,7 +6,7 @@ import pytest
 
 from actcd.archive.errors import BrokenTimeline
 from actcd.archive.format.digests import WINDOW, digests_of
-from actcd.archive.format.layout import ClockJump, Late, Lease, Stamp
+from actcd.archive.format.layout import ClockJump, LateChanges, Lease, Stamp
 from actcd.archive.format.segment import Segment
 from actcd.archive.writing import recorder as module
 from actcd.archive.writing.events import Fragments, read_events, read_puts, rows_of
@@ -78,7 +78,7 @@ def test_changes_after_an_interruption_are_marked_as_late():
     it.take(read_events([put(5)], 5), at(530))
     segment = archive(it)
     assert [row.revision for row in segment.rows()] == [1, 2, 3, 4, 5]
-    assert segment.late == (Late(3, 3, 1_000_020), Late(4, 4, 1_000_020))
+    assert segment.late == (LateChanges(3, 3, 1_000_020), LateChanges(4, 4, 1_000_020))
 
 
 @pytest.mark.parametrize("revisions", [(2,), (4,), (3, 5)])
