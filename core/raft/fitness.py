@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from typing import Final
 
-STALL_MARGIN_TICKS: Final = 3
-"""A stall must outlast the others' commit by this long, because shared storage does not resume for all at once."""
+STALL_MARGIN_TIMEOUTS: Final = 0.6
+"""Election timeouts by which a stall must outlast the others' commit: shared storage does not resume for all at once."""
 
 MINORITY_TIMEOUTS: Final = 5
 """Election timeouts after which a single better voter is enough. It may reach a majority that the leader does not."""
@@ -63,7 +63,7 @@ class Fitness:
     def is_stalled_alone(self) -> bool:
         """Whether others have received and synced an entry during one sync of the leader."""
         return (
-            self._committed_ticks >= STALL_MARGIN_TICKS
+            self._committed_ticks >= STALL_MARGIN_TIMEOUTS * self._election_ticks
             or self._acknowledged_ticks >= MINORITY_TIMEOUTS * self._election_ticks
         )
 

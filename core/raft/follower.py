@@ -42,13 +42,16 @@ class Follower(RoleBehaviour):
             },
         )
 
-    def timeout_ticks(self) -> int:
-        """Replace a silent leader soon after the others stop ignoring polls. Pre-candidates agree on their order.
+    def tick(self) -> None:
+        """Count no silence during a write: if shared storage has stalled, an etcd leader sends nothing."""
+        node = self.node
+        if not node.writes or node.disk_full or node.leader_id == NO_NODE:
+            super().tick()
 
-        A pending write may mean that shared storage has stalled, during which an etcd leader sends nothing.
-        """
+    def timeout_ticks(self) -> int:
+        """Replace a silent leader soon after the others stop ignoring polls. Pre-candidates agree on their order."""
         node, ticks = self.node, self.node.config.election_ticks
-        if node.leader_id == NO_NODE or node.writes or not (node.config.pre_vote and node.is_fit_to_lead):
+        if node.leader_id == NO_NODE or not (node.config.pre_vote and node.is_fit_to_lead):
             return node.election_timeout
         return ticks + 1 + (node.election_timeout - ticks) // 4
 

@@ -582,7 +582,7 @@ def test_a_leader_with_a_stalled_disk_transfers_leadership() -> None:
         raft.tell(Step((message(MessageType.APPEND_RESPONSE, voter, term=raft.node.term, index=raft.node.log.last),)))
     raft.carrier.take()
     raft.tell(DiskStallUpdate(stalled=True))
-    for _ in range(4):
+    for _ in range(7):
         raft.tell(Tick(0.0))
         for voter in (2, 3):
             raft.tell(

@@ -46,14 +46,19 @@ def test_a_silent_leader_is_replaced_soon_after_one_timeout():
         assert 10 < ticks <= 13
 
 
-def test_a_follower_with_a_pending_write_waits_for_its_whole_timeout():
+def test_a_follower_neither_polls_nor_answers_polls_during_a_write():
+    """Its leader may be an etcd on the same stalled storage."""
     node = follower()
-    node.election_timeout = 19
     node.step(message(MessageType.APPEND, 3, term=1, index=1, log_term=1, entries=tuple(entries([1], 2))))
-    node.take_ready()
-    for _ in range(18):
+    written = node.take_ready().stable
+    for _ in range(30):
         node.tick()
-    assert node.role is Role.FOLLOWER
+    node.step(message(MessageType.PRE_VOTE, 2, term=2, index=2, log_term=1))
+    assert not node.take_ready().messages
+    node.stable(*written)
+    for _ in range(13):
+        node.tick()
+    assert node.role is Role.PRE_CANDIDATE
 
 
 @pytest.mark.parametrize(("rivals_last", "role"), [(1, Role.PRE_CANDIDATE), (2, Role.FOLLOWER)])

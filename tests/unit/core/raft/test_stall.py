@@ -35,7 +35,7 @@ def successors(node, ticks, working, each_tick=lambda: None):
 def test_a_leader_hands_over_to_the_voter_that_syncs_first() -> None:
     node = make_leader()
     node.report_disk_stall(stalled=True)
-    assert successors(node, 5, working=(3, 2)) == [3]
+    assert successors(node, 8, working=(3, 2)) == [3]
     assert node.propose([b"y"]) is ProposeResult.TRANSFERRING
 
 
@@ -43,7 +43,7 @@ def test_a_failed_transfer_ends_in_an_election() -> None:
     """The leader steps down, so that its heartbeats no longer prevent an election."""
     node = make_leader()
     node.report_disk_stall(stalled=True)
-    successors(node, 15, working=(2, 3))
+    successors(node, 18, working=(2, 3))
     assert (node.role, node.leader_id) == (Role.FOLLOWER, NO_NODE)
 
 
@@ -55,6 +55,14 @@ def test_a_leader_stays_while_all_disks_stall() -> None:
     node.report_disk_stall(stalled=True)
     assert not successors(node, 100, working=())
     assert node.role is Role.LEADER
+
+
+def test_a_leader_stays_if_its_disk_resumes_a_little_after_the_others() -> None:
+    node = make_leader()
+    node.report_disk_stall(stalled=True)
+    assert not successors(node, 5, working=(2, 3))
+    node.report_disk_stall(stalled=False)
+    assert not successors(node, 20, working=(2, 3))
 
 
 def test_a_single_better_voter_takes_over_late() -> None:
