@@ -21,12 +21,7 @@ class ProgressState(Enum):
 
 
 class Progress:
-    """The replication state of one member.
-
-    *match*: the last index that is known to match. *next*: the next index to send. *paused*: wait for a response before
-    sending more. *active*: the member has responded since the last quorum check; *was_active*: in the period
-    before that. *commit_sent*: the highest commit index that was sent to it.
-    """
+    """The replication state of one member, in one term."""
 
     __slots__ = (
         "active",
@@ -42,14 +37,24 @@ class Progress:
 
     def __init__(self, next_index: int, match: int = 0, *, active: bool = False) -> None:
         self.state = ProgressState.PROBE
+        """Changed only by _enter, which resets the fields that belong to a state."""
         self.match = Index(match)
+        """The member has synced the leader's log up to here. Invariant: it never decreases."""
         self.next = Index(next_index)
+        """The first index of the next append. Invariant: match < next <= the leader's last index + 1."""
         self.paused = False
+        """Whether the next append waits for a response: after a probe, or because the window is full."""
         self.active = active
+        """Whether the member has responded since the last quorum check."""
         self.was_active = False
+        """Whether it did in the period before that check."""
         self.snapshot_index = Index(0)
+        """The index of the snapshot on its way. Invariant: it is 0 outside SNAPSHOT."""
         self.commit_sent = Index(0)
+        """The commit index that the member may know; lowered if messages may be lost. Invariant: <= the leader's."""
         self.in_flight: deque[Index] = deque()
+        """The window: the last index of each unacknowledged append. Invariant: they ascend, lie between match and next
+        exclusively, and there is none outside REPLICATE."""
 
     def probe(self) -> None:
         """Send one append at a time, starting after the last match, or after a snapshot that has probably arrived."""

@@ -89,6 +89,10 @@ class RaftChecks:
                     raise Failure(f"{member.name} leads term {node.term} without the committed entry {index}")
         elif known != member.name:
             raise Failure(f"both {known} and {member.name} lead term {node.term}")
+        for peer, progress in node.progress.items():
+            indexes = [progress.match, *progress.in_flight, progress.next, node.log.last + 2]
+            if indexes != sorted(set(indexes)) or progress.commit_sent > node.commit:
+                raise Failure(f"{member.name} breaks an invariant of its progress for {peer:x}: {indexes}")
 
     def _check_log(self, member: SimMember, node: RaftNode, seen: Seen) -> None:
         log = node.log
