@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 STALL_MARGIN_TIMEOUTS: Final = 0.6
-"""Election timeouts by which a stall must outlast the others' commit: shared storage does not resume for all at once."""
+"""Election timeouts by which a stall must outlast the others' commit, because shared storage resumes unevenly."""
 
 MINORITY_TIMEOUTS: Final = 5
 """Election timeouts after which a single better voter is enough. It may reach a majority that the leader does not."""

@@ -48,6 +48,17 @@ def leader_paused(run):
     run.pause([run.leader], run.random.uniform(2.0, 6.0))
 
 
+@illness(SILENT_LEADER_S, elections=(1,))
+def leader_wakes_cut_off(run):
+    """It does not learn of its successor, and its clients go on renewing."""
+    run.hold_lease(5.0)
+    run.wait(0.3)
+    run.cut(run.leader, run.followers)
+    run.frozen = {run.leader}
+    run.pause([run.leader], 3.0)
+    run.wait(2.0)
+
+
 @illness(6.0)
 def all_paused(run):
     run.pause(run.cluster.members, 6.0)

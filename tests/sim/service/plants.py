@@ -41,7 +41,7 @@ PLANTS = {
         "actcd.actors.lease.forwarding.Forwarding.follow",
         lambda self, role, _now_s: setattr(self, "_role", role),
     ),
-    "renew-unconfirmed": Plant("leader-paused", "promised", "actcd.actors.lease.actor.CONFIRMED_SHARE", 1e9),
+    "renew-unconfirmed": Plant("leader-wakes-cut-off", "promised", "actcd.actors.lease.actor.CONFIRMED_SHARE", 1e9),
     "keep-renewals-without-leader": Plant(
         "partial-partition", "was lost", "actcd.actors.serve.actor.RENEWAL_METHODS", frozenset()
     ),

@@ -110,8 +110,7 @@ class Run:
         [self.leader] = [member for member in members if member.raft.role is Role.LEADER]
         self.followers = [member for member in members if member is not self.leader]
         self.follower, self.other = self.random.sample(self.followers, 2)
-        dying = DyingHolder(self, self.leader, self._grant(SHORT_TTL_S), self.now_s + self.random.uniform(0.0, 2.0))
-        self._clients.append(dying)
+        dying = self.hold_lease(self.random.uniform(0.0, 2.0))
         self.cluster.schedule.note("", f"{name}: leader {self.leader.name}, follower {self.follower.name}")
         self.bound_s = BOUND_S + act.delay_s + (SPLIT_VOTE_S if len(members) > 3 and act.elections == (1,) else 0.0)
         self._elections, before = act.elections, self._leaders_count
@@ -155,6 +154,11 @@ class Run:
     def wait(self, length_s):
         self.after(length_s, lambda: None)  # the schedule would jump past the end
         self.cluster.schedule.run_until(self.now_s + length_s, self._check)
+
+    def hold_lease(self, length_s):
+        holder = DyingHolder(self, self.leader, self._grant(SHORT_TTL_S), self.now_s + length_s)
+        self._clients.append(holder)
+        return holder
 
     def pause(self, members, length_s):
         for member in members:
