@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.actors.messages.common import Tick
+from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Tick
 from actcd.actors.messages.metrics import Collect
 
 if TYPE_CHECKING:
@@ -183,6 +183,8 @@ RaftMessage = (
     | HandOver
     | ObserveLag
     | ObserveRole
+    | MembershipUpdate
+    | PeerActivityUpdate
     | Tick
     | Collect
 )

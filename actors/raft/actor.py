@@ -10,7 +10,7 @@ import math
 from typing import TYPE_CHECKING, final
 
 from actcd.actors.messages.apply import ApplyEntries, InstallSnapshot, LocalQuery
-from actcd.actors.messages.common import Reply, SoftState, Tick
+from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply, SoftState, Tick
 from actcd.actors.messages.disk_space import UnappliedEntries
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.peer_transport import Send
@@ -42,6 +42,7 @@ from actcd.actors.messages.serve import LagUpdate, ProposalsDropped, ReadIndexRe
 from actcd.actors.messages.wal import Append, ObserveStalls, SaveSnapshot
 from actcd.actors.pending_replies import PendingReplies
 from actcd.actors.raft.events import log_event
+from actcd.actors.raft.failover_log import FailoverLog
 from actcd.actors.raft.history_check import HistoryCheck, expect_no_other_leader
 from actcd.actors.raft.proposals import Proposals
 from actcd.actors.raft.punctuality import PING, Punctuality
@@ -150,6 +151,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
         self._tick_s = tick_s
         self._tick_count = 0
         self._punctuality = Punctuality(node, tick_s, clock.monotonic_s)
+        self._failover_log = FailoverLog(node, tick_s, clock.monotonic_s, logger)
         self._role = SoftState(node.term, MemberId(0), is_leader=False)
 
     def setup(self) -> None:
@@ -221,6 +223,10 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
                 if not self._node.leader_id:
                     for _ in range(message.ticks):
                         self._node.tick()
+            case MembershipUpdate():
+                self._failover_log.members = message.members
+            case PeerActivityUpdate():
+                self._failover_log.connected = frozenset(message.since_s)
             case SetTransport():
                 self._transport = message.transport
                 if self._cluster_id:
@@ -262,6 +268,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
         self._node.tick()
         self._punctuality.tick()
         self._proposals.tick()
+        self._failover_log.tick()
         if self._history is not None:
             self._history.tick()
         if self._node.is_behind is not self._is_behind:
@@ -349,6 +356,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
         if ready.events:
             for event in ready.events:
                 log_event(self._logger, event)
+                self._failover_log.note(event)
                 if isinstance(event, CommitBeyondLog):
                     raise rolled_back(node.id, event.commit_index, event.last_index)
                 if isinstance(event, TransferAborted):

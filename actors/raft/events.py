@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from enum import Enum
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
+from actcd.core.raft import events
 from actcd.core.raft.messages import ConfState
 
 if TYPE_CHECKING:
@@ -12,14 +13,27 @@ if TYPE_CHECKING:
 
     from actcd.core.raft.events import RaftEvent
 
+ELECTION_STEPS: Final = (
+    events.BecameFollower,
+    events.BecamePreCandidate,
+    events.BecameCandidate,
+    events.BecameLeader,
+    events.LeaderChanged,
+    events.LeadershipEnded,
+    events.VoteCast,
+    events.VoteIgnored,
+    events.QuorumLost,
+    events.HandoverStarted,
+)
+"""Events that failover_log.py sums up."""
+
 
 def log_event(logger: structlog.stdlib.BoundLogger, event: RaftEvent) -> None:
-    fields = event._asdict()
-    logger.info(
-        "raft event",
-        event_kind=fields.pop("event_kind"),
-        **{name: shown(name, value) for name, value in fields.items()},
-    )
+    fields = {"event_kind": event.event_kind} | {name: shown(name, value) for name, value in event._asdict().items()}
+    if isinstance(event, ELECTION_STEPS):
+        logger.debug("raft event", **fields)
+    else:
+        logger.info("raft event", **fields)
 
 
 def shown(name: str, value: object) -> object:

@@ -28,6 +28,13 @@ def in_leader_lease(node: RaftNode, message: Message) -> bool:
     )
 
 
+def ending_by(node: RaftNode, message: Message) -> events.Ending:
+    """Return what *message*, which has a higher term, says about the end of the current leader."""
+    if message.type is MessageType.VOTE and message.context == CAMPAIGN_TRANSFER:
+        return events.Ending.TRANSFERRED
+    return events.Ending.SILENT if node.election_elapsed >= node.config.election_ticks else events.Ending.SUPERSEDED
+
+
 def answer_vote(node: RaftNode, message: Message) -> None:
     """Grant or reject a vote or pre-vote of the current term, or a pre-vote of a higher term."""
     pre_vote = message.type is MessageType.PRE_VOTE

@@ -6,6 +6,7 @@ tuples of different types would otherwise be equal if their fields are.
 
 from __future__ import annotations
 
+from enum import Enum
 from typing import TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:
@@ -115,12 +116,25 @@ class HandoverStarted(NamedTuple):
     event_kind: str = "handover started"
 
 
-class LeaderGone(NamedTuple):
-    """The leader's process seems to have ended, so this member does not wait for the election timeout."""
+class Ending(Enum):
+    """Why a leader's time has ended, as far as this member knows."""
+
+    GONE = "its process has ended"
+    SILENT = "it was silent for an election timeout"
+    TRANSFERRED = "it handed over"
+    QUORUM_LOST = "no majority responded to it"
+    STALLED = "its disk has stalled"
+    SUPERSEDED = "another member has begun a later term"
+
+
+class LeadershipEnded(NamedTuple):
+    """This member no longer follows the leader of *term*, or no longer leads. LeaderChanged comes next."""
 
     term: Term
     leader_id: MemberId
-    event_kind: str = "leader gone"
+    ending: Ending
+    silent_ticks: int
+    event_kind: str = "leadership ended"
 
 
 class ConfChanged(NamedTuple):
@@ -182,7 +196,7 @@ RaftEvent = (
     | SnapshotSent
     | SnapshotRestored
     | HandoverStarted
-    | LeaderGone
+    | LeadershipEnded
     | ConfChanged
     | ConfChangeRefused
     | TransferStarted

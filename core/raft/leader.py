@@ -93,12 +93,14 @@ class Leader(RoleBehaviour):
             node.election_elapsed = 0
             if not self._replication.take_quorum_active() and node.config.check_quorum:
                 node.emit(events.QuorumLost(node.term))
+                node.note_ending(events.Ending.QUORUM_LOST)
                 node.become_follower(node.term, NO_NODE)
                 return
             handing_over = self._transferee != NO_NODE
             self._abort_transfer()
             if handing_over and self._fitness.is_stalled_alone:
                 # the successor did not take over in time, and this member cannot write
+                node.note_ending(events.Ending.STALLED)
                 node.become_follower(node.term, NO_NODE)
                 return
             if node.disk_full:

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.core.raft import confchange, events
 from actcd.core.raft.candidate import Candidate, PreCandidate
-from actcd.core.raft.election import answer_vote, in_leader_lease
+from actcd.core.raft.election import answer_vote, ending_by, in_leader_lease
 from actcd.core.raft.follower import Follower
 from actcd.core.raft.lag import Lag
 from actcd.core.raft.leader import Leader
@@ -193,7 +193,7 @@ class RaftNode:
         A mistake is harmless, because members that still follow the leader ignore the poll.
         """
         if peer == self.leader_id and self.role is Role.FOLLOWER and self.config.pre_vote and self.config.check_quorum:
-            self.emit(events.LeaderGone(self.term, peer))
+            self.note_ending(events.Ending.GONE)
             self._set_leader(NO_NODE)
             if self.promotable and self.is_fit_to_lead:
                 self.campaign()
@@ -318,7 +318,9 @@ class RaftNode:
         if any(entry.type is not EntryType.NORMAL for entry in unapplied):
             # The voters are about to change (raft thesis 4.1).
             self.emit(events.CampaignRefused(self.term, "a configuration change is not applied yet"))
-        elif self.config.pre_vote and not transferred:
+            return
+        self.note_ending(events.Ending.TRANSFERRED if transferred else events.Ending.SILENT)
+        if self.config.pre_vote and not transferred:
             self._restart_election_timer()
             self._change_role(PreCandidate(self), NO_NODE)
         else:
@@ -406,12 +408,20 @@ class RaftNode:
     def emit(self, event: events.RaftEvent) -> None:
         self._events.append(event)
 
+    def note_ending(self, ending: events.Ending) -> None:
+        """Report why this member gives up its leader, before it does so."""
+        if self.leader_id != NO_NODE:
+            silent_ticks = self.election_elapsed if ending is events.Ending.SILENT else 0
+            self.emit(events.LeadershipEnded(self.term, self.leader_id, ending, silent_ticks))
+
     def refuse(self, message: Message, reason: str) -> None:
         """Drop *message* with an event that gives the reason."""
         self.emit(events.MessageRefused(message.sender, message.type, reason))
 
     def become_follower(self, term: Term, leader_id: MemberId) -> None:
         """Follow *leader_id* in *term*; NO_NODE if the leader is not known yet."""
+        if leader_id == self.leader_id:
+            self._set_leader(NO_NODE)  # it was elected again, which is a change, too
         self._enter_term(term)
         self.emit(events.BecameFollower(term))
         self._change_role(Follower(self), leader_id)
@@ -471,6 +481,7 @@ class RaftNode:
             return True
         if message.type is MessageType.PRE_VOTE_RESPONSE and not message.reject:
             return True  # it has the term of the request, which no member has entered yet
+        self.note_ending(ending_by(self, message))
         self.become_follower(message.term, message.sender if message.type in _FROM_LEADER else NO_NODE)
         return True
 

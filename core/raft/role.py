@@ -87,8 +87,8 @@ class RoleBehaviour:
         node = self.node
         node.election_elapsed += 1
         if node.election_elapsed >= self.timeout_ticks() and node.promotable:
-            node.election_elapsed = 0
             node.campaign()
+            node.election_elapsed = 0
 
     def timeout_ticks(self) -> int:
         """Return the time without a leader after which this member starts an election."""

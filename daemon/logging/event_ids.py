@@ -1,4 +1,4 @@
-"""The `event` of each warning and error in the log. Operators alert on these ids, so none is ever changed.
+"""The `event` of each warning, error and change of leader in the log. Operators alert on them, so none ever changes.
 
 A message may be reworded: change it here, at its call, and in docs/log-events.md. tests/tidy/test_log_events.py checks
 all three.
@@ -94,9 +94,15 @@ MESSAGES: Final = {
     "disk-full-for-log": "the disk is too full for the log",
     "disk-nearly-full": "the disk is nearly full; only requests that free space are accepted",
     "host-unresolved": "failed to resolve URL Host",
+    "leader-back": "the leader is back",
+    "leader-elected": "a leader is elected",
+    "leader-handover": "this leader looks for a successor",
+    "leader-lost": "lost the leader",
     "limit-exceeded": "requests exceed a limit",
     "limit-reported": "requests exceed a limit that only reports",
+    "no-leader": "no leader: writes and linearizable reads fail until a majority of the voters works",
     "peer-member-id-mismatch": "ignored streaming request; ID mismatch",
+    "quorum-lost": "this leader steps down, because no majority responds",
     "store-full": "the store is full; the NOSPACE alarm refuses writes",
     "seat-data-aside": "moved this member's data aside; delete it when it is no longer needed",
     "seat-list-missing": "the file has no list of members any more; the old one stays until the next start",

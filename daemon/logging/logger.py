@@ -185,7 +185,7 @@ class _Shape:
             "caller": event.pop("_caller", None) or _caller(),
             "msg": without_secrets(str(event.pop("event", ""))),
         }
-        if line["level"] not in {"debug", "info"}:
+        if line["level"] not in {"debug", "info"} or line["msg"] in EVENTS:
             line["event"] = EVENTS.get(line["msg"], LIBRARY)
         failure = event.pop("exc_info", None)
         event.pop("stack_info", None)

@@ -13,7 +13,9 @@ from actcd.actors.corruption.actor import CheckSchedule, CorruptionActor
 from actcd.actors.disk_space import DiskSpaceActor
 from actcd.actors.lease.actor import LeaseActor
 from actcd.actors.membership import MembershipActor
+from actcd.actors.messages.apply import ObserveCluster
 from actcd.actors.messages.disk_space import ObserveDiskSpace
+from actcd.actors.messages.peer_transport import ObserveActivity
 from actcd.actors.messages.state_questions import HasEarlierState
 from actcd.actors.peer_transport.actor import PeerTransportActor
 from actcd.actors.publisher import PublishActor
@@ -185,6 +187,8 @@ def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
         peers=peers,
         logger=env.log_of("membership"),
     )
+    storage.apply.tell(ObserveCluster(raft))
+    peers.tell(ObserveActivity(raft))
     return ClusterActors(raft, watch, lease, peers, membership)
 
 

@@ -13,7 +13,7 @@ import shlex
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from actcd.core.raft.events import LeaderChanged, RaftEvent
+from actcd.core.raft.events import LeaderChanged, LeadershipEnded, RaftEvent
 from actcd.core.raft.messages import (
     ConfChange,
     ConfChangeSingle,
@@ -103,6 +103,8 @@ class Script:
 
     def on_event(self, member: ScenarioMember, event: RaftEvent) -> None:
         """Describe an event that a member reports."""
+        if isinstance(event, LeadershipEnded):
+            return  # only for the log
         if isinstance(event, LeaderChanged):
             self._say(member, f"leader {event.previous_id} -> {event.leader_id} term={event.term}")
             return

@@ -110,8 +110,9 @@ def test_every_warning_and_error_has_an_event_id() -> None:
         "A new message needs an id in daemon/logging/event_ids.py, in tests/tidy/event_ids.txt, and after its level in "
         "docs/log-events.md: | warn `the-id` |. A reworded one keeps its id: change its text in event_ids.py"
     )
-    assert sorted(MESSAGES.values()) == sorted(serious), "event_ids.py has a message twice, or one that is not logged"
-    rows = re.findall(r"^\| (.+?) \| (?:warn|error|fatal) `([a-z0-9-]+)` \|", DOCUMENT.read_text(), re.MULTILINE)
+    named = {message for message, _ in logged()} & set(MESSAGES.values())
+    assert sorted(MESSAGES.values()) == sorted(named), "event_ids.py has a message twice, or one that is not logged"
+    rows = re.findall(r"^\| (.+?) \| (?:info|warn|error|fatal) `([a-z0-9-]+)` \|", DOCUMENT.read_text(), re.MULTILINE)
     assert {event: message for message, event in rows} == MESSAGES, "in the document, write: | warn `the-id` |"
 
 
