@@ -129,7 +129,7 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
         self._raft: Address[DiskStallUpdate] | None = None
         self._alone = False
         self._syncs_are_short = True
-        """Whether the last sync of a single entry finished while the loop waited for it."""
+        """Whether the last sync took less than the loop would wait. On a slower disk, waiting only delays others."""
         self._full = False
         self._has_logged_full = False
         """Stays set while a snapshot file waits for space, which is tried again on each tick."""
@@ -244,10 +244,9 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
             background.close()
             self._background = None
             return False
-        if lone:
+        if lone and self._syncs_are_short:
             # Several members may share a machine. If they polled, they would take the processors from each other.
-            awake = self._alone and self._syncs_are_short
-            self._syncs_are_short = background.wait(LONE_SYNC_WAIT_S, awake=awake)
+            background.wait(LONE_SYNC_WAIT_S, awake=self._alone)
         return True
 
     def _notice_end(self, error: OSError | None) -> None:
@@ -274,6 +273,7 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
         batch = self._order.written()
         if isinstance(outcome, float):
             self._sync_times.observe(outcome)
+            self._syncs_are_short = outcome < LONE_SYNC_WAIT_S
             if outcome > SLOW_SYNC_S:
                 self._logger.warning("slow fdatasync", took_s=round(outcome, 3), expected_s=SLOW_SYNC_S)
         for waiting in batch.after:

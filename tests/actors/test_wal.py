@@ -290,6 +290,21 @@ def test_a_single_entrys_sync_is_waited_for_briefly(with_kernel: Disk) -> None:
     assert with_kernel.journal == [1]
 
 
+def test_the_loop_waits_only_while_syncs_are_short(with_kernel: Disk) -> None:
+    """With syncs of 2 ms, it would be blocked for half of the time."""
+    for index, took_s in [(1, 0.002), (2, 0.0002)]:
+        with_kernel.append(index)
+        with_kernel.dispatcher.run()
+        assert index not in with_kernel.journal
+        with_kernel.dispatcher.clock.pass_s(took_s)
+        with_kernel.kernel.work()
+        with_kernel.dispatcher.run()
+        with_kernel.kernel.quick = True
+    with_kernel.append(3)
+    with_kernel.dispatcher.run()
+    assert with_kernel.journal == [1, 2, 3]
+
+
 def test_a_large_entrys_sync_is_not_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
     """During a bulk load, the loop has earlier entries to apply."""
     disk = Disk(monkeypatch, kernel=True, segment_size_bytes=4 * LONE_BYTES_MAX)
