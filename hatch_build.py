@@ -1,30 +1,49 @@
-"""Build hook: compiles the hot path on installing or packing, if there is a C compiler; see tools/compiled.py."""
+"""Build hook: records the commit, and compiles the hot path if there is a C compiler; see tools/compiled.py."""
 
 from __future__ import annotations
 
 import os
+import runpy
 import subprocess
 import sys
 from contextlib import suppress
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any
 
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 
 class CompileHook(BuildHookInterface):  # type: ignore[type-arg]  # the hook has no configuration
-    """Adds the library to the wheel, or to the checkout for an editable installation."""
+    """Adds the commit to each package, and the library to a wheel, or to the checkout for an editable installation."""
 
     PLUGIN_NAME = "custom"
 
+    @property
+    def _compiles(self) -> bool:
+        return self.target_name == "wheel" and not os.environ.get("ACTCD_PURE")
+
     def dependencies(self) -> list[str]:
         """Return the packages that the compiler needs; none if nothing is to be compiled."""
-        return [] if os.environ.get("ACTCD_PURE") else self.metadata.core.optional_dependencies["compile"]
+        return self.metadata.core.optional_dependencies["compile"] if self._compiles else []
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
+        """Add the files that the sources lack."""
+        self._scratch = TemporaryDirectory()
+        release = runpy.run_path(str(Path(self.root, "actcd/release.py")))
+        if version != "editable" and not Path(self.root, release["STAMP"]).exists():
+            stamp = Path(self._scratch.name, "commit")
+            stamp.write_text(release["COMMIT"], "utf-8")
+            build_data["force_include"][str(stamp)] = release["STAMP"]
+        if self._compiles:
+            self._compile(version, build_data)
+
+    def finalize(self, *_arguments: object) -> None:
+        """Remove the temporary files."""
+        self._scratch.cleanup()
+
+    def _compile(self, version: str, build_data: dict[str, Any]) -> None:
         """Compile the hot path; if that fails, actcd is installed as plain Python."""
-        if os.environ.get("ACTCD_PURE"):
-            return
         say("compiling it to machine code, for minutes at the first time; ACTCD_PURE=1 leaves it at half the speed")
         root = Path(self.root)
         command = [sys.executable, "-m", "tools.compiled", "build"]

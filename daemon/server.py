@@ -51,6 +51,7 @@ from actcd.daemon.wiring.token_provider import new_token_provider
 from actcd.files.errors import FileLocked
 from actcd.files.filesystem import PosixFileSystem, UnsyncedFileSystem
 from actcd.net.tls.context import TlsConfigurationError
+from actcd.release import COMMIT, VERSION
 from actcd.services.http.access_control import ListenerRole
 from actcd.services.tokens.provider import JwtKeyError
 from actcd.storage.bbolt.export import Export
@@ -246,7 +247,9 @@ def launch(
     """
     logger.info(
         "starting actcd",
-        version=RELEASES[config.own.emulated_version],
+        version=VERSION,
+        commit=COMMIT,
+        etcd_version=RELEASES[config.own.emulated_version],
         name=config.member.name,
         data_dir=config.member.data_dir,
         compiled_modules=len(compiled.compiled_modules()),

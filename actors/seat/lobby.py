@@ -18,6 +18,7 @@ from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.tasks import Tasks
 from actcd.actors.seat.member import NO_APPLY
 from actcd.actors.seat.wire import ask_seat, serve_report
+from actcd.core.metrics import Sample
 from actcd.core.seats.report import REPORT_PATH, State
 from actcd.override import override
 from actcd.services.http.exposition import CONTENT_TYPE, exposition
@@ -27,7 +28,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from actcd.actors.runtime.address import Address
-    from actcd.core.metrics import Sample
     from actcd.core.seats.report import Report
     from actcd.net.rafthttp.client import PeerClient
     from actcd.net.rpc import Engine, HttpHandler, HttpRequest, HttpResponder

@@ -81,7 +81,7 @@ def _row(each: SeatStatus) -> list[str]:
         return [*known, "", "", ""]
     is_member = report.state is State.MEMBER
     shown_id = f"{report.id:x}" if report.cluster_id and report.id else ""
-    return [*known, shown_id, str(report.revision) if is_member else "", report.release]
+    return [*known, shown_id, str(report.revision) if is_member else "", f"{report.version} {report.commit}".strip()]
 
 
 def status_json(found: Status) -> str:
@@ -116,6 +116,8 @@ def _fields(each: SeatStatus) -> dict[str, object]:
         "clusterID": f"{report.cluster_id:x}",
         "revision": report.revision,
         "release": report.release,
+        "version": report.version,
+        "commit": report.commit,
         "diskFull": report.is_disk_full,
         "certificatesExpire": {each.setting: each.until_s for each in report.certificates},
         "note": report.note,

@@ -25,6 +25,7 @@ from actcd.cli.commands.arguments import (
     parse,
 )
 from actcd.core.version import CLUSTER_VERSION, SERVER_VERSION
+from actcd.release import COMMIT, VERSION
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -98,16 +99,6 @@ def _refuse(refused: Refused) -> int:
     return refused.exit_code
 
 
-def own_version() -> str:
-    """Return the version of the installed package."""
-    from importlib.metadata import PackageNotFoundError, version  # only needed for --version
-
-    try:
-        return version("actcd")
-    except PackageNotFoundError:
-        return "unknown (run from sources that are not installed)"
-
-
 def version_text() -> str:
     """Return the output of --version: our own version, then etcd's lines, with Python instead of Go.
 
@@ -115,8 +106,9 @@ def version_text() -> str:
     """
     return "\n".join(
         (
-            f"actcd Version: {own_version()}",
+            f"actcd Version: {VERSION}",
             f"etcd Version: {SERVER_VERSION}",
+            f"Git SHA: {COMMIT}",
             f"API Version: {CLUSTER_VERSION.rpartition('.')[0]}",
             f"Python Version: {platform.python_version()}",
             f"Python OS/Arch: {sys.platform}/{platform.machine()}",

@@ -17,6 +17,8 @@ T = TypeVar("T")
 
 REPORT_PATH: Final = "/actcd/seat"
 NOBODY: Final = MemberId(0)
+_FIRST_VERSION: Final = "0.1.0"
+"""The only version of actcd whose reports do not name it."""
 
 
 class State(Enum):
@@ -58,6 +60,7 @@ class Report(NamedTuple):
     id: MemberId
     """Of an empty seat, its ticket: the random id with which it will become a member. 0 if damage has destroyed it."""
     release: str
+    """The release of etcd that it reports to clients."""
     cluster_id: int = 0
     note: str = ""
     """Why it is no member, or why it must not found a cluster."""
@@ -86,6 +89,9 @@ class Report(NamedTuple):
     """Random, so that a seat recognizes its own report. 0 in earlier releases."""
     archives: tuple[ArchiveState, ...] = ()
     certificates: tuple[Expiry, ...] = ()
+    version: str = _FIRST_VERSION
+    """The version of actcd itself."""
+    commit: str = ""
 
     @property
     def is_leader(self) -> bool:
@@ -167,6 +173,8 @@ def _decode(fields: dict[str, Any]) -> Report:
         is_disk_full=_of(bool, fields.get("is_disk_full", False)),
         replaced=tuple(map(_number, _of(list, fields.get("replaced", [])))),
         process_id=_number(fields.get("process_id", 0)),
+        version=_of(str, fields.get("version", _FIRST_VERSION)),
+        commit=_of(str, fields.get("commit", "")),
         archives=tuple(
             ArchiveState(
                 _of(str, it["url"]),

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from actcd.config.feature_gates import GATES, STAGES
 from actcd.core.metrics import INDEX_BOUNDS_MS, SYNC_BOUNDS_S, Histogram, Sample
 from actcd.core.version import RELEASES
+from actcd.release import COMMIT, VERSION
 
 if TYPE_CHECKING:
     from actcd.config.schema import Config
@@ -72,6 +73,7 @@ def process_samples(config: Config, member: MemberId, host: ThreadActorSystem) -
     quota = config.member.quota_backend_bytes
     switched = {switch.name: switch.on for switch in config.member.feature_gates}
     return [
+        Sample("actcd_build_info", 1, (VERSION, COMMIT)),
         Sample("etcd_server_version", 1, (RELEASES[config.own.emulated_version],)),
         Sample(
             "etcd_server_go_version", 1, (f"{platform.python_implementation().lower()}{platform.python_version()}",)

@@ -27,6 +27,7 @@ from actcd.daemon.process.system import THIS_MACHINE, lock_memory
 from actcd.daemon.process.systemd import notify_ready, notify_stopping
 from actcd.daemon.reload import ConfigFile
 from actcd.daemon.server import REFUSALS, StartError, launch
+from actcd.release import COMMIT, VERSION
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -58,6 +59,7 @@ def run(config: Config, notes: Sequence[ConfigWarning], path: str = "") -> int:
         sys.stderr.write(f"cannot open a log output: {place}{error.strerror}\n")
         return EXIT_REFUSED
     route_standard_library(logger, config.logging)
+    logger.info("actcd release", version=VERSION, commit=COMMIT, python=sys.version.split()[0])
     write_notes(logger, notes)
     stop = StopSignal()
     sys.setswitchinterval(SWITCH_INTERVAL_S)

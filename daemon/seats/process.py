@@ -33,6 +33,7 @@ from actcd.daemon.server import REFUSALS, StartError, launch, named_files
 from actcd.daemon.wiring.environment import SeatEnv
 from actcd.daemon.wiring.extension_loader import find_extensions
 from actcd.override import override
+from actcd.release import COMMIT, VERSION
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -195,6 +196,7 @@ class SeatProcess:
         config, folder = self._config, self._folder
         release = RELEASES[config.own.emulated_version]
         own = Report(config.member.name, (), state, NOBODY, release, note=note, process_id=self._process_id)
+        own = own._replace(version=VERSION, commit=COMMIT)
         if state is State.EMPTY:
             # A ticket is never stored, so no copy of a disk can start an id a second time.
             return own._replace(id=random_id())
