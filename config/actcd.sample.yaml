@@ -227,7 +227,8 @@
 #logger: zap
 # Where the log goes: default and stderr, stdout, systemd/journal, and paths of files.
 #log-outputs: [default]
-# Lowest level that is logged: debug, info, warn, error, panic or fatal.
+# Lowest level that is logged: debug, info, warn, error, panic or fatal. The pages that debug turns on follow the
+# level at the start.
 #log-level: info
 # json or console. Default: json, or console on a terminal.
 #log-format: ''

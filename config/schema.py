@@ -690,7 +690,9 @@ class Logging(NamedTuple):
         "log-level",
         LOG_LEVEL,
         "info",
-        "Lowest level that is logged: debug, info, warn, error, panic or fatal.",
+        "Lowest level that is logged: debug, info, warn, error, panic or fatal. The pages that debug turns on "
+        "follow the level at the start.",
+        reloads=True,
     )
     log_format: str = setting(
         "log-format",

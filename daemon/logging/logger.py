@@ -36,6 +36,7 @@ from actcd.daemon.logging.text_stream import bytes_stream
 if TYPE_CHECKING:
     from types import FrameType
 
+    from actcd.actors.messages.common import ConfigUpdate
     from actcd.config.config_warnings import ConfigWarning
     from actcd.config.rotation import Rotation
     from actcd.config.schema import Logging
@@ -120,14 +121,34 @@ def make_logger(
     streams = () if silent else tuple(stream_factory(output, rotation) for output in settings.log_outputs)
     for_people = bool(streams) and all(stream.isatty() for stream in streams)
     console = settings.log_format == "console" or (settings.log_format == "" and for_people)
-    level = logging.CRITICAL if silent else _NUMBER_OF_LEVEL[settings.log_level]
-    # The methods come from structlog's filtering class.  Call sites use the type of its stdlib class.
-    bases = (structlog.make_filtering_bound_logger(level), structlog.stdlib.BoundLogger)
-    levelled: type[structlog.stdlib.BoundLogger] = type("LevelledLogger", bases, {})
+    # Each log has a class of its own, which all loggers that are bound from it share.
+    levelled: type[structlog.stdlib.BoundLogger] = type("LevelledLogger", (structlog.stdlib.BoundLogger,), {})
+    _set_level(levelled, settings)
     newest = _Newest(clock)
     levelled.newest = newest  # type: ignore[attr-defined]  # see newest_lines
     processors: list[structlog.typing.Processor] = [_Shape(clock), newest, _render_console if console else _render_json]
     return levelled(_Lines(streams), processors=processors, context={})
+
+
+def _set_level(levelled: type[structlog.stdlib.BoundLogger], settings: Logging) -> None:
+    """Give the class the methods of structlog's filtering class for that level."""
+    level = logging.CRITICAL if "/dev/null" in settings.log_outputs else _NUMBER_OF_LEVEL[settings.log_level]
+    for name, method in vars(structlog.make_filtering_bound_logger(level)).items():
+        if not name.startswith("_"):
+            setattr(levelled, name, method)
+
+
+class LevelFollower:
+    """An address that applies a reloaded `log-level` to all loggers of a log from make_logger, and to libraries."""
+
+    def __init__(self, log: structlog.stdlib.BoundLogger) -> None:
+        self._levelled = type(log)
+
+    def tell(self, message: ConfigUpdate) -> None:
+        settings, root = message.config.logging, logging.getLogger()
+        _set_level(self._levelled, settings)
+        if any(isinstance(handler, _Routed) for handler in root.handlers):
+            root.setLevel(_NUMBER_OF_LEVEL[settings.log_level])
 
 
 def newest_lines(log: structlog.stdlib.BoundLogger) -> tuple[tuple[float, Fields], ...]:

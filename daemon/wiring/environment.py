@@ -15,6 +15,7 @@ from actcd.actors.runtime.worker import WorkerActor
 from actcd.core.apply.header import ResponseHeaders
 from actcd.core.request_id import COUNTER_BITS, OWNERS_MAX, RequestIds
 from actcd.core.types import MemberId
+from actcd.daemon.logging.logger import LevelFollower
 from actcd.daemon.reload import ReloadActor
 
 if TYPE_CHECKING:
@@ -142,14 +143,18 @@ class Spawner:
     def follow(
         self, file: ConfigFile | None, logger: structlog.stdlib.BoundLogger, others: Sequence[Address[ConfigUpdate]]
     ) -> Address[ReloadNow] | None:
-        """Send changes of *file* to *others*, and to the actors spawned so far that handle ConfigUpdate."""
+        """Send changes of *file* to the log, to *others*, and to the actors spawned so far that handle ConfigUpdate."""
         if file is None:
             return None
         return self._host.spawn(
             self._host.own_thread(),
             ReloadActor,
             file=file,
-            observers=[*others, *(address for address, taken in self._spawned if ConfigUpdate in taken)],
+            observers=[
+                LevelFollower(logger),
+                *others,
+                *(address for address, taken in self._spawned if ConfigUpdate in taken),
+            ],
             later=self._ticker.after,
             logger=logger,
         )

@@ -7,7 +7,7 @@ imagePullSecrets: []
 replicas: 3
 
 # Settings of actcd.sample.yaml, merged over the chart's. A change restarts the pods one at a time, except for limits,
-# members-min, found-cluster and rebuild-damaged, which running members follow.
+# log-level, members-min, found-cluster and rebuild-damaged, which running members follow.
 config: {}
 #  found-cluster: never
 #  auto-compaction-retention: 1h
