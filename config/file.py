@@ -17,6 +17,7 @@ from actcd.config.errors import BadValue, Fault
 from actcd.config.go_yaml import first_node, line_of, lines_within, number, parse_yaml
 from actcd.config.limits import LIMIT_KEYS
 from actcd.config.schema import BY_NAME, DECLARED
+from actcd.config.slips import ROOT_PASSWORD_FILE, doubtful_values, lost_root_password
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -55,7 +56,9 @@ def read_file(text: str) -> FileValues:
     faults: list[Fault] = []
     _walk(root, (), by_name, faults, notes)
     faults += _lost_limits(text, root, notes)
-    return FileValues(by_name, tuple(faults), tuple(notes))
+    if ROOT_PASSWORD_FILE not in by_name:
+        faults += lost_root_password((str(note.fields["key"]) for note in notes if note.text == UNKNOWN_KEY), 0.66)
+    return FileValues(by_name, tuple(faults), (*notes, *doubtful_values(text)))
 
 
 def with_lines(faults: tuple[Fault, ...], text: str) -> tuple[Fault, ...]:

@@ -12,6 +12,7 @@ from actcd.config.config_warnings import ConfigWarning, nearest
 from actcd.config.deprecated import RETIRED_FLAGS
 from actcd.config.errors import EXIT_SYNTAX, BadValue, Fault
 from actcd.config.schema import BY_NAME
+from actcd.config.slips import ROOT_PASSWORD_FILE, lost_root_password
 from actcd.config.value_types import SWITCH
 
 if TYPE_CHECKING:
@@ -93,6 +94,9 @@ def read_variables(environ: Mapping[str, str], flags: Mapping[str, str]) -> Flag
             faults.append(Fault(variable, None, _SHADOWED))
         elif environ[variable]:
             by_name[name] = environ[variable]
+    if ROOT_PASSWORD_FILE not in {*by_name, *flags}:
+        unknown = (name for name in environ if name.startswith("ETCD_") and name not in _NAME_BY_VARIABLE)
+        faults += lost_root_password(unknown, 0.85)  # not ETCD_ROOT_PASSWORD_FILE, which Bitnami's scripts read
     return FlagValues(by_name, tuple(faults), tuple(notes))
 
 

@@ -27,6 +27,7 @@ from actcd.config.schema import (
     Config,
 )
 from actcd.config.seats import EXCLUDED, seated
+from actcd.config.slips import ROOT_PASSWORD_FILE
 from actcd.config.urls import InitialMember, Url, parse_url
 from actcd.config.validation import validate, warnings
 
@@ -93,6 +94,10 @@ def load(flags: FlagValues, environ: Mapping[str, str], machine: SystemInfo) -> 
         if name := flags.by_name.get("name") or environ.get(variable_of("name")):
             machine = machine._replace(host_name=lambda: name)
         loaded = _file_loaded(path, machine, flags.faults)
+        asks_for_auth = flags.by_name.get(ROOT_PASSWORD_FILE) or environ.get(variable_of(ROOT_PASSWORD_FILE))
+        if asks_for_auth and not loaded.config.own.initial_root_password_file:
+            rule = f"put {ROOT_PASSWORD_FILE} into {path}: beside a file it is ignored, so authentication stays off"
+            raise ConfigError((Fault(ROOT_PASSWORD_FILE, None, rule),))
         text = "only the configuration file is used; flags and environment variables are ignored"
         return loaded._replace(notes=(ConfigWarning("info", text, {"path": path}), *loaded.notes))
     variables = read_variables(environ, flags.by_name)

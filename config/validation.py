@@ -21,7 +21,7 @@ from actcd.config.urls import InitialMember, Url
 ELECTION_TIMEOUT_MS_MAX = 50_000
 RECOMMENDED_QUOTA_BYTES_MAX = 8 * 1024**3
 RECOMMENDED_REQUEST_BYTES_MAX = 10 * 1024**2
-_NOT_FILES = frozenset({"default", "stdout", "stderr", "systemd/journal", "/dev/null"})
+NOT_FILES = frozenset({"default", "stdout", "stderr", "systemd/journal", "/dev/null"})
 
 Resolve = Callable[[str], str]
 """Returns the IP address of a host name, or raises OSError."""
@@ -125,7 +125,7 @@ def _logging(config: Config) -> Iterator[Fault]:
     logging = config.logging
     if not logging.enable_log_rotation:
         return
-    if len(set(logging.log_outputs) - _NOT_FILES) != 1:
+    if len(set(logging.log_outputs) - NOT_FILES) != 1:
         rule = "--log-outputs requires a single file path when --log-rotate-config-json is defined"
         yield Fault("--log-outputs", ",".join(logging.log_outputs), rule)
     key, text = "--log-rotation-config-json", logging.log_rotation_config_json

@@ -10,13 +10,10 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.cli.names import CHECK_CONFIG, TOOL_NAMES
 from actcd.config.errors import EXIT_REFUSED, EXIT_SYNTAX, ConfigError
-from actcd.config.file import NOT_FOR_FILES, UNKNOWN_KEY
 from actcd.config.flags import VERSION_FLAG, read_flags
-from actcd.config.load import SystemInfo, file_path, load, load_file
-from actcd.config.validation import validate_bootstrap
+from actcd.config.load import SystemInfo, file_path, load
 from actcd.config.value_types import SWITCH
-from actcd.daemon.bootstrap.datadir import Content, DataDirectoryError, identify
-from actcd.daemon.process.system import THIS_MACHINE, resolve
+from actcd.daemon.process.system import THIS_MACHINE
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -50,11 +47,13 @@ class ShowVersion(NamedTuple):
 class CheckConfig(NamedTuple):
     """Check the configuration file at *path*, print the errors, and exit.
 
-    *strict* also rejects settings without effect.
+    *strict* also rejects settings without effect, and doubtful values.
     """
 
     path: str
     strict: bool = False
+    name: str = ""
+    """The seat to check it for; by default that of this host."""
 
 
 class RunTool(NamedTuple):
@@ -97,7 +96,7 @@ def parse(arguments: Sequence[str], environ: Mapping[str, str], machine: SystemI
     if word == VERSION_FLAG and len(arguments) == 1:
         return ShowVersion()
     if word == CHECK_CONFIG:
-        return _check_config_command(arguments[1:])
+        return _check_config_command(arguments[1:], environ)
     if word in PROXIES or word in TOOL_NAMES:
         return RunTool(word, tuple(arguments[1:]))
     flags = read_flags(arguments)
@@ -124,39 +123,24 @@ def parse(arguments: Sequence[str], environ: Mapping[str, str], machine: SystemI
 
 def check_config(command: CheckConfig, machine: SystemInfo = THIS_MACHINE) -> Report:
     """Load the file like a start, and report all errors and warnings.  Does not change the data directory."""
-    from actcd.daemon.tls.load import check_files, unused_missing_files
-    from actcd.daemon.wiring.extension_loader import ExtensionLoadError, find_extensions  # only needed by this command
-    from actcd.net.tls.context import TlsConfigurationError
+    from actcd.cli.commands.check_config import findings  # only needed by this command
 
-    try:
-        loaded = load_file(command.path, machine)
-        member = loaded.config.member
-        founds = identify(member.data_dir, member.wal_dir).content in {Content.EMPTY, Content.OTHER}
-        # otherwise it describes a proxy, which does not belong to a cluster
-        is_member = loaded.config.own.proxy == "off"
-        if founds and is_member and (faults := validate_bootstrap(loaded.config, resolve)):
-            raise ConfigError(faults)  # noqa: TRY301 - reported like the others
-        find_extensions(loaded.config.own.extensions)
-        check_files(loaded.config)
-    except ConfigError as refused:
-        return Report(EXIT_REFUSED, tuple(f"error: {fault}" for fault in refused.faults))
-    except (ExtensionLoadError, DataDirectoryError, TlsConfigurationError) as refused:
-        return Report(EXIT_REFUSED, (f"error: {refused}",))
-    idle = {UNKNOWN_KEY, NOT_FOR_FILES} if command.strict else set()
-    lines = tuple(f"{'error' if note.text in idle else note.level}: {note}" for note in loaded.notes)
-    missing = unused_missing_files(loaded.config).values()
-    lines += tuple(f"warning: the TLS file {path} is missing, but no URL needs it" for path in missing)
-    if any(note.text in idle for note in loaded.notes):
+    found = list(findings(command.path, command.name, machine, strict=command.strict))
+    lines = tuple(f"{level}: {text}" for level, text in found)
+    if any(level == "error" for level, _ in found):
         return Report(EXIT_REFUSED, lines)
     return Report(0, (*lines, f"{command.path}: the configuration is valid"))
 
 
-def _check_config_command(rest: Sequence[str]) -> Command:
-    from actcd.cli.commands.declarations import CHECK, STRICT
+def _check_config_command(rest: Sequence[str], environ: Mapping[str, str]) -> Command:
+    from actcd.cli.commands.declarations import CHECK, SEAT, STRICT
     from actcd.cli.tools.commands import BadArguments, HelpWanted, read
 
     try:
         asked = read(CHECK, rest)
     except BadArguments:
-        return Refused(EXIT_SYNTAX, ("usage: actcd check-config [--strict] FILE",))
-    return ShowHelp(asked.text) if isinstance(asked, HelpWanted) else CheckConfig(asked[1].word(0), asked[1][STRICT])
+        return Refused(EXIT_SYNTAX, ("usage: actcd check-config [--strict] [--name NAME] FILE",))
+    if isinstance(asked, HelpWanted):
+        return ShowHelp(asked.text)
+    _, given = asked
+    return CheckConfig(given.word(0), given[STRICT], given[SEAT] or environ.get("ETCD_NAME", ""))

@@ -49,12 +49,13 @@ GRPC_PROXY: Final = _proxy(
     "reads, combines watchers of the same range, and forwards each lease's keep-alives only once.",
     ProxyFlags,
 )
-STRICT: Final = switch("strict", "Also fail on keys that are ignored, such as misspelt ones")
+STRICT: Final = switch("strict", "Also fail on keys that are ignored, such as misspelt ones, and on doubtful values")
+SEAT: Final = Option("name", str, "", "The entry of `members` to check it for; by default that of this host", "NAME")
 CHECK: Final = Command(
     CHECK_CONFIG,
     "Load a configuration file like a start, and report all errors and warnings.",
     words=(Word("FILE", "The configuration file"),),
-    options=(STRICT,),
+    options=(STRICT, SEAT),
 )
 
 

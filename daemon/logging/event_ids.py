@@ -62,6 +62,7 @@ MESSAGES: Final = {
     ),
     "config-interval-raised": "the interval is raised to the shortest one that is allowed",
     "config-large-quota": "the quota exceeds what is recommended",
+    "config-doubtful-value": "a value is probably not read as it was meant",
     "config-needs-restart": "changed settings take effect at the next start",
     "config-large-requests": "the largest request exceeds what is recommended",
     "config-max-snapshots": ("--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8."),

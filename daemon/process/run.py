@@ -17,7 +17,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from actcd.config.load import Loaded
-from actcd.daemon.bootstrap.root_password import read_root_password
 from actcd.daemon.discovery.cancellation import Cancelled
 from actcd.daemon.logging.logger import make_logger, route_standard_library, write_notes
 from actcd.daemon.process.actor_system import ThreadActorSystem
@@ -138,7 +137,6 @@ def serve(
     if config.seats.members:
         from actcd.daemon.seats.process import SeatProcess  # only needed with the list
 
-        read_root_password(config)  # a seat may wait for hours before its member starts
         seat = SeatProcess(config, logger, stop, file, load_failpoints(logger), tune_gc)
         if file is not None:
             reload_on_hangup(seat)

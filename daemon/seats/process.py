@@ -15,13 +15,13 @@ from actcd.actors.seat.actor import policy_of
 from actcd.core.seats.listed import Seat
 from actcd.core.seats.own_step import Become, Begin, MoveAside, Start
 from actcd.core.seats.report import NOBODY, Report, State
-from actcd.core.seats.survey import names
 from actcd.core.types import MemberId
 from actcd.core.version import RELEASES
 from actcd.daemon.bootstrap.datadir import DataDirectoryError, take
 from actcd.daemon.bootstrap.storage import BootstrapError, Renamed
+from actcd.daemon.preflight import resource_faults, seat_fault
 from actcd.daemon.process.actor_system import ThreadActorSystem
-from actcd.daemon.process.system import SYSTEM_CLOCK, THIS_MACHINE
+from actcd.daemon.process.system import SYSTEM_CLOCK
 from actcd.daemon.process.systemd import notify_ready, notify_status, notify_stopping
 from actcd.daemon.reload import ReloadNow
 from actcd.daemon.seats.damage import damage_in
@@ -130,13 +130,10 @@ class SeatProcess:
 
     def run(self) -> None:
         """Return after the request to stop. Raises one of REFUSALS, or Cancelled."""
-        name, listed = self._config.member.name, self._config.seats.members
-        was_listed = THIS_MACHINE.last_seat(self._config.member.data_dir).startswith(f"{name}=")
-        if name not in {seat.name for seat in listed} and not was_listed:
-            raise StartError(
-                f"this member's name, {name}, is not in members ({names(listed)}). The name is the host's, unless the "
-                "setting name, --name or ETCD_NAME gives another"
-            )
+        # A seat may wait for hours before its member starts.
+        faults = [seat_fault(self._config), *resource_faults(self._config, self._logger)]
+        if any(faults):
+            raise StartError("; ".join(filter(None, faults)))
         own: Report | None = None  # None: as the data directory says
         while not self._stop.came():
             try:

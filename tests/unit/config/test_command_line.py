@@ -131,7 +131,7 @@ def test_help_and_version_are_commands_too() -> None:
 def test_check_config_wants_one_file(rest: list[str]) -> None:
     """Anything else is a usage error."""
     command = parse(["check-config", *rest], {}, MACHINE)
-    assert command == Refused(2, ("usage: actcd check-config [--strict] FILE",))
+    assert command == Refused(2, ("usage: actcd check-config [--strict] [--name NAME] FILE",))
 
 
 def check(tmp_path: Path, text: str) -> tuple[int, list[str]]:
@@ -184,6 +184,44 @@ def test_check_config_lists_every_fault(tmp_path: Path) -> None:
             'error: log-level=loud: unrecognized level: "loud" (line 4)',
         ],
     )
+
+
+@pytest.mark.parametrize(
+    ("line", "cause", "starts"),
+    [
+        ("initial-root-password-file: HERE", "cannot be read", False),
+        ("initial-root-password-file: /dev/null", "is empty", False),
+        ("initial-root-pasword-file: p", "authentication would stay off", False),
+        ("root_password_file: p", "authentication would stay off", False),
+        ("peer-transport-security: {initial-root-password-file: p}", "without indentation", False),
+        ("members: b=http://127.0.0.1:1234", "is not in members", False),
+        ("auth-token: jwt,priv-key=HERE,sign-method=RS256", "priv-key", False),
+        ("log-outputs: [HERE/log]", "does not exist", False),
+        ("extensions: [{actor: 'actcd.extensions.archive:ArchiveActor', options: {to: 'gcs://b'}}]", "gs://", False),
+        ("limits: [{prefix: /tenants/*/, keys: 1}]", "no wildcards", True),
+        ("limits: [{prefix: /a/, keys: 100.000}]", "line=3, reason=the dot is a decimal point", True),
+        ("snapshot-count: 10.000", "decimal point", True),
+        ("limits: [{user: night\u00a0job, requests-per-second: 0.125}]", "U+00A0", True),
+    ],
+)
+def test_check_config_finds_what_prevents_a_start_or_is_misread(tmp_path, line, cause, starts):
+    code, lines = check(tmp_path, f"name: a\ndata-dir: HERE\n{line}\n")
+    assert (code, len(lines)) == ((0, 2) if starts else (1, 1))
+    assert cause in lines[0]
+    assert check_config(CheckConfig(str(tmp_path / "actcd.yaml"), strict=True)).exit_code == 1
+
+
+def test_the_file_of_all_members_can_be_checked_on_another_machine(tmp_path):
+    assert check(tmp_path, "data-dir: HERE\nmembers: seat-a=http://127.0.0.1:1234")[0] == 0
+    for flags, code in (("--strict", 1), ("--strict --name seat-a", 0), ("--name seat-b", 1)):
+        assert check_config(parse(["check-config", *flags.split(), f"{tmp_path}/actcd.yaml"], {})).exit_code == code
+
+
+def test_a_member_does_not_start_if_it_would_ignore_the_root_password():
+    machine = SystemInfo(read_text=lambda _path: "name: a", default_host=lambda: None)
+    assert "authentication" in parse([], {"ETCD_INITIAL_ROOT_PASSWORD": "p"}, machine).lines[0]
+    assert "authentication" in parse(["--config-file=f", "--initial-root-password-file=p"], {}, machine).lines[0]
+    assert isinstance(parse([], {"ETCD_ROOT_PASSWORD_FILE": "p"}, machine), RunServer)
 
 
 def test_check_config_looks_at_the_data_directory(tmp_path: Path) -> None:

@@ -1,0 +1,59 @@
+"""Finds slips in settings: texts that can be read, but hardly mean what their author meant."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING, Final
+
+import yaml
+
+from actcd.config.config_warnings import ConfigWarning, nearest
+from actcd.config.errors import Fault
+from actcd.config.go_yaml import first_node
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+DOUBTFUL = "a value is probably not read as it was meant"
+ROOT_PASSWORD_FILE: Final = "initial-root-password-file"  # noqa: S105 - the name of a setting
+
+_THOUSANDS: Final = re.compile(r"(?<![\w.])[1-9]\d{0,2}\.\d{3}(?![\w.])")
+_INVISIBLE: Final = re.compile("[\u00a0\u00ad\u2000-\u200b\u200e\u200f\u202f\u2060\ufeff]")
+
+
+def doubtful_values(text: str) -> Iterator[ConfigWarning]:
+    """Yield warnings for the file's *text*. They are no faults, because each of these values can be meant."""
+    for key, node in _scalars(first_node(text), ""):
+        if reason := _doubt(key, node.value):
+            yield ConfigWarning("warning", DOUBTFUL, {"key": key, "line": node.start_mark.line + 1, "reason": reason})
+
+
+def _scalars(node: yaml.Node | None, key: str) -> Iterator[tuple[str, yaml.ScalarNode]]:
+    if isinstance(node, yaml.ScalarNode):
+        yield key, node
+    elif isinstance(node, yaml.SequenceNode):
+        for item in node.value:
+            yield from _scalars(item, key)
+    elif isinstance(node, yaml.MappingNode):
+        for name, value in node.value:
+            yield from _scalars(value, f"{key}.{name.value}".lower().removeprefix("."))
+
+
+def _doubt(key: str, value: str) -> str:
+    """Return the reason without the value, which may be a secret."""
+    if _THOUSANDS.fullmatch(value):
+        return "the dot is a decimal point; write thousands without a separator"
+    if found := _INVISIBLE.search(value):
+        return f"it has a no-break space or an invisible character, U+{ord(found[0]):04X}"
+    if key in {"limits.prefix", "limits.user"} and "*" in value:
+        return "limits have no wildcards, so * matches only itself"
+    return ""
+
+
+def lost_root_password(keys: Iterable[str], likeness_min: float) -> Iterator[Fault]:
+    """Yield a fault for each of the ignored *keys* or variables that was meant to turn authentication on."""
+    for key in keys:
+        name = key.rpartition(".")[2].removeprefix("ETCD_").lower().replace("_", "-")
+        if nearest(name, [ROOT_PASSWORD_FILE], likeness_min):
+            meant = "ETCD_INITIAL_ROOT_PASSWORD_FILE" if key.isupper() else f"{ROOT_PASSWORD_FILE}, without indentation"
+            yield Fault(key, None, f"{key} is no setting, so authentication would stay off; did you mean {meant}?")
