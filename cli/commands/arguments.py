@@ -38,6 +38,8 @@ class ShowHelp(NamedTuple):
     """Print *text*, and exit with code 0."""
 
     text: str
+    on_terminal: str = ""
+    """A shorter text for people. Scripts search the whole one for the flags that a member supports."""
 
 
 class ShowVersion(NamedTuple):
@@ -91,6 +93,8 @@ def parse(arguments: Sequence[str], environ: Mapping[str, str], machine: SystemI
     """Return the action for *arguments* (without the program's name) and *environ*.  Never raises for any input."""
     if arguments and arguments[0] == HELP:
         about = [each for each in arguments if each != HELP]
+        if about == ["flags"]:
+            return ShowHelp(_member_help())
         arguments = [*about, "--help"] if about else ["--help"]
     word = arguments[0] if arguments else ""
     if word == VERSION_FLAG and len(arguments) == 1:
@@ -101,10 +105,9 @@ def parse(arguments: Sequence[str], environ: Mapping[str, str], machine: SystemI
         return RunTool(word, tuple(arguments[1:]))
     flags = read_flags(arguments)
     if flags.help_wanted:
-        from actcd.cli.commands.declarations import program
-        from actcd.cli.tools.commands import help_of
+        from actcd.cli.commands.overview import OVERVIEW
 
-        return ShowHelp(help_of(program(), "actcd"))
+        return ShowHelp(f"{OVERVIEW}\n\n{_member_help()}", OVERVIEW)
     if not flags.faults and SWITCH.from_text(flags.by_name.get(VERSION_FLAG, "false")):
         return ShowVersion()
     try:
@@ -119,6 +122,13 @@ def parse(arguments: Sequence[str], environ: Mapping[str, str], machine: SystemI
     if loaded.config.own.proxy != "off":
         return RunOldProxy(loaded.config, loaded.notes)
     return RunServer(loaded.config, loaded.notes, file_path(flags, environ))
+
+
+def _member_help() -> str:
+    from actcd.cli.commands.declarations import member
+    from actcd.cli.tools.commands import help_of
+
+    return help_of(member(), "actcd")
 
 
 def check_config(command: CheckConfig, machine: SystemInfo = THIS_MACHINE) -> Report:

@@ -59,18 +59,27 @@ CHECK: Final = Command(
 )
 
 
-def program() -> Command:
-    """Return `actcd` with all its commands, and with the flags of a member in etcd's sections."""
-    from actcd.cli.client.program import commands
-    from actcd.cli.tools.programs import TOOLS
-
+def member() -> Command:
+    """Return `actcd` without a command, with the flags of a member in etcd's sections."""
     settings = ((each.setting, each.title) for each in DECLARED if each.setting.flag)
-    from_file = "Path to the configuration file. All other flags and variables are then ignored."
+    from_file = "Path to the configuration file. Other flags and variables are ignored, except a seat's --name."
     options = (
         *(_option(s.name, s.kind, s.default, s.meaning, shown_default=s.default_text, section=t) for s, t in settings),
         _option(CONFIG_FILE_FLAG, TEXT, "", from_file, section="Other"),
         replace(switch(VERSION_FLAG, "Print the version and exit."), section="Other"),
     )
+    meaning = (
+        "Start a member. Every flag has an environment variable: --listen-client-urls is ETCD_LISTEN_CLIENT_URLS. A "
+        "flag and its variable exclude each other."
+    )
+    return Command("", meaning, options=options)
+
+
+def program() -> Command:
+    """Return `actcd` with all its commands."""
+    from actcd.cli.client.program import commands
+    from actcd.cli.tools.programs import TOOLS
+
     others = (
         *commands().values(),
         CHECK,
@@ -79,16 +88,9 @@ def program() -> Command:
         GRPC_PROXY,
         Command(VERSION_FLAG, "Print the version."),
     )
-    topic = Word("COMMAND", "", optional=True, choices=tuple(dict.fromkeys(each.name for each in others)))
-    return Command(
-        "",
-        "Without a command, start a member with the flags below, or with the settings in --config-file FILE.\n\n"
-        "Every flag has an environment variable: --listen-client-urls is ETCD_LISTEN_CLIENT_URLS. A flag and its "
-        "variable exclude each other.\n\nCommands that are also in etcdctl have its flags and output. They work on "
-        "the member on this machine, or with --endpoints on any cluster.",
-        options=options,
-        commands=(*others, Command("help", "Print this text, or the help of a command.", words=(topic,))),
-    )
+    topic = Word("COMMAND", "", optional=True, choices=(*dict.fromkeys(each.name for each in others), "flags"))
+    helping = Command("help", "List the commands, or explain one. `help flags` lists a member's flags.", words=(topic,))
+    return replace(member(), commands=(*others, helping))
 
 
 def read_start(proxy: Command, flags: type[Flags], arguments: Sequence[str]) -> Flags | HelpWanted:

@@ -58,7 +58,7 @@ def action(command: Command) -> Callable[[], int]:
 
             return partial(run_member, command.config, command.notes, command.path)
         case ShowHelp():
-            return partial(_print, command.text)
+            return partial(_print, command.on_terminal if command.on_terminal and os.isatty(1) else command.text)
         case ShowVersion():
             return partial(_print, version_text())
         case CheckConfig():

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING
 import pytest
 
 from actcd.cli.commands.arguments import (
-    PROXIES,
     CheckConfig,
     Refused,
     RunOldProxy,
@@ -22,7 +21,8 @@ from actcd.cli.commands.arguments import (
     check_config,
     parse,
 )
-from actcd.cli.names import TOOL_NAMES
+from actcd.cli.commands.declarations import program
+from actcd.cli.commands.overview import GROUPS
 from actcd.config.load import SystemInfo
 from actcd.config.schema import DECLARED
 from actcd.daemon.process.system import THIS_MACHINE, resolve
@@ -65,7 +65,6 @@ def test_help_names_every_flag(arguments: list[str]) -> None:
     for setting in (each.setting for each in DECLARED if each.setting.flag):
         default = f" (default {setting.default_text})" if setting.default_text else ""
         assert setting.meaning + default in entries[setting.name]
-    assert all(f"\n  {name}\n" in command.text for name in (*TOOL_NAMES, *PROXIES, "put", "check-config", "version"))
     assert re.findall(r"^(\w[^\n]*):$", command.text, re.MULTILINE) == [
         "Commands",
         "Member",
@@ -81,6 +80,14 @@ def test_help_names_every_flag(arguments: list[str]) -> None:
         "A cluster that runs itself",
         "Other",
     ]
+
+
+def test_help_begins_with_one_screen_that_has_each_command_once():
+    text, screen = parse(["--help"], {}, MACHINE)
+    assert text == f"{screen}\n\n{parse(['help', 'flags'], {}, MACHINE).text}"
+    assert len(screen.splitlines()) < 24
+    assert max(map(len, screen.splitlines())) < 80
+    assert sorted(" ".join(GROUPS.values()).split()) == sorted({each.name for each in program().commands})
 
 
 def test_the_grpc_proxy_reads_its_own_flags() -> None:
