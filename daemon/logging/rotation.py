@@ -17,6 +17,8 @@ from threading import Thread
 from typing import TYPE_CHECKING, BinaryIO
 
 from actcd.files.piecewise_delete import delete_in_pieces
+from actcd.files.rotating import RotatingLines
+from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -24,59 +26,44 @@ if TYPE_CHECKING:
 
     from actcd.config.rotation import Rotation
 
-_MODE = 0o600
 _TIME_FORM = "%Y-%m-%dT%H-%M-%S"
 _TIME = r"(\d{4}-\d\d-\d\dT\d\d-\d\d-\d\d)\.\d{3}"
 _BYTES_PER_MB = 1 << 20
 
 
-class RotatingFile:
+class RotatingFile(RotatingLines):
     """A LogStream.  Raises OSError if the file cannot be opened at the start."""
 
     def __init__(self, path: Path, rotation: Rotation, clock: Callable[[], datetime]) -> None:
         """*clock* returns the time with its time zone."""
-        self._path = path
+        super().__init__(path, rotation.size_mb_max * _BYTES_PER_MB)
         self._rotation = rotation
         self._clock = clock
-        self._size_bytes_max = rotation.size_mb_max * _BYTES_PER_MB
         self._cleaner: Thread | None = None
-        path.parent.mkdir(parents=True, exist_ok=True)
-        self._file, self._size_bytes = _open(path, _MODE)
         self._clean_up()
-
-    def write(self, line: bytes, /) -> object:
-        """Write *line*.  If the file would become too long, start a new one first."""
-        if self._size_bytes and self._size_bytes + len(line) > self._size_bytes_max:
-            with contextlib.suppress(OSError):  # on a full disk; the next line tries again
-                self._rotate()
-        written = self._file.write(line)
-        self._size_bytes += written
-        return written
-
-    def flush(self) -> object:
-        return self._file.flush()
 
     def isatty(self) -> bool:
         """Return False: it is not a terminal."""
         return False
 
+    @override
     def close(self) -> None:
         """Close the file, and wait for the clean-up of old ones."""
-        self._file.close()
+        super().close()
         self._wait_for_cleaner()
 
+    @override
     def _rotate(self) -> None:
         self._wait_for_cleaner()  # the clean-up would treat a name with a later time as one from a wrong clock
-        mode = os.fstat(self._file.fileno()).st_mode & 0o777
+        with contextlib.suppress(OSError):  # too long a log is better than none; the next line tries again
+            super()._rotate()
+            self._clean_up()
+
+    @override
+    def _set_aside(self) -> None:
         stamp = _stamp(self._clock(), self._rotation)
-        # If this fails, the old file continues to grow: too long a log is better than none.
-        with contextlib.suppress(OSError):
+        with contextlib.suppress(OSError):  # the file may be gone, and must then be created again
             self._path.rename(self._path.with_name(f"{self._path.stem}-{stamp}{self._path.suffix}"))
-        old = self._file
-        self._file, self._size_bytes = _open(self._path, mode)
-        with contextlib.suppress(OSError):  # its last lines may have no space
-            old.close()
-        self._clean_up()
 
     def _clean_up(self) -> None:
         rotation = self._rotation
@@ -148,8 +135,3 @@ def _compress(file: Path) -> None:
 
 def _create(path: Path, mode: int) -> BinaryIO:
     return os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, mode), "wb")
-
-
-def _open(path: Path, mode: int) -> tuple[BinaryIO, int]:
-    file = os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, mode), "ab")
-    return file, os.fstat(file.fileno()).st_size
