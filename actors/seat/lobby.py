@@ -21,6 +21,7 @@ from actcd.actors.seat.wire import ask_seat, serve_report
 from actcd.core.metrics import Sample
 from actcd.core.seats.report import REPORT_PATH, State
 from actcd.override import override
+from actcd.release import COMMIT, VERSION
 from actcd.services.http.exposition import CONTENT_TYPE, exposition
 from actcd.services.http.status import NO_SNIFF, PLAIN
 
@@ -97,6 +98,7 @@ class LobbyActor(NodeActor[LobbyMessage]):
 
     def _answer_probe(self, request: HttpRequest, responder: HttpResponder) -> None:
         def with_samples(samples: Sequence[Sample]) -> None:
+            samples = [*samples, Sample("actcd_build_info", 1, (VERSION, COMMIT))]
             responder.reply(200, [("content-type", CONTENT_TYPE)], exposition(samples, zipped=False))
 
         def with_report(own: Report) -> None:

@@ -1,5 +1,6 @@
 """A running member reads its configuration file again."""
 
+import json
 import signal
 
 import pytest
@@ -18,3 +19,13 @@ def test_a_member_survives_a_hangup_and_a_bad_file(make_server):
     assert "(line 2)" in server.log_tail()
     assert server.is_ready()
     assert server.stop() == -signal.SIGTERM
+
+
+def test_the_log_level_changes_without_a_restart(make_server):
+    server = make_server(settings={"log-level": "error"})
+    file = server.directory / CONFIG_FILE_NAME
+    file.write_text(json.dumps(server.config() | {"log-level": "info"}))
+    wait_for(lambda: '"changed":["log-level"]' in server.log_tail(), 60, "a line of the level info")
+    server.stop()
+    assert '"msg":"stopped"' in server.log_tail()
+    assert "starting actcd" not in server.log_path.read_text()
