@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import base64
 import hmac
+import re
 from typing import TYPE_CHECKING
 
 import bcrypt
@@ -24,6 +25,9 @@ if TYPE_CHECKING:
 
 BYTES_MAX = 72
 """bcrypt ignores the rest of a password."""
+
+HASH = re.compile(rb"\$2[a-z]\$\d\d\$[./A-Za-z0-9]{53}")
+"""The form of a hash.  Before 4.3, bcrypt panics on some others."""
 
 REMEMBERED_MAX = 1024
 """Cached verified passwords.  The oldest one is evicted first."""
@@ -63,6 +67,8 @@ class Passwords:
 
     def is_right(self, password: str, hashed: bytes) -> bool:
         """Return whether *password* matches *hashed*; False for a malformed hash.  Slow."""
+        if not HASH.fullmatch(hashed):
+            return False
         try:
             # Old versions of etcd truncated long passwords before hashing them.
             right = bcrypt.checkpw(password.encode()[:BYTES_MAX], hashed)
