@@ -1,4 +1,4 @@
-"""DiskSpaceActor: handles a disk that fills up.
+"""DiskSpaceActor: handles a disk that fills up, and warns of a store that fills its quota.
 
 On each tick, it measures the free space, and sends the resulting limits to the listeners and the raft core.
 core/alarms/disk_space.py decides on them.
@@ -38,6 +38,7 @@ if TYPE_CHECKING:
 
     from actcd.actors.runtime.address import Address
     from actcd.core.alarms.disk_space import DiskSpaceMonitor
+    from actcd.core.alarms.quota_warning import QuotaWarning
     from actcd.storage.reserve import ReserveFile
 
 
@@ -54,6 +55,7 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         dispatcher: Dispatcher,
         *,
         bounds: DiskSpaceMonitor,
+        quota: QuotaWarning,
         reserve: ReserveFile,
         log_free_bytes: Callable[[], int],
         is_published: Callable[[], bool],
@@ -66,6 +68,7 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         """*log_free_bytes* returns the free space on the raft log's disk, which may differ from that of the reserve."""
         super().__init__(dispatcher)
         self._bounds = bounds
+        self._quota = quota
         self._reserve = reserve
         self._log_free_bytes = log_free_bytes
         self._is_published = is_published
@@ -97,6 +100,7 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
                 self._measure(is_scarce=self._reported.growth_bytes < BOUNDLESS_BYTES)
             case StoreSizeUpdate():
                 self._store = message
+                self._warn_of_quota(message.size_bytes)
             case UnappliedEntries():
                 self._update(message)
             case DiskFullUpdate():
@@ -112,6 +116,16 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
                 self._observers.append(message.observer)
                 self._writers_count += message.writes
                 message.observer.tell(self._reported)
+
+    def _warn_of_quota(self, size_bytes: int) -> None:
+        if percent := self._quota.due_percent(size_bytes):
+            self._logger.warning(
+                "the store approaches its quota, at which writes stop",
+                percent=percent,
+                size_bytes=size_bytes,
+                quota_bytes=self._quota.quota_bytes,
+                advice=self._quota.advice,
+            )
 
     def _measure(self, *, is_scarce: bool) -> None:
         # Each actor measures its own part and sends the result back.

@@ -94,6 +94,7 @@ MESSAGES: Final = {
     "disk-full": "the disk is full; no writes are accepted until there is space",
     "disk-full-for-log": "the disk is too full for the log",
     "disk-nearly-full": "the disk is nearly full; only requests that free space are accepted",
+    "quota-filling": "the store approaches its quota, at which writes stop",
     "host-unresolved": "failed to resolve URL Host",
     "leader-back": "the leader is back",
     "leader-elected": "a leader is elected",

@@ -24,6 +24,8 @@ from actcd.actors.runtime.address import Delivery
 from actcd.actors.watch import WatchActor
 from actcd.config.compaction import parse_auto_compaction
 from actcd.config.feature_gates import is_on
+from actcd.core.alarms.quota import Quota
+from actcd.core.alarms.quota_warning import QuotaWarning
 from actcd.core.lease.lessor import Lessor
 from actcd.core.mvcc.upkeep.auto_compaction import PeriodicSchedule, RevisionSchedule
 from actcd.core.raft.bootstrap import BOOTSTRAP_TERM
@@ -298,6 +300,7 @@ def spawn_maintenance(
     space = wiring.spawn(
         DiskSpaceActor,
         bounds=booted.space_guard,
+        quota=QuotaWarning(Quota(config.member.quota_backend_bytes).limit_bytes, compacts=schedule is not None),
         reserve=booted.reserve,
         log_free_bytes=booted.log_free_bytes,
         is_published=lambda: published.done() and secured.done(),  # both need an entry of this member

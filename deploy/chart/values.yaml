@@ -10,7 +10,7 @@ replicas: 3
 # log-level, members-min, found-cluster and rebuild-damaged, which running members follow.
 config: {}
 #  found-cluster: never
-#  auto-compaction-retention: 1h
+#  auto-compaction-retention: 1h   # the default for new volumes; "0" keeps all history
 
 auth:
   # Members turn authentication on before they serve a client. Switching this off leaves it on in an existing cluster.

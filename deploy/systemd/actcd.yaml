@@ -10,6 +10,9 @@ listen-client-urls: https://0.0.0.0:2379
 listen-metrics-urls: http://127.0.0.1:2381
 initial-root-password-file: /etc/actcd/root-password
 
+# History older than this is removed for good. Without this line, it grows until the quota of 2 GiB stops all writes.
+auto-compaction-retention: 1h
+
 # Each machine has a certificate for its own host name, for servers and clients, with the common name actcd-peer.
 client-transport-security:
   cert-file: /etc/actcd/member.pem

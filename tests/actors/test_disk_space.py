@@ -15,6 +15,7 @@ from actcd.actors.messages.serve import DiskSpaceUpdate
 from actcd.actors.messages.wal import ObserveDiskFull
 from actcd.actors.messages.worker import Work
 from actcd.core.alarms.disk_space import BOUNDLESS_BYTES, DiskSpaceMonitor
+from actcd.core.alarms.quota_warning import QuotaWarning
 from actcd.core.metrics import Sample
 from actcd.storage.reserve import ReserveFile
 from tests.actors.dispatcher import TestDispatcher
@@ -63,6 +64,7 @@ class Disk:
         self.actor = self.dispatcher.spawn(
             DiskSpaceActor,
             bounds=DiskSpaceMonitor(100, RESERVE_BYTES),
+            quota=QuotaWarning(100 << 30, compacts=False),
             reserve=self.reserve,
             log_free_bytes=lambda: self.fs.free_bytes(FOLDER),
             is_published=lambda: self.is_published,
@@ -271,3 +273,11 @@ def test_a_disk_without_preallocation_is_not_tried_again(disk: Disk) -> None:
     disk.tick()
     assert disk.worker.messages == []
     assert disk.reserve.held_bytes == 0
+
+
+def test_a_growing_store_is_reported_once_at_each_mark(disk):
+    for percent in (49, 50, 48, 51, 95, 99, 30, 55):
+        disk.dispatcher.tell(disk.actor, StoreSizeUpdate(percent << 30, 0))
+    lines = disk.dispatcher.log.entries
+    assert [line["percent"] for line in lines] == [50, 95, 55]
+    assert "set auto-compaction-retention" in lines[0]["advice"]

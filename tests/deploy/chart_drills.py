@@ -195,7 +195,7 @@ def test_install_lose_a_volume_resize_and_upgrade_under_writes(release):
         for pod in release.kubelet.pods.values():
             served = partial(ssl.get_server_certificate, (pod.machine.address, 2379))
             wait_for(lambda served=served: served() == renewed, PATIENCE_S, "the renewed certificate is served")
-        for change in ({"image": "actcd:2"}, {"config": {"auto-compaction-retention": "1h"}}):
+        for change in ({"image": "actcd:2"}, {"config": {"auto-compaction-retention": "2h"}}):
             pods = release.pod_ids()
             release.upgrade(change)
             assert release.complete(3) == members
@@ -336,6 +336,28 @@ def test_the_api_server_accepts_the_objects_for_all_values(release):
 )
 def test_wrong_values_are_refused(values, cause):
     assert cause in run("helm", "template", CHART, "--set=image=actcd:1", f"--set={values}", check=False).stderr
+
+
+def test_only_new_data_is_compacted_without_being_asked(release):
+    def retention_after(values):
+        notes = release.upgrade({"image": "actcd:1", "auth": {"existingSecret": "missing"}, **values}).stdout
+        settings = yaml.safe_load(release.api("GET", "configmaps/actcd")["data"]["actcd.yaml"])
+        assert ("keeps all history" in notes) != ("auto-compaction-retention" in settings)
+        return settings.get("auto-compaction-retention")
+
+    assert [retention_after({}), retention_after({"image": "actcd:2"})] == ["1h", "1h"]
+    release.api("PATCH", "configmaps/actcd", {"data": {"compacts-by-default": None}})  # as 0.1.0 has left it
+    assert [retention_after({}), retention_after({})] == [None, None]
+    assert retention_after({"config": {"auto-compaction-retention": "8h"}}) == "8h"
+    wait_for(lambda: release.api("GET", "persistentvolumeclaims/data-actcd-0"), PATIENCE_S, "it has a volume")
+    release.helm("uninstall", "actcd")
+    assert retention_after({}) is None
+
+
+def test_compaction_can_be_turned_off():
+    (config,) = of_kind("ConfigMap", rendered("config.auto-compaction-retention=0"))
+    machine = THIS_MACHINE._replace(read_text=lambda _path: config["data"]["actcd.yaml"])
+    assert load_file("file", machine).config.clustering.auto_compaction_retention == "0"
 
 
 def test_helm_has_no_objections():

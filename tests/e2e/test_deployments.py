@@ -1,14 +1,22 @@
 """What the shipped deployments rely on, without their tools. tests/deploy runs the deployments themselves."""
 
 import json
+import re
 from contextlib import closing
+from random import Random
 
 import pytest
 
+from actcd.client.errors import EtcdError
+from actcd.config.durations import parse_duration_s
 from actcd.release import VERSION
-from tests.e2e.seats import Seats
+from tests.e2e.harness import ROOT, wait_for
+from tests.e2e.seats import PATIENCE_S, Seats
 
 pytestmark = pytest.mark.e2e
+
+QUOTA_BYTES = 64 << 20
+VALUE_BYTES = 128 << 10
 
 
 def test_a_member_names_its_release(tmp_path):
@@ -20,3 +28,49 @@ def test_a_member_names_its_release(tmp_path):
         assert f'actcd_build_info{{commit="{first["commit"]}",version="{VERSION}"}} 1' in str(
             seats["a"].page("/metrics")
         )
+
+
+def shipped_retention_s():
+    files = ("compose/config/actcd.yaml", "systemd/actcd.yaml", "chart/templates/_config.tpl")
+    texts = [(ROOT / "deploy" / file).read_text() for file in files]
+    (retention,) = {re.search(r"^auto-compaction-retention: (.*)", text, re.MULTILINE)[1] for text in texts}
+    return parse_duration_s(retention)
+
+
+def write(client, size_bytes, random):
+    """Overwrite some keys with values that cannot be compressed. Return one of the last revisions."""
+    for number in range(size_bytes // VALUE_BYTES):
+        client.put(f"key{number % 10}", random.randbytes(VALUE_BYTES))
+    return client.get("key0").mod_revision
+
+
+@pytest.mark.extended
+@pytest.mark.timeout(600)
+def test_with_the_shipped_compaction_a_cluster_takes_ten_times_its_quota(tmp_path):
+    """An hour is a second here. Each round adds a quarter of the quota. No client compacts or defragments."""
+    settings = {"quota-backend-bytes": QUOTA_BYTES, "auto-compaction-retention": f"{shipped_retention_s() / 3600}s"}
+    random, earlier = Random(1), 0
+
+    def compacted():
+        return float(re.search(r"compact_revision ([\d.]+)", str(seats["a"].page("/metrics")))[1])
+
+    with closing(Seats(tmp_path, settings)) as seats:
+        seats.found()
+        with seats.client() as client:
+            for _ in range(40):
+                revision = write(client, QUOTA_BYTES // 4, random)
+                wait_for(lambda earlier=earlier: compacted() >= earlier, PATIENCE_S, "the round before is compacted")
+                earlier = revision
+        assert not seats.status()["noSpace"]
+        assert seats.values("a") == seats.values("b") == seats.values("c")
+
+
+@pytest.mark.extended
+def test_without_compaction_a_member_names_the_setting_before_writes_stop(tmp_path):
+    with closing(Seats(tmp_path, {"quota-backend-bytes": QUOTA_BYTES})) as seats:
+        seats.found("a")
+        with seats.client() as client:
+            write(client, QUOTA_BYTES * 6 // 10, Random(1))
+            seats["a"].wait_for_log("set auto-compaction-retention")
+            with pytest.raises(EtcdError, match="space exceeded"):
+                write(client, 10 * QUOTA_BYTES, Random(2))

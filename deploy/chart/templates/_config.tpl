@@ -1,3 +1,16 @@
+{{/*
+"true" if the chart turns compaction on, which it does only for new data: removed history cannot be brought back. The
+ConfigMap carries the decision to later upgrades.
+*/}}
+{{- define "actcd.compactsByDefault" -}}
+{{- $name := include "actcd.name" . -}}
+{{- with lookup "v1" "ConfigMap" .Release.Namespace $name -}}
+{{- dig "data" "compacts-by-default" "false" . -}}
+{{- else -}}
+{{- and .Release.IsInstall (not (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" $name))) -}}
+{{- end -}}
+{{- end }}
+
 {{/* The settings that the chart decides. */}}
 {{- define "actcd.ownConfig" -}}
 {{- $scheme := include "actcd.scheme" . -}}
@@ -10,6 +23,9 @@ members:
 data-dir: /var/lib/actcd/data
 listen-client-urls: {{ $scheme }}://0.0.0.0:2379
 listen-metrics-urls: http://0.0.0.0:2381
+{{- if and (eq (include "actcd.compactsByDefault" .) "true") (ne (get .Values.config "auto-compaction-mode") "revision") }}
+auto-compaction-retention: 1h
+{{- end }}
 {{- if .Values.auth.enabled }}
 initial-root-password-file: /etc/actcd/auth/root-password
 {{- end }}

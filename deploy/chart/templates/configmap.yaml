@@ -5,3 +5,4 @@ metadata:
 data:
   actcd.yaml: |
     {{- include "actcd.config" . | nindent 4 }}
+  compacts-by-default: {{ include "actcd.compactsByDefault" . | quote }}
