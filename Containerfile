@@ -8,6 +8,8 @@ COPY . /src
 RUN python -m venv /opt/actcd && /opt/actcd/bin/pip install --no-cache-dir --constraint /src/constraints.txt '/src[archive]'
 
 FROM docker.io/library/python:${PYTHON}-slim
+# The base image has no bytecode, and the user cannot write any: each start and health check would compile the library.
+RUN python -m compileall -q -x '/(tests?|site-packages)/' "$(python -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')"
 COPY --from=build /opt/actcd /opt/actcd
 RUN groupadd --gid 2379 actcd && useradd --system --uid 2379 --gid 2379 --no-create-home actcd \
     && install --directory --owner actcd --mode 700 /var/lib/actcd
@@ -21,6 +23,6 @@ VOLUME /var/lib/actcd
 EXPOSE 2379 2380
 # On SIGTERM the member transfers its leadership and stops cleanly.
 STOPSIGNAL SIGTERM
-# If clients need certificates, set ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY for this check.
-HEALTHCHECK --interval=15s --timeout=10s --start-period=30s CMD ["actcd", "endpoint", "health"]
+# With TLS, set ETCDCTL_ENDPOINTS and ETCDCTL_CACERT for this check; with client certificates also ETCDCTL_CERT and ETCDCTL_KEY.
+HEALTHCHECK --interval=15s --timeout=10s --start-period=30s CMD ["actcd", "endpoint", "health", "--login-optional"]
 ENTRYPOINT ["actcd"]

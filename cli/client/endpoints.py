@@ -37,6 +37,8 @@ if TYPE_CHECKING:
 WHOLE_CLUSTER = switch("cluster", "Use all members of the cluster, not only --endpoints")
 _REVISION = number_option("rev", "Revision of the hash; the latest if not given")
 _DENIED: Final = "etcdserver: permission denied"
+_NO_USER: Final = "etcdserver: user name is empty"
+_LOGIN_OPTIONAL = switch("login-optional", "Pass without a user if the member has a quorum; alarms are then not seen")
 
 
 def each_endpoint(given: Given) -> list[Settings]:
@@ -79,7 +81,7 @@ def _ask_each(
 def _health(given: Given) -> None:
     options, endpoints = print_options(given), each_endpoint(given)
     with ThreadPoolExecutor(len(endpoints)) as pool:
-        found = list(pool.map(health_of, endpoints))
+        found = list(pool.map(partial(health_of, login_optional=given[_LOGIN_OPTIONAL]), endpoints))
     print_response(found, options)
     sick = [each for each in found if each.error]
     if options.how == "simple":
@@ -89,7 +91,7 @@ def _health(given: Given) -> None:
         raise CommandError("unhealthy cluster")
 
 
-def health_of(settings: Settings) -> EndpointHealth:
+def health_of(settings: Settings, *, login_optional: bool = False) -> EndpointHealth:
     """Return whether the endpoint in *settings* answers a linearizable read and has no active alarm."""
     began_s = time.monotonic()
     error = ""
@@ -104,7 +106,8 @@ def health_of(settings: Settings) -> EndpointHealth:
             if alarms:
                 error = "Active Alarm(s): " + " ".join(alarm.kind for alarm in alarms)
     except CommandError as failed:
-        error = str(failed)
+        # A member confirms its quorum before it checks the user of a read.
+        error = "" if login_optional and str(failed) == _NO_USER else str(failed)
     return EndpointHealth(settings.endpoints[0], format_duration(time.monotonic() - began_s), error)
 
 
@@ -157,7 +160,7 @@ ENDPOINT = Command(
             "Check whether each endpoint's member is healthy.",
             _health,
             (),
-            (WHOLE_CLUSTER,),
+            (WHOLE_CLUSTER, _LOGIN_OPTIONAL),
             examples=("actcd endpoint health --cluster",),
             shared=GLOBAL,
         ),

@@ -27,6 +27,7 @@ from tests.pki import Authority
 pytestmark = pytest.mark.timeout(1200)
 
 CHART = ROOT / "deploy" / "chart"
+REQUIRED = "image=actcd:1,auth.existingSecret=root"
 EVERYTHING = "tls.enabled=true,tls.certManager.enabled=true,monitoring.alerts=true,monitoring.serviceMonitor=true"
 ARCHIVE = {
     "archive": {"to": "/archive", "options": {"restore-on-start": True}},
@@ -36,7 +37,7 @@ ARCHIVE = {
 
 
 def rendered(values, namespace="default"):
-    text = run("helm", "template", "actcd", CHART, "-n", namespace, "--set", f"image=actcd:1,{values}").stdout
+    text = run("helm", "template", "actcd", CHART, "-n", namespace, "--set", f"{REQUIRED},{values}").stdout
     return [each for each in yaml.safe_load_all(text) if each]
 
 
@@ -328,6 +329,7 @@ def test_the_api_server_accepts_the_objects_for_all_values(release):
     [
         ("replicas=4", "1, 3, 5, 7, 9"),
         ("image=", "Containerfile"),
+        ("auth.existingSecret=", "overwrite root's password"),
         ("replica=3", "replica"),
         ("config.initial-cluster=a", "initial-cluster"),
         ("tls.certManager.enabled=true", "tls.enabled=true"),
@@ -335,7 +337,7 @@ def test_the_api_server_accepts_the_objects_for_all_values(release):
     ],
 )
 def test_wrong_values_are_refused(values, cause):
-    assert cause in run("helm", "template", CHART, "--set=image=actcd:1", f"--set={values}", check=False).stderr
+    assert cause in run("helm", "template", CHART, f"--set={REQUIRED}", f"--set={values}", check=False).stderr
 
 
 def test_only_new_data_is_compacted_without_being_asked(release):
@@ -360,8 +362,25 @@ def test_compaction_can_be_turned_off():
     assert load_file("file", machine).config.clustering.auto_compaction_retention == "0"
 
 
+def test_a_rollback_that_would_cost_the_majority_is_refused(release):
+    def replicas_after_rollback(revision):
+        release.helm("rollback", "actcd", revision, check=False)
+        return int(release.kubectl("get", "statefulset/actcd", "-o=jsonpath={.spec.replicas}").stdout)
+
+    release.upgrade({"image": "actcd:1", "replicas": 1, "auth": {"existingSecret": "missing"}})  # no member starts
+    for change in ({"replicas": 3}, {"replicas": 5}, {"image": "actcd:2"}):
+        release.upgrade(change)
+    assert [replicas_after_rollback(revision) for revision in (2, 3, 1, 2, 1)] == [5, 5, 5, 3, 3]
+    assert (release.folder / "actcd-shrink-guard.log").read_text().count("lose its majority") == 3
+    release.upgrade({"replicas": 5})
+
+
+def test_the_chart_can_be_a_dependency():
+    assert rendered("enabled=true,global.zone=a") == rendered("replicas=3")
+
+
 def test_helm_has_no_objections():
-    run("helm", "lint", "--strict", CHART, f"--set=image=actcd:1,{EVERYTHING}")
+    run("helm", "lint", "--strict", CHART, f"--set={REQUIRED},{EVERYTHING}")
 
 
 def test_the_monitor_selects_the_service_with_all_pods():

@@ -36,7 +36,7 @@ def project(folder, files, mode):
 
 
 class Pod(threading.Thread):
-    """The life of one pod. Its container is not restarted: an end or a failed probe is a fault."""
+    """The life of one pod. Its container is not restarted: a failed probe is a fault, and so is a member's end."""
 
     def __init__(self, kubelet, pod):
         super().__init__(name=pod["metadata"]["name"])
@@ -44,7 +44,7 @@ class Pod(threading.Thread):
         self.uid, self.spec, (self.container,) = pod["metadata"]["uid"], pod["spec"], pod["spec"]["containers"]
         self.folder = kubelet.folder / self.uid
         log, user = kubelet.folder / f"{self.name}.log", self.spec["securityContext"]["runAsUser"]
-        self.machine = Machine(kubelet.network, self.spec["hostname"], log, user)
+        self.machine = Machine(kubelet.network, self.spec.get("hostname", self.name), log, user)
         self.is_ready = self._has_started = False
         self.deleted = threading.Event()
 
@@ -98,9 +98,14 @@ class Pod(threading.Thread):
         machine.environment = dict(IMAGE_ENVIRONMENT)
         for source in container.get("envFrom", ()):
             machine.environment |= {key: it.decode() for key, it in self._secret(source["secretRef"]["name"]).items()}
-        machine.environment |= {each["name"]: each["value"] for each in container["env"]}
+        machine.environment |= {each["name"]: each["value"] for each in container.get("env", ())}
         machine.start([*container.get("command", IMAGE_ENTRYPOINT), *container.get("args", ())])
         self._report(is_ready=False)
+        if self.spec["restartPolicy"] == "Never":
+            phase = "Failed" if machine.process.wait() else "Succeeded"
+            self.api("PATCH", f"pods/{self.name}/status", {"status": {"phase": phase}})
+            self.deleted.wait()
+            return
         self._watch()
         self.is_ready = False
         # Process 1 ignores SIGTERM until Python has started. The real kubelet would kill it after the grace period.

@@ -22,6 +22,18 @@ def test_systemd_has_no_objections(tmp_path):
     assert "actcd" not in run("systemd-analyze", "verify", tmp_path / "actcd.service").stderr
 
 
+def test_the_boot_does_not_wait_for_a_member(tmp_path):
+    def dependencies(unit):
+        (tmp_path / "actcd.service").write_text(unit)
+        (tmp_path / "boot.target").write_text("[Unit]\nWants=actcd.service\n")
+        files = (tmp_path / "boot.target", tmp_path / "actcd.service")
+        dump = run("env", "SYSTEMD_LOG_LEVEL=debug", "systemd-analyze", "verify", "--man=no", *files).stdout
+        return set(re.findall(r"(?:Before|After|Requires|Conflicts): \S+", dump.partition("Unit actcd.service:")[2]))
+
+    usual = dependencies(UNIT.replace("DefaultDependencies=no", ""))
+    assert usual - dependencies(UNIT) == {"Before: boot.target"}
+
+
 def test_three_machines_with_one_file_say_what_they_wait_for_and_become_ready(network, tmp_path):
     authority, machines, managers = Authority(tmp_path / "pki"), {}, {}
 

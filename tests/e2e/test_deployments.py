@@ -10,6 +10,7 @@ import pytest
 from actcd.client.errors import EtcdError
 from actcd.config.durations import parse_duration_s
 from actcd.release import VERSION
+from tests.e2e.forked import run_command
 from tests.e2e.harness import ROOT, wait_for
 from tests.e2e.seats import PATIENCE_S, Seats
 
@@ -28,6 +29,25 @@ def test_a_member_names_its_release(tmp_path):
         assert f'actcd_build_info{{commit="{first["commit"]}",version="{VERSION}"}} 1' in str(
             seats["a"].page("/metrics")
         )
+
+
+def test_the_health_check_of_the_image_needs_a_quorum_but_no_login(tmp_path):
+    _, *command = json.loads(re.search(r"HEALTHCHECK .* CMD (.*)", (ROOT / "Containerfile").read_text())[1])
+
+    def passes():
+        return (
+            run_command([*command, "--command-timeout=2s"], {"ETCDCTL_ENDPOINTS": seats["a"].endpoint}).returncode == 0
+        )
+
+    (tmp_path / "password").write_text("sesame")
+    with closing(
+        Seats(tmp_path, {"initial-root-password-file": str(tmp_path / "password"), "bcrypt-cost": 4})
+    ) as seats:
+        seats.found()
+        wait_for(passes, PATIENCE_S, "the check passes")
+        seats["b"].kill()
+        seats["c"].kill()
+        assert not passes()
 
 
 def shipped_retention_s():

@@ -47,3 +47,8 @@ labels:
 {{- define "actcd.peerSecret" -}}
 {{ .Values.tls.peerSecret | default (printf "%s-peer-tls" (include "actcd.name" .)) }}
 {{- end }}
+
+{{/* Empty if the chart is only rendered, as by `helm template` and Argo CD. With a cluster, even an empty list has fields. */}}
+{{- define "actcd.seesCluster" -}}
+{{- if lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}true{{ end -}}
+{{- end }}

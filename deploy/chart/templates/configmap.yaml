@@ -6,3 +6,6 @@ data:
   actcd.yaml: |
     {{- include "actcd.config" . | nindent 4 }}
   compacts-by-default: {{ include "actcd.compactsByDefault" . | quote }}
+  # For the hook that guards rollbacks.
+  replicas: {{ int .Values.replicas | quote }}
+  pod-checksum: {{ include "actcd.pod" . | sha256sum | quote }}
