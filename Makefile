@@ -167,7 +167,8 @@ test-lives: $(VENV)/dev.stamp
 	$(BIN)/pytest -n 3 --dist worksteal -o faulthandler_timeout=0 -k '$(ONLY)' tests/e2e/life/lives.py
 
 # Installs the chart into Kubernetes' API server and controllers, and runs the members of the Compose file and the systemd
-# unit. No container engine is used. Needs Linux with user namespaces, ip, promtool, systemd-analyze and micromamba, which
+# unit, and the dashboard's queries and the alerts in Prometheus (alone: ONLY=monitoring). No container engine is used.
+# Needs Linux with user namespaces, ip, prometheus and promtool (Debian's), systemd-analyze and micromamba, which
 # installs the other programs from conda-forge. The tests have a network and processes of their own.
 test-deploy: $(VENV)/dev.stamp build/deploy/bin/helm
 	PATH="$(abspath build/deploy/bin):$$PATH:/usr/sbin" unshare --map-root-user --net --pid --fork --kill-child --mount-proc \

@@ -89,6 +89,7 @@ nav:
   - Reference:
       - Settings: reference/settings.md
       - Commands: reference/commands.md
+      - Metrics: reference/metrics.md
       - Glossary: glossary.md
       - Compatibility: compatibility.md
       - Log events: log-events.md

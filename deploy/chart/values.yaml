@@ -60,13 +60,16 @@ networkPolicy:
   # Only members can reach the port for peers. Clients and metrics stay open.
   enabled: true
 
-# Both need the Prometheus Operator.
 monitoring:
+  # Both need the Prometheus Operator.
   serviceMonitor: false
   alerts: false
   # The labels by which your Prometheus selects them.
   labels: {}
   interval: 30s
+  # A ConfigMap with a dashboard, and the labels by which Grafana's sidecar selects it; by default grafana_dashboard: "1".
+  dashboard: false
+  dashboardLabels: {}
 
 probes:
   # Probes get no answer while a member opens its data. These times must be enough for that.

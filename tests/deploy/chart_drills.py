@@ -206,7 +206,7 @@ def test_install_lose_a_volume_resize_and_upgrade_under_writes(release):
     exposed = "".join(pod.machine.page(2381, "/metrics")[1] for pod in release.kubelet.pods.values())
     named = set(re.findall(r"(\w+)\{namespace=", yaml.safe_dump(alert_rules(release.namespace))))
     assert len(named) > 10
-    assert named - set(re.findall(r"^\w+", exposed, re.MULTILINE)) == set()
+    assert named - set(re.findall(r"^\w+", exposed, re.MULTILINE)) == {"etcd_debugging_server_alarms"}, "no alarm"
 
     last = writer.acknowledged[-1]
     wait_for(lambda: release.execute("actcd", "archive", "get", "/archive", last).stdout, PATIENCE_S, "it is archived")
@@ -377,6 +377,14 @@ def test_a_rollback_that_would_cost_the_majority_is_refused(release):
 
 def test_the_chart_can_be_a_dependency():
     assert rendered("enabled=true,global.zone=a") == rendered("replicas=3")
+
+
+def test_the_dashboard_of_a_release_selects_its_pods():
+    _, found = of_kind("ConfigMap", rendered("monitoring.dashboard=true", "shop"))
+    dashboard = json.loads(found["data"]["shop-actcd.json"])
+    assert found["metadata"]["labels"]["grafana_dashboard"] == "1"
+    assert [each["current"]["value"] for each in dashboard["templating"]["list"][1:]] == ["shop", "actcd-peers"]
+    assert dashboard["panels"] == json.loads((CHART / "dashboards/actcd.json").read_text())["panels"]
 
 
 def test_helm_has_no_objections():

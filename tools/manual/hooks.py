@@ -24,7 +24,11 @@ PAGES: Final = {
     ROOT / "CONTRIBUTING.md": "contributing.md",
     ROOT / "CHANGELOG.md": "changelog.md",
 }
-GENERATED: Final = {"<!-- settings -->": reference.settings, "<!-- commands -->": reference.commands}
+GENERATED: Final = {
+    "<!-- settings -->": reference.settings,
+    "<!-- commands -->": reference.commands,
+    "<!-- metrics -->": reference.metrics,
+}
 LINK: Final = re.compile(r"(?<=\]\()(?!\w+:|#)[^)#\s]+")
 """The path of a link to a file, without its anchor."""
 

@@ -1,4 +1,4 @@
-"""The reference of settings and commands as Markdown, from the declarations that the program itself uses."""
+"""The reference of settings, commands and metrics as Markdown, from the declarations that the program itself uses."""
 
 import re
 from collections.abc import Iterator
@@ -10,6 +10,7 @@ from actcd.cli.commands.declarations import program
 from actcd.cli.tools.commands import Command, help_of
 from actcd.config.schema import DECLARED
 from actcd.config.setting import Setting
+from actcd.services.http.metric_families import FAMILIES
 
 
 def settings() -> str:
@@ -38,6 +39,15 @@ def _setting(setting: Setting) -> list[str]:
 def _as_text(text: str) -> str:
     """Escape the characters that Markdown would interpret, except in code."""
     return re.sub(r"`[^`]*`|[<*_\[]", lambda found: found[0] if len(found[0]) > 1 else f"&#{ord(found[0])};", text)
+
+
+def metrics() -> str:
+    lines = []
+    for name, family in FAMILIES.items():
+        if name.startswith("actcd_"):
+            labels = ", ".join(f"`{label}`" for label in family.labels)
+            lines.append(f"`{name}` ({family.kind}{labels and f'; by {labels}'})\n:   {_as_text(family.text)}")
+    return "\n\n".join(lines)
 
 
 def commands() -> str:

@@ -38,6 +38,12 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: "The store of {{ $labels.instance }} has {{ $value | humanizePercentage }} of its quota. `actcd du` shows what fills it."
+  - alert: ActcdAlarm
+    expr: max by (namespace, job, alarm_type) (etcd_debugging_server_alarms{job="actcd"}) > 0
+    for: 1m
+    labels: {severity: critical}
+    annotations:
+      summary: "A {{ $labels.alarm_type }} alarm blocks writes. Remove its cause, and run `actcd alarm disarm`."
   - alert: ActcdDiskFull
     expr: actcd_disk_refuses_growth{job="actcd"} > 0
     for: 1m
