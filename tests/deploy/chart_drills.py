@@ -372,6 +372,7 @@ def test_a_rollback_that_would_cost_the_majority_is_refused(release):
         release.upgrade(change)
     assert [replicas_after_rollback(revision) for revision in (2, 3, 1, 2, 1)] == [5, 5, 5, 3, 3]
     assert (release.folder / "actcd-shrink-guard.log").read_text().count("lose its majority") == 3
+    release.helm("rollback", "actcd")  # to the deployed revision, as the message says
     release.upgrade({"replicas": 5})
 
 

@@ -16,8 +16,8 @@ from tests.e2e.seats import PATIENCE_S, Seats
 
 pytestmark = pytest.mark.e2e
 
-QUOTA_BYTES = 64 << 20
-VALUE_BYTES = 128 << 10
+QUOTA_BYTES = 32 << 20
+VALUE_BYTES = 256 << 10
 
 
 def test_a_member_names_its_release(tmp_path):

@@ -53,6 +53,10 @@ peer-transport-security:
 {{/* The configuration file of all members. */}}
 {{- define "actcd.config" -}}
 {{- $config := mergeOverwrite (include "actcd.ownConfig" . | fromYaml) (deepCopy .Values.config) -}}
+{{- /* The setting is a text, but --set makes a number of 0 or 1000. */ -}}
+{{- range $key, $value := pick $config "auto-compaction-retention" -}}
+{{- if has (kindOf $value) (list "int64" "float64") }}{{ $_ := set $config $key (toJson $value) }}{{ end -}}
+{{- end -}}
 {{- if .Values.archive.to -}}
 {{- $options := merge (dict "to" .Values.archive.to) .Values.archive.options -}}
 {{- $archive := dict "actor" "actcd.extensions.archive:ArchiveActor" "options" $options -}}

@@ -37,7 +37,7 @@ spec:
       [ -f replicas ] && [ "`cat replicas`" -gt {{ int .Values.replicas }} ] || exit 0
       [ "`cat replicas`" -lt {{ mul .Values.replicas 2 }} ] && [ "`cat pod-checksum`" = {{ include "actcd.pod" . | sha256sum }} ] && exit 0
       echo "This rollback removes half of the members, or removes some and restarts the others: the cluster would lose its majority."
-      echo "Change replicas in an upgrade of its own first."
+      echo "Nothing was changed. Roll back to the deployed revision, which ends the state pending-rollback. Then change replicas in an upgrade of its own."
       exit 1
     terminationMessagePolicy: FallbackToLogsOnError
     resources:
