@@ -16,8 +16,9 @@ from tests.e2e.seats import PATIENCE_S, Seats
 
 pytestmark = pytest.mark.e2e
 
-QUOTA_BYTES = 32 << 20
-VALUE_BYTES = 256 << 10
+QUOTA_BYTES = 128 << 20
+"""Four files of records, because space is freed by the file."""
+VALUE_BYTES = 1 << 20
 
 
 def test_a_member_names_its_release(tmp_path):
@@ -67,7 +68,7 @@ def write(client, size_bytes, random):
 @pytest.mark.extended
 @pytest.mark.timeout(600)
 def test_with_the_shipped_compaction_a_cluster_takes_ten_times_its_quota(tmp_path):
-    """An hour is a second here. Each round adds a quarter of the quota. No client compacts or defragments."""
+    """An hour is a second here. Each round adds an eighth of the quota. No client compacts or defragments."""
     settings = {"quota-backend-bytes": QUOTA_BYTES, "auto-compaction-retention": f"{shipped_retention_s() / 3600}s"}
     random, earlier = Random(1), 0
 
@@ -77,8 +78,8 @@ def test_with_the_shipped_compaction_a_cluster_takes_ten_times_its_quota(tmp_pat
     with closing(Seats(tmp_path, settings)) as seats:
         seats.found()
         with seats.client() as client:
-            for _ in range(40):
-                revision = write(client, QUOTA_BYTES // 4, random)
+            for _ in range(80):
+                revision = write(client, QUOTA_BYTES // 8, random)
                 wait_for(lambda earlier=earlier: compacted() >= earlier, PATIENCE_S, "the round before is compacted")
                 earlier = revision
         assert not seats.status()["noSpace"]
