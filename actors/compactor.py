@@ -6,7 +6,7 @@ store's revision to it, and proposes the compactions.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple, final
+from typing import TYPE_CHECKING, NamedTuple, assert_never, final
 
 from actcd.actors.messages.apply import LocalQuery, ObserveOutcomes
 from actcd.actors.messages.common import Reply, SoftState, Tick
@@ -105,6 +105,8 @@ class CompactorActor(NodeActor[CompactorMessage]):
                 self._role = message
             case Collect():
                 message.reply_to.tell(Collected(message.round, self._proposals.samples()))
+            case _:
+                assert_never(message)
 
     def _compact_if_due(self, revision: int) -> None:
         now_s = self._clock.monotonic_s()

@@ -10,7 +10,7 @@ others and remain until an operator clears it. Instead, the listeners report it 
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, final
+from typing import TYPE_CHECKING, assert_never, final
 
 from actcd.actors.messages.apply import ReportStoreSize
 from actcd.actors.messages.common import Reply, Tick
@@ -116,6 +116,8 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
                 self._observers.append(message.observer)
                 self._writers_count += message.writes
                 message.observer.tell(self._reported)
+            case _:
+                assert_never(message)
 
     def _warn_of_quota(self, size_bytes: int) -> None:
         if percent := self._quota.due_percent(size_bytes):

@@ -8,7 +8,7 @@ and never change a password.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, final
+from typing import TYPE_CHECKING, assert_never, final
 
 from actcd.actors.messages.apply import ObserveOutcomes
 from actcd.actors.messages.common import SoftState, Tick
@@ -98,6 +98,10 @@ class InitialRootActor(NodeActor[InitialRootMessage]):
                 for request_id, outcome in message.outcomes:
                     if request_id == self._question and isinstance(outcome, bytes):
                         self._answered(pb.AuthStatusResponse.FromString(outcome))
+            case SoftState() | Tick() | ProposalsDropped():
+                pass  # the next leader or a later tick repeats the question
+            case _:
+                assert_never(message)
 
     def _answered(self, status: pb.AuthStatusResponse) -> None:
         if status.enabled:

@@ -8,7 +8,7 @@ API, and MoveLeader.
 from __future__ import annotations
 
 from collections import Counter
-from typing import TYPE_CHECKING, NamedTuple, final
+from typing import TYPE_CHECKING, NamedTuple, assert_never, final
 
 from actcd.actors.messages.apply import ObserveCluster, ObserveOutcomes
 from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply, SoftState, Tick
@@ -207,6 +207,8 @@ class MembershipActor(NodeActor[MembershipMessage]):
                 self._tick(message.now_s)
             case Collect():
                 message.reply_to.tell(Collected(message.round, self._samples()))
+            case _:
+                assert_never(message)
 
     # -- changes -----------------------------------------------------------------------------------------------------
 

@@ -6,7 +6,7 @@ its metrics are missing until the next round.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, final
+from typing import TYPE_CHECKING, assert_never, final
 
 from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.metrics import Collect, Collected, Gather, MetricsMessage, RegisterCollector
@@ -59,6 +59,8 @@ class MetricsActor(NodeActor[MetricsMessage]):
                     self._begin_round()
             case RegisterCollector():
                 self._sources.append(message.source)
+            case _:
+                assert_never(message)
 
     def _begin_round(self) -> None:
         self._asked, self._next = self._next, []

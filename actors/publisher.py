@@ -8,7 +8,7 @@ A member whose disk accepts no entries cannot be published. It is called strande
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, final
+from typing import TYPE_CHECKING, assert_never, final
 
 from actcd.actors.messages.apply import LocalQuery, ObserveOutcomes
 from actcd.actors.messages.common import Reply, SoftState, Tick
@@ -129,6 +129,8 @@ class PublishActor(NodeActor[BootMessage]):
                     self._version_attempt = None
             case Collect():
                 message.reply_to.tell(Collected(message.round, self._proposals.samples()))
+            case _:
+                assert_never(message)
 
     def _publish(self) -> None:
         if not self._published.done():

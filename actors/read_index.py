@@ -11,15 +11,14 @@ import heapq
 from math import inf
 from typing import TYPE_CHECKING, Final, Generic, TypeVar
 
-from actcd.actors.messages.apply import ReportApplied
 from actcd.actors.messages.raft import ReadIndex
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from actcd.actors.messages.lease import AppliedIndex
+    from actcd.actors.messages.apply import ReportApplied
     from actcd.actors.messages.serve import ReadIndexResult
-    from actcd.actors.runtime.address import Address
+    from actcd.actors.runtime.address import Address, Delivery
 
 R = TypeVar("R")
 
@@ -33,13 +32,13 @@ class ReadIndexQueue(Generic[R]):
     def __init__(
         self,
         raft: Address[ReadIndex],
-        reader: Address[ReadIndexResult | AppliedIndex],
-        apply: Address[ReportApplied] | None = None,
+        reader: Address[ReadIndexResult],
+        applied_query: Delivery[ReportApplied] | None = None,
     ) -> None:
-        """*apply* is queried for the applied index, if *reader* is not notified after each batch in any case."""
+        """*applied_query* asks for the applied index, if *reader* is not notified after each batch in any case."""
         self._raft = raft
         self._reader = reader
-        self._apply = apply
+        self._applied_query = applied_query
         self.next: list[R] = []
         """Reads that arrived after the current round started."""
         self._round: list[R] = []
@@ -132,5 +131,5 @@ class ReadIndexQueue(Generic[R]):
         self._raft.tell(ReadIndex(self._context, self._reader))
 
     def _ask_applied(self) -> None:
-        if self._apply is not None and self._confirmed:
-            self._apply.tell(ReportApplied(self._reader))
+        if self._applied_query is not None and self._confirmed:
+            self._applied_query.send()

@@ -18,7 +18,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, ClassVar, Final, NamedTuple, final
+from typing import TYPE_CHECKING, ClassVar, Final, NamedTuple, assert_never, final
 
 from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.disk_space import DiskFullUpdate
@@ -174,6 +174,8 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
                 self._check_for_stall(message.now_s)
             case Collect():
                 message.reply_to.tell(Collected(message.round, self._samples()))
+            case _:
+                assert_never(message)
 
     def teardown(self) -> None:
         """Write everything staged, because a marker sent after the stop message is not delivered.

@@ -11,7 +11,7 @@ reading them again later takes several times as long, because they have left the
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, final
+from typing import TYPE_CHECKING, Final, assert_never, final
 
 from actcd.actors.messages.apply import ObserveAuth, ObserveChanges
 from actcd.actors.messages.common import Reply, Tick
@@ -171,6 +171,8 @@ class WatchActor(NodeActor[WatchMessage | _BatchDue]):
                 message.reply_to.tell(Reply(message.token, hub.backlogs()))
             case Collect():
                 message.reply_to.tell(Collected(message.round, self._samples()))
+            case _:
+                assert_never(message)
         if hub.unsynced_count and not self._catching_up:
             self._catching_up = True
             self._dispatcher.scheduler.run(self._catch_up(), lambda _: None, READING, at_once=False)

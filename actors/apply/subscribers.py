@@ -6,7 +6,7 @@ observer has another thread, all views are pinned, and barriers replace the orde
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, assert_never
 
 from actcd.actors.messages.apply import (
     IgnoreChanges,
@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     from actcd.core.mvcc.watch.event import RevisionEvents
     from actcd.core.types import LeaseId, RequestId
 
-    Notification = tuple[Address[Completed | CompletionDeferred], Completed]
+    Notification = tuple[Address[Completed], Completed]
     """A waiting actor, and the results of its requests."""
 
 BATCHES_PER_BARRIER: Final = 16
@@ -73,10 +73,11 @@ class Subscribers:
         """The term whose first entry was applied last."""
         self._rules = applier.auth.book.rules
         """The rules that the observers received last."""
-        self._waiters: dict[int, Address[Completed | CompletionDeferred]] = {}
+        self._waiters: dict[int, Address[Completed]] = {}
         """By the owner number in their request ids."""
         self._inline_owners: set[int] = set()
         """Owners whose actors run on this thread."""
+        self._on_deferred: dict[int, Address[CompletionDeferred]] = {}
         self._views: list[Address[Published | Barrier]] = []
         self._changes: list[Address[RevisionsApplied | Restored | Barrier]] = []
         self._leases: list[Address[LeaseEvent]] = []
@@ -92,6 +93,8 @@ class Subscribers:
         """Register an observer, and send it the current state."""
         match subscription:
             case ObserveOutcomes():
+                if (listener := subscription.on_deferred) is not None:
+                    self._on_deferred[subscription.owner] = self._dispatcher.inline_ref(listener) or listener
                 inline_ref = self._dispatcher.inline_ref(subscription.waiter)
                 self._waiters[subscription.owner] = inline_ref or subscription.waiter
                 if inline_ref is not None:
@@ -118,6 +121,8 @@ class Subscribers:
             case ObserveAuth():
                 self._auth.append(subscription.observer)
                 subscription.observer.tell(AuthUpdate(self._rules, ()))
+            case _:
+                assert_never(subscription)
 
     def view(self) -> View:
         """Return the current view, in the form that all observers may read."""
@@ -194,8 +199,8 @@ class Subscribers:
     def defer(self, request_id: RequestId) -> None:
         """Notify the waiting actor that this request takes longer."""
         owner = owner_of(request_id, self._applier.headers.member_id)
-        if owner in self._waiters:
-            self._waiters[owner].tell(CompletionDeferred([request_id]))
+        if owner in self._on_deferred:
+            self._on_deferred[owner].tell(CompletionDeferred([request_id]))
 
     def tell_auth(self, *more: TokenEvent) -> None:
         """Send new rules and changes of tokens.

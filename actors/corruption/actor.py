@@ -13,7 +13,7 @@ in actors/corruption/.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple, final
+from typing import TYPE_CHECKING, NamedTuple, assert_never, final
 
 from actcd.actors.corruption.findings import Findings
 from actcd.actors.corruption.hashes import MemberHashes
@@ -21,7 +21,7 @@ from actcd.actors.corruption.initial import CorruptionError, InitialCheck
 from actcd.actors.corruption.leader import CompactionCheck, PeriodicCheck
 from actcd.actors.corruption.own_store import OWN, OWN_S, OwnStoreCheck
 from actcd.actors.corruption.removed_alarms import RemovedAlarms
-from actcd.actors.messages.apply import MarkForRebuild, ObserveCluster
+from actcd.actors.messages.apply import MarkForRebuild, ObserveCluster, ReportApplied
 from actcd.actors.messages.common import MembershipUpdate, Reply, SoftState, Tick
 from actcd.actors.messages.corruption import CorruptionMessage
 from actcd.actors.messages.lease import AppliedIndex
@@ -31,6 +31,7 @@ from actcd.actors.messages.serve import ProposalsDropped, ReadIndexResult
 from actcd.actors.pending_replies import PendingReplies
 from actcd.actors.read_index import ReadIndexQueue
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
+from actcd.actors.runtime.address import Delivery
 from actcd.override import override
 
 if TYPE_CHECKING:
@@ -97,7 +98,8 @@ class CorruptionActor(NodeActor[CorruptionMessage]):
         self._clock = clock
         self._apply = apply
         self._raft = raft
-        self._reads: ReadIndexQueue[Callable[[], None]] = ReadIndexQueue(raft, self.actor_ref, apply)
+        query: Delivery[ReportApplied] = Delivery(apply, ReportApplied(self.actor_ref))
+        self._reads: ReadIndexQueue[Callable[[], None]] = ReadIndexQueue(raft, self.actor_ref, query)
         self._replies = replies = PendingReplies(self.actor_ref, apply)
         self._hashes = hashes = MemberHashes(local, replies, peers, dispatcher.scheduler, self.actor_ref)
         self._findings = findings = Findings(replies, raft, self.actor_ref, clock, logger)
@@ -155,6 +157,8 @@ class CorruptionActor(NodeActor[CorruptionMessage]):
                 pass  # alarms are proposed until they are active
             case Collect():
                 message.reply_to.tell(Collected(message.round, self._findings.samples()))
+            case _:
+                assert_never(message)
 
     def _tick(self, now_s: float) -> None:
         self._reads.tick(now_s)

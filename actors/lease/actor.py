@@ -10,10 +10,10 @@ more than that time, so no lease ends early, however soon it is elected.
 from __future__ import annotations
 
 from math import inf
-from typing import TYPE_CHECKING, final
+from typing import TYPE_CHECKING, assert_never, final
 
 from actcd.actors.lease.forwarding import Forwarding, fail
-from actcd.actors.messages.apply import ObserveAuth, ObserveLeases, ObserveOutcomes
+from actcd.actors.messages.apply import ObserveAuth, ObserveLeases, ObserveOutcomes, ReportApplied
 from actcd.actors.messages.common import Reply, SoftState, Tick
 from actcd.actors.messages.lease import AppliedIndex, KeepAlive, LeaseMessage, ListLeases, TimeToLive
 from actcd.actors.messages.metrics import Collect, Collected
@@ -30,6 +30,7 @@ from actcd.actors.messages.serve import (
 from actcd.actors.own_proposals import OwnProposals
 from actcd.actors.read_index import ReadIndexQueue
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
+from actcd.actors.runtime.address import Delivery
 from actcd.core.auth.rules import NO_RULES, ROOT_USER
 from actcd.core.errors import NotPrimaryLessor, RequestTimeout
 from actcd.core.lease.awake_time import AwakeTime
@@ -120,7 +121,10 @@ class LeaseActor(NodeActor[LeaseMessage]):
         self._checkpoints: dict[RequestId, Sequence[Checkpoint]] = {}
         """Checkpoints that are proposed, but neither applied nor rejected yet."""
         self._forwarding: Forwarding | None = None
-        self._rounds: ReadIndexQueue[KeepAlive | TimeToLive | None] = ReadIndexQueue(raft, self.actor_ref, apply)
+        query: Delivery[ReportApplied] = Delivery(apply, ReportApplied(self.actor_ref))
+        self._rounds: ReadIndexQueue[KeepAlive | TimeToLive | None] = ReadIndexQueue(
+            raft, self.actor_ref, query
+        )
         """Requests that wait until everything committed is applied. None stands for a confirmation alone."""
         self._introduced = False
         self._granted_count = self._renewed_count = self._revoked_count = self._expired_count = 0
@@ -202,6 +206,8 @@ class LeaseActor(NodeActor[LeaseMessage]):
                             self._lessor.checkpoint_refused(lease)
                         else:
                             self._end_clearing(lease, RequestTimeout())
+            case _:
+                assert_never(message)
 
     def _awake_s(self) -> float:
         return self._awake.at(self._clock.monotonic_s())

@@ -51,10 +51,12 @@ class ObserveView(NamedTuple):
 
 
 class ObserveOutcomes(NamedTuple):
-    """Send the results of requests whose ids contain *owner* to *waiter*, and notify it of those that take longer."""
+    """Send the results of requests whose ids contain *owner* to *waiter*."""
 
     owner: int
-    waiter: Address[Completed | CompletionDeferred]
+    waiter: Address[Completed]
+    on_deferred: Address[CompletionDeferred] | None = None
+    """Is notified of the requests that take longer."""
 
 
 class ObserveChanges(NamedTuple):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from actcd.actors.messages.common import Barrier, MembershipUpdate, PeerActivityUpdate, Reply, SoftState, Tick
+from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply, SoftState, Tick
 from actcd.actors.messages.metrics import Collect
 from actcd.actors.messages.usage import ListenerUpdate
 
@@ -162,7 +162,6 @@ ServeMessage = (
     | FromExtensions
     | StartServing
     | Drain
-    | Barrier
     | ListenerUpdate
     | Collect
 )

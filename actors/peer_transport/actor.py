@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from functools import partial
 from http import HTTPStatus
-from typing import TYPE_CHECKING, ClassVar, final
+from typing import TYPE_CHECKING, ClassVar, assert_never, final
 
 import google_crc32c
 
-from actcd.actors.messages.apply import ObserveCluster
+from actcd.actors.messages.apply import ObserveCluster, ReportApplied
 from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply, Tick
 from actcd.actors.messages.lease import AppliedIndex, KeepAlive, TimeToLive
 from actcd.actors.messages.membership import PromoteMember
@@ -157,7 +157,8 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
         self._untaken = 0
         self._paused = False
         self._replies = PendingReplies(self.actor_ref, apply)
-        self._reads: ReadIndexQueue[Callable[[], None]] = ReadIndexQueue(raft, self.actor_ref, apply)
+        query: Delivery[ReportApplied] = Delivery(apply, ReportApplied(self.actor_ref))
+        self._reads: ReadIndexQueue[Callable[[], None]] = ReadIndexQueue(raft, self.actor_ref, query)
         self._incoming = IncomingSnapshots(self._replies, raft, worker, snap_folder, fs)
         self._tasks = Tasks(partial(dispatcher.fatal, type(self).__name__))
 
@@ -224,6 +225,8 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
                 self._tasks.run(self._engine.start())
             case Drain():
                 self._tasks.run(self._drain(message))
+            case _:
+                assert_never(message)
 
     def teardown(self) -> None:
         """Close all connections."""

@@ -7,7 +7,7 @@ WalActor, together with the messages that must wait for their sync. Committed en
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, final
+from typing import TYPE_CHECKING, assert_never, final
 
 from actcd.actors.messages.apply import ApplyEntries, InstallSnapshot, LocalQuery
 from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply, SoftState, Tick
@@ -257,6 +257,8 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
                 self._observers.append(message.observer)
                 message.observer.tell(self._role)
                 return
+            case _:
+                assert_never(message)
         self._schedule_drain()
 
     def _unapplied(self) -> UnappliedEntries:

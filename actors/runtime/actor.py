@@ -88,14 +88,19 @@ class SchedulerTurn:
     """Sent by the dispatcher of an actor with a thread of its own: continue the actor's long work."""
 
 
-class NodeRef(pykka.ActorRef[Any]):
+class NodeRef(pykka.ActorRef[Any], Generic[M]):
     """The address of an actor. Messages to a stopped actor are dropped.
 
     Pykka's own reference raises an error in the sender. Actors stop one by one while replies are still in transit, and
     a late reply must not crash its sender.
     """
 
-    def __init__(self, actor: NodeActor[Any]) -> None:
+    if TYPE_CHECKING:
+
+        def tell(self, message: M | Barrier) -> None:
+            """Typed, so that an actor cannot subscribe to messages that are not in its union."""
+
+    def __init__(self, actor: NodeActor[M]) -> None:
         super().__init__(actor)
         self.tell = actor.actor_inbox.tell  # type: ignore[assignment, method-assign]
 
@@ -158,7 +163,7 @@ class NodeActor(pykka.ThreadingActor, Generic[M]):
             raise
 
     actor_inbox: Mailbox
-    actor_ref: NodeRef = cast("NodeRef", None)
+    actor_ref: NodeRef[M] = cast("NodeRef[M]", None)
     """The address of this actor. An attribute, because Pykka's property costs an additional call for each message that
     an actor sends to itself."""
 

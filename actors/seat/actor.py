@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Final, final
+from typing import TYPE_CHECKING, Final, assert_never, final
 
 from actcd.actors.messages.common import ConfigUpdate, PeerActivityUpdate, Reply, Tick
 from actcd.actors.messages.metrics import Collect, Collected
@@ -132,6 +132,8 @@ class SeatActor(NodeActor[SeatMessage]):
                 message.reply_to.tell(Collected(message.round, self._samples()))
             case Collected():
                 self._own = self._own._replace(archives=archive_states(message.samples))
+            case _:
+                assert_never(message)
 
     def _refresh(self) -> None:
         """Update the parts of the report that only people read."""

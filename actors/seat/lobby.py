@@ -7,7 +7,7 @@ for clients, which therefore turn to another member.
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, ClassVar, final
+from typing import TYPE_CHECKING, ClassVar, assert_never, final
 
 from actcd.actors.messages.common import Reply
 from actcd.actors.messages.metrics import Collect, Collected
@@ -69,6 +69,8 @@ class LobbyActor(NodeActor[LobbyMessage]):
                 self._engines = self._make_engines(self._answer_peer, self._answer_probe)
                 for engine in self._engines:
                     self._tasks.run(engine.start())
+            case FollowSeats():
+                pass  # a changed list: the lobby has no connections that follow it
             case AskSeat():
                 self._tasks.run(self._ask(message))
             case Reply():
@@ -77,6 +79,8 @@ class LobbyActor(NodeActor[LobbyMessage]):
                 self._replies.take(message.round, message.samples)
             case Drain():
                 self._tasks.run(self._close(message))
+            case _:
+                assert_never(message)
 
     async def _ask(self, asked: AskSeat) -> None:
         asked.reply_to.tell(Reply(asked.token, await ask_seat(self._client, asked.url)))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple, assert_never
 
 from actcd.actors.corruption.hashes import MemberHashes
 from actcd.actors.messages.disk_space import ObserveDiskSpace
@@ -150,6 +150,8 @@ class SeatedMember:
                 tell(PromoteMember(token, member.id, self._actor, may_forward=False))
             case Transfer():
                 tell(MoveLeader(token, member.id, self._actor))
+            case _:
+                assert_never(step)
 
     def _ask_for_hashes(
         self, others: list[MemberId], memory: Memory, then: Callable[[str], None], began_s: float, own: HashKv

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from functools import partial
-from typing import TYPE_CHECKING, ClassVar, final
+from typing import TYPE_CHECKING, ClassVar, assert_never, final
 
 from actcd.actors.messages.apply import ObserveAuth, ObserveCluster, ObserveOutcomes, ObserveView
 from actcd.actors.messages.common import NO_DOWNGRADE, MembershipUpdate, PeerActivityUpdate, Reply, SoftState, Tick
@@ -250,7 +250,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         grpc = routes if http.serves in {ListenerRole.ALL, ListenerRole.GRPC} else Routes({}, {})
         self._engine = self._make_engine(grpc, self._pages.handle, self._end_batch)
         me, refs = self.actor_ref, self._refs
-        refs.apply.tell(ObserveOutcomes(self._ids.owner, me))
+        refs.apply.tell(ObserveOutcomes(self._ids.owner, me, on_deferred=me))
         refs.apply.tell(ObserveView(me))
         refs.apply.tell(ObserveAuth(me))
         refs.apply.tell(ObserveCluster(me))
@@ -328,6 +328,8 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
                 self.is_starting = message.is_early
             case Drain():
                 self._tasks.run(self._drain(message))
+            case _:
+                assert_never(message)
 
     def teardown(self) -> None:
         """Fail all pending requests."""

@@ -16,7 +16,6 @@ if TYPE_CHECKING:
 
     from google.protobuf.message import Message
 
-    from actcd.actors.messages.lease import AppliedIndex
     from actcd.actors.messages.raft import RaftMessage
     from actcd.actors.messages.serve import ReadIndexResult
     from actcd.actors.pending_replies import PendingReplies
@@ -47,7 +46,7 @@ class ServerReads:
     def __init__(
         self,
         raft: Address[RaftMessage],
-        listener: Address[ReadIndexResult | AppliedIndex],
+        listener: Address[ReadIndexResult],
         scheduler: Scheduler,
         workers: Workers,
         replies: PendingReplies,

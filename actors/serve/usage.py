@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from heapq import nlargest
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, assert_never
 
 from actcd.actors.messages.usage import (
     LimitsUpdate,
@@ -79,6 +79,8 @@ class ListenerUsage:
                 admission.measure(message.keep_s)
                 watchers = self._take_watchers(message.backlogs)
                 self._usage.tell(LoadReport(message.round, admission.meter.take(), watchers, admission.events.take()))
+            case _:
+                assert_never(message)
 
     def tick(self, now_s: float) -> None:
         self._prefixes.tick()

@@ -5,7 +5,7 @@ Without limits and while nobody measures, it receives no messages.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, final
+from typing import TYPE_CHECKING, Final, assert_never, final
 
 from actcd.actors.messages.apply import IgnoreChanges, ObserveChanges, ObserveFullStore
 from actcd.actors.messages.common import ConfigUpdate, Reply
@@ -105,6 +105,8 @@ class UsageActor(NodeActor[_Message]):
                     self._dispatcher.scheduler.run(self._explain(message), lambda _: None, UPKEEP)
             case Collect():
                 message.reply_to.tell(Collected(message.round, self._spaces.samples()))
+            case _:
+                assert_never(message)
 
     def _set_limits(self, limits: tuple[Limit, ...]) -> None:
         had_prefixes, self._limits = bool(self._spaces.used), limits

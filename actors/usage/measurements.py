@@ -7,7 +7,7 @@ previous round. A measurement is the sum of the rounds after its first, so the l
 from __future__ import annotations
 
 from collections import Counter
-from typing import TYPE_CHECKING, Final, NamedTuple, cast
+from typing import TYPE_CHECKING, Final, NamedTuple, assert_never, cast
 
 from actcd.actors.messages.common import Reply
 from actcd.actors.messages.usage import LoadReport, MeasureLoad, TakeLoad, WatchersRow
@@ -101,6 +101,8 @@ class Measurements:
                 for first_round, measurement in list(self._running.items()):
                     if first_round < message.round <= (measurement.last_round or message.round):
                         self._add(first_round, measurement, message)
+            case _:
+                assert_never(message)
 
     def _begin_round(self) -> int:
         self._round += 1

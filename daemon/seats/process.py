@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import threading
 from contextlib import closing, contextmanager, suppress
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import TYPE_CHECKING, Final, Protocol, assert_never
 
 from actcd.actors.messages.common import ConfigUpdate
 from actcd.actors.messages.seat import Decided, Waiting
@@ -83,8 +83,11 @@ class _Stay(ThreadActorSystem):
                 self.end()
             case Waiting():
                 notify_status(f"waiting for {message.reason}" if message.reason else "")
-            case ConfigUpdate() if message.config.seats.members:
-                self.config = message.config
+            case ConfigUpdate():
+                if message.config.seats.members:
+                    self.config = message.config
+            case _:
+                assert_never(message)
 
     def end(self) -> None:
         self.is_over = True

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 from enum import IntEnum
-from typing import TYPE_CHECKING, Final, final
+from typing import TYPE_CHECKING, Final, assert_never, final
 
 from google.protobuf.message import DecodeError
 
@@ -130,6 +130,8 @@ class RegistryActor(NodeActor[RegistryMessage]):
                     self._stop_following(message.status.message)
                 else:
                     self._lease_stream_open = False  # the next renewal opens it again
+            case _:
+                assert_never(message)
 
     def _leave(self, after: AnyDelivery) -> None:
         """Revoke the lease, so that clients are no longer directed here; send *after* once a member has responded."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from functools import partial
 from itertools import count
-from typing import TYPE_CHECKING, Final, cast, final
+from typing import TYPE_CHECKING, Final, assert_never, cast, final
 
 from google.protobuf.message import DecodeError
 
@@ -200,6 +200,8 @@ class ProxyServerActor(NodeActor[FrontMessage], Registered, Probes):
                 self._open()
             case Drain():
                 self._tasks.run(self._drain(message))
+            case _:
+                assert_never(message)
 
     def teardown(self) -> None:
         """Fail all pending calls."""

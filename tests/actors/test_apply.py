@@ -205,7 +205,7 @@ def test_a_large_deletion_is_invisible_until_its_last_step(machine, monkeypatch,
     """Until then, readers and queries see the state before it, and nothing of it is written."""
     make_steps_small(monkeypatch, 2)
     log = machine.log
-    machine.tell(ObserveView(machine.listener), ObserveOutcomes(OWNER, machine.listener))
+    machine.tell(ObserveView(machine.listener), ObserveOutcomes(OWNER, machine.listener, machine.listener))
     machine.begin(
         log.request(lease_grant=LeaseGrantRequest(ID=7, TTL=60))[0],
         *[log.put(b"a%d" % number, lease=7) for number in range(9)],

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from actcd.actors.messages.apply import LocalQuery, ObserveCluster
+from actcd.actors.messages.apply import LocalQuery, ObserveCluster, ReportApplied
 from actcd.actors.messages.common import MembershipUpdate, Reply
 from actcd.actors.messages.lease import AppliedIndex, KeepAlive, TimeToLive
 from actcd.actors.messages.membership import PromoteMember
@@ -13,6 +13,7 @@ from actcd.actors.messages.serve import KeepAliveResults, ReadIndexResult
 from actcd.actors.messages.state_questions import CurrentCluster, HashSource, LeaseKeys
 from actcd.actors.peer_transport.actor import hash_at_revision
 from actcd.actors.read_index import ReadIndexQueue
+from actcd.actors.runtime.address import Delivery
 from actcd.actors.runtime.scheduler import READING, UPKEEP
 from actcd.core.errors import EtcdError, NotLeader
 from actcd.net.rpc import HttpRequest
@@ -79,7 +80,8 @@ class SimPages:
         self._answers: dict[int, Callable[..., None]] = {}
         self._last_token = 0
         self._clock = given["clock"]
-        self._reads = ReadIndexQueue(given["raft"], self, self._apply)
+        query = Delivery(self._apply, ReportApplied(self))
+        self._reads = ReadIndexQueue(given["raft"], self, query)
         self._pages = PeerHandler(self)
         self._lease.tell(SetPeerClient(peers, given["timeout_s"]))
         self._apply.tell(ObserveCluster(self))

@@ -28,7 +28,7 @@ class ThreadHost(Dispatcher):
         self._changed = threading.Condition()
         self._due: list[tuple[float, int, Address[Any], object]] = []
         self._order = count()
-        self._actors: dict[threading.Thread, NodeRef] = {}
+        self._actors: dict[threading.Thread, NodeRef[Any]] = {}
         self._is_closed = False
         threading.Thread(target=self._send_due, name="archive-timer", daemon=True).start()
 
@@ -37,7 +37,7 @@ class ThreadHost(Dispatcher):
     def fatal(self) -> FatalHook:
         return self._fatal
 
-    def spawn(self, make: Callable[..., NodeActor[Any]], *arguments: object) -> NodeRef:
+    def spawn(self, make: Callable[..., NodeActor[Any]], *arguments: object) -> NodeRef[Any]:
         """Start the actor that *make* returns for this dispatcher and *arguments*."""
         actor = make(self, *arguments)
         self.start(actor)

@@ -31,7 +31,7 @@ RETRY_S: Final = 0.5
 class Host(Protocol):
     """Runs actors: on threads (host.py), or in a simulation."""
 
-    def spawn(self, make: Callable[..., NodeActor[Any]], *arguments: object) -> NodeRef:
+    def spawn(self, make: Callable[..., NodeActor[Any]], *arguments: object) -> NodeRef[Any]:
         """Start the actor that *make* returns for a dispatcher and *arguments*."""
 
     def later(self, delay_s: float, to: Address[Any], message: object) -> None:

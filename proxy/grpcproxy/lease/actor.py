@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, final
+from typing import TYPE_CHECKING, Final, assert_never, final
 
 from google.protobuf.message import DecodeError
 
@@ -102,6 +102,8 @@ class LeaseProxyActor(NodeActor[LeasesMessage]):
             case Tick():
                 for upstream in self._groups:
                     self._connect(upstream)
+            case _:
+                assert_never(message)
 
     def _open(self, message: ClientOpened) -> None:
         self._front = message.front

@@ -10,7 +10,7 @@ which Go clients know that they can repeat it.
 from __future__ import annotations
 
 import asyncio
-from typing import TYPE_CHECKING, Any, Final, final
+from typing import TYPE_CHECKING, Any, Final, assert_never, final
 
 from google.protobuf.message import DecodeError
 
@@ -158,6 +158,8 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
             case Tick():
                 self._follow_tls(message.now_s)
                 self._sync(message.now_s)
+            case _:
+                assert_never(message)
 
     def teardown(self) -> None:
         """Cancel all calls, streams and connections."""
@@ -337,6 +339,8 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
                 del self._streams[key]
                 if streaming.task is not None:
                     streaming.task.cancel()
+            case _:
+                assert_never(message)
 
     async def _stream(self, key: Key, streaming: Streaming, opening: OpenStream) -> None:
         status = STOPPED

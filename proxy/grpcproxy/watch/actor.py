@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import deque
 from functools import partial
 from itertools import count
-from typing import TYPE_CHECKING, Final, final
+from typing import TYPE_CHECKING, Final, assert_never, final
 
 from google.protobuf.message import DecodeError
 
@@ -133,6 +133,8 @@ class WatchProxyActor(NodeActor[WatchesMessage]):
                     self._connect(upstream)
             case Collect():
                 message.reply_to.tell(Collected(message.round, self._samples()))
+            case _:
+                assert_never(message)
 
     # -- clients -----------------------------------------------------------------------------------------------------
 
