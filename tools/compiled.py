@@ -50,7 +50,7 @@ MODULES: Final = {
     "core/usage": "disk_usage load rates stored_versions",
     "core/wire": "tags varint",
     "net": "fair_queue rpc_counters server_state timer_wheel",
-    "net/http1": "parser response",
+    "net/http1": "chunks parser response",
     "net/http2": "connection flood_protection frame_handler frames grpc_framing grpc_stream grpc_unary headers"
     " http_exchange huffman lifecycle open_stream request stream writer",
     "net/rafthttp": "body messages response stream_codec",

@@ -122,9 +122,7 @@ class LeaseActor(NodeActor[LeaseMessage]):
         """Checkpoints that are proposed, but neither applied nor rejected yet."""
         self._forwarding: Forwarding | None = None
         query: Delivery[ReportApplied] = Delivery(apply, ReportApplied(self.actor_ref))
-        self._rounds: ReadIndexQueue[KeepAlive | TimeToLive | None] = ReadIndexQueue(
-            raft, self.actor_ref, query
-        )
+        self._rounds: ReadIndexQueue[KeepAlive | TimeToLive | None] = ReadIndexQueue(raft, self.actor_ref, query)
         """Requests that wait until everything committed is applied. None stands for a confirmation alone."""
         self._introduced = False
         self._granted_count = self._renewed_count = self._revoked_count = self._expired_count = 0

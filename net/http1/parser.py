@@ -13,11 +13,10 @@ from http import HTTPStatus
 from typing import Final
 from urllib.parse import unquote, urlsplit
 
+from actcd.net.http1.chunks import TRAILER_BYTES_MAX, BodyFault, ChunkDecoder
 from actcd.net.http1.status_lines import PHRASES
 
 REQUEST_LINE_BYTES_MAX: Final = 8192
-CHUNK_LINE_BYTES_MAX: Final = 256
-TRAILER_BYTES_MAX: Final = 16 * 1024
 FIELDS_MAX: Final = 2000
 """Most header fields of one request: each costs more than its bytes alone."""
 
@@ -28,7 +27,6 @@ _HOST: Final = re.compile(r"[0-9A-Za-z!$%&'()*+,\-.:;=\[\]_~]*")
 _CONTROLS: Final = bytes(byte for byte in (*range(0x20), 0x7F) if byte != 0x09)
 _BARE_LF: Final = re.compile(rb"(?<!\r)\n")
 _BAD_ESCAPE: Final = re.compile(r"%(?![0-9A-Fa-f]{2})")
-_CHUNK_SIZE: Final = re.compile(rb"([0-9A-Fa-f]{1,8})(?:[ \t]*;[^\r\n]*)?")
 
 
 class HttpFaultError(Exception):
@@ -68,7 +66,7 @@ class RequestParser:
         self._head: Head | None = None
         self._length: int | None = None
         self._body = bytearray()
-        self._in_trailers = False
+        self._chunks: ChunkDecoder | None = None
         self._searched_bytes = 0
         """Length of the part of the buffer that was already searched for the end of the head and for bare LF."""
 
@@ -111,7 +109,7 @@ class RequestParser:
         head.body = bytes(self._body)
         self._body.clear()
         self._head = None
-        self._in_trailers = False
+        self._chunks = None
         self.expects_continue = False
         return head
 
@@ -185,51 +183,14 @@ class RequestParser:
         return len(self._body) == length
 
     def _read_chunks(self) -> bool:
-        while not self._in_trailers:
-            line_end = self._line_end()
-            if line_end < 0:
-                return False
-            match = _CHUNK_SIZE.fullmatch(self._buffer, 0, line_end)
-            if match is None:
-                raise HttpFaultError(HTTPStatus.BAD_REQUEST)
-            size = int(match[1], 16)
-            if len(self._body) + size > self._body_bytes_max:
-                raise HttpFaultError(HTTPStatus.REQUEST_ENTITY_TOO_LARGE)
-            start = line_end + 2
-            if size == 0:
-                self._in_trailers = True
-                del match
-                del self._buffer[:start]
-                break
-            if len(self._buffer) < start + size + 2:
-                return False
-            if self._buffer[start + size : start + size + 2] != b"\r\n":
-                raise HttpFaultError(HTTPStatus.BAD_REQUEST)
-            self._body += self._buffer[start : start + size]
-            del match
-            del self._buffer[: start + size + 2]
-        return self._read_trailers()
-
-    def _read_trailers(self) -> bool:
-        """Skip the trailers (RFC 9110, section 6.5.1 allows it)."""
-        if self._buffer.startswith(b"\r\n"):
-            del self._buffer[:2]
-            return True
-        bytes_max = min(self._head_bytes_max, TRAILER_BYTES_MAX)
-        end = self._buffer.find(b"\r\n\r\n", 0, bytes_max + 4)
-        if end < 0:
-            if len(self._buffer) > bytes_max:
-                raise HttpFaultError(HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE)
-            return False
-        _parse_fields(bytes(self._buffer[:end]).split(b"\r\n"))
-        del self._buffer[: end + 4]
-        return True
-
-    def _line_end(self) -> int:
-        line_end = self._buffer.find(b"\r\n", 0, CHUNK_LINE_BYTES_MAX + 2)
-        if line_end < 0 and len(self._buffer) > CHUNK_LINE_BYTES_MAX:
-            raise HttpFaultError(HTTPStatus.BAD_REQUEST)
-        return line_end
+        if self._chunks is None:
+            self._chunks = ChunkDecoder(self._body_bytes_max, min(self._head_bytes_max, TRAILER_BYTES_MAX))
+        try:
+            self._body += self._chunks.take(self._buffer)
+        except BodyFault as fault:
+            raise HttpFaultError(fault.status) from None
+        _parse_fields(self._chunks.trailers)  # checked, and then dropped (RFC 9110, section 6.5.1)
+        return self._chunks.done
 
 
 def _parse_fields(lines: list[bytes]) -> dict[str, str]:

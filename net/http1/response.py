@@ -9,6 +9,8 @@ from __future__ import annotations
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Final
 
+from actcd.net.http1.chunks import LAST_CHUNK
+from actcd.net.http1.chunks import chunk as encode_chunk
 from actcd.net.http1.status_lines import PHRASES
 
 if TYPE_CHECKING:
@@ -84,13 +86,13 @@ class Http1Response:
         """Send one chunk.  Empty chunks are skipped, because they would end the response."""
         if self.done or not self._started or not chunk or self._head.method == "HEAD":
             return
-        self._connection.send(b"%x\r\n%b\r\n" % (len(chunk), chunk) if self._chunked else chunk)
+        self._connection.send(encode_chunk(chunk) if self._chunked else chunk)
 
     def end(self) -> None:
         if self.done or not self._started:
             return
         if self._chunked and self._head.method != "HEAD":
-            self._connection.send(b"0\r\n\r\n")
+            self._connection.send(LAST_CHUNK)
         self._finish()
 
     def upgrade(

@@ -9,16 +9,12 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Final
 
+from actcd.net.http1.chunks import BodyFault, ChunkDecoder
+
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-CHUNK_LINE_BYTES_MAX: Final = 256
 _LENGTH: Final = re.compile(r"[0-9]{1,15}")
-_CHUNK_SIZE: Final = re.compile(rb"([0-9A-Fa-f]{1,8})(?:[ \t]*;[^\r\n]*)?")
-
-
-class BodyFault(Exception):
-    """Malformed HTTP.  The connection cannot be used after that."""
 
 
 class BodyReader:
@@ -30,10 +26,9 @@ class BodyReader:
         """Whether the whole body has been read."""
         self._buffer = bytearray()
         self._left: int | None = None
-        self._in_trailers = False
-        self._chunked = headers.get("transfer-encoding", "").lower() == "chunked"
+        self._chunks = ChunkDecoder() if headers.get("transfer-encoding", "").lower() == "chunked" else None
         length = headers.get("content-length")
-        if length is not None and not self._chunked:
+        if length is not None and self._chunks is None:
             if not _LENGTH.fullmatch(length):
                 raise BodyFault(f"invalid content-length: {length!r}")
             self._left = int(length)
@@ -46,9 +41,11 @@ class BodyReader:
 
     def feed(self, data: bytes) -> bytes:
         """Return the part of the body that *data* contains.  Raises BodyFault."""
-        if self._chunked:
+        if self._chunks is not None:
             self._buffer += data
-            return self._read_chunks()
+            piece = self._chunks.take(self._buffer)
+            self.done = self._chunks.done
+            return piece
         if self._left is None:
             return data
         piece = data[: self._left]
@@ -59,50 +56,6 @@ class BodyReader:
 
     def end(self) -> None:
         """Handle the end of the connection.  Raises BodyFault if the body is incomplete."""
-        if not self.done and (self._chunked or self._left is not None):
+        if not self.done and (self._chunks is not None or self._left is not None):
             raise BodyFault("the connection ended within the body")
         self.done = True
-
-    def _read_chunks(self) -> bytes:
-        pieces: list[bytes] = []
-        buffer = self._buffer
-        while buffer and not self.done:
-            if self._left:
-                piece = bytes(buffer[: self._left])
-                pieces.append(piece)
-                del buffer[: len(piece)]
-                self._left -= len(piece)
-                continue
-            line_end = buffer.find(b"\r\n", 0, CHUNK_LINE_BYTES_MAX)
-            if line_end < 0:
-                if len(buffer) >= CHUNK_LINE_BYTES_MAX:
-                    raise BodyFault("the header of a chunk is too long")
-                break
-            line = bytes(buffer[:line_end])
-            del buffer[: line_end + 2]
-            self._read_line(line)
-        return b"".join(pieces)
-
-    def _read_line(self, line: bytes) -> None:
-        """Handle a line of the framing: a chunk's size, the empty line after a chunk, or a trailer."""
-        if self._in_trailers:
-            self.done = not line
-        elif self._left == 0:
-            if line:
-                raise BodyFault("a chunk is longer than its declared size")
-            self._left = None
-        else:
-            match = _CHUNK_SIZE.fullmatch(line)
-            if match is None:
-                raise BodyFault(f"invalid header of a chunk: {line!r}")
-            self._left = int(match[1], 16)
-            if self._left == 0:
-                self._left, self._in_trailers = None, True
-
-
-def chunk(data: bytes) -> bytes:
-    """Encode *data*, which must not be empty, as one chunk."""
-    return b"%x\r\n%b\r\n" % (len(data), data)
-
-
-LAST_CHUNK: Final = b"0\r\n\r\n"

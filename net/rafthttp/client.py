@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING, NamedTuple, TypeVar
 from urllib.parse import urlsplit
 
 from actcd.net.dialing import connect_async
+from actcd.net.http1.chunks import LAST_CHUNK, BodyFault, chunk
 from actcd.net.http_proxy import DIRECT, Proxies, connect_proxy, tunnel_async
 from actcd.net.keep_alive import keep_alive
-from actcd.net.rafthttp.body import LAST_CHUNK, BodyFault, chunk
 from actcd.net.rafthttp.response import ResponseReader
 from actcd.net.tls.context import TlsConfigurationError
 from actcd.override import override

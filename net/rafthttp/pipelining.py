@@ -13,7 +13,7 @@ import asyncio
 from collections import deque
 from typing import TYPE_CHECKING, Final
 
-from actcd.net.rafthttp.body import BodyFault
+from actcd.net.http1.chunks import BodyFault
 from actcd.net.rafthttp.client import ANSWER_BYTES_MAX, Answer
 from actcd.net.rafthttp.headers import PIPELINING
 from actcd.net.rafthttp.response import ResponseReader

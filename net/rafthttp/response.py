@@ -11,7 +11,8 @@ import re
 from functools import lru_cache
 from typing import Final
 
-from actcd.net.rafthttp.body import BodyFault, BodyReader
+from actcd.net.http1.chunks import BodyFault
+from actcd.net.rafthttp.body import BodyReader
 
 HEAD_BYTES_MAX: Final = 64 * 1024
 _BODILESS: Final = frozenset({204, 304})

@@ -12,7 +12,7 @@ from collections import deque
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Final
 
-from actcd.net.rafthttp.body import BodyFault, chunk
+from actcd.net.http1.chunks import BodyFault, chunk
 from actcd.net.rafthttp.response import ResponseReader
 from actcd.override import override
 
