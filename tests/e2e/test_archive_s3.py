@@ -48,6 +48,7 @@ class Writes:
     def __init__(self, endpoint):
         self.acknowledged = []
         """Numbers of the keys, and when the response came."""
+        self._attempt_count = 0
         self._endpoint = endpoint
         self._stopping = False
         self._thread = threading.Thread(target=lambda: asyncio.run(self._run()))
@@ -60,6 +61,14 @@ class Writes:
         self._stopping = True
         self._thread.join()
 
+    def wait_for_successes(self, count):
+        goal = len(self.acknowledged) + count
+        wait_for(lambda: len(self.acknowledged) >= goal, WAIT_S, f"{count} more writes have succeeded")
+
+    def wait_for_attempts(self, count):
+        goal = self._attempt_count + count
+        wait_for(lambda: self._attempt_count >= goal, WAIT_S, f"{count} more writes have succeeded or failed")
+
     async def _run(self):
         async with AsyncClient(self._endpoint, timeout=1, connect_timeout=1) as client:
             await asyncio.gather(*(self._write(client, first) for first in range(20)))
@@ -71,6 +80,7 @@ class Writes:
                 await client.put(f"w/{number}", number)
                 self.acknowledged.append((number, time.monotonic()))
             number += 20
+            self._attempt_count += 1
             await asyncio.sleep(max(due_s - time.monotonic(), 0))
 
 
@@ -169,13 +179,16 @@ def test_no_write_is_lost_when_all_disks_fail(kind, bucket, tmp_path, monkeypatc
                 (recorded.kill_recorder, recorded.restart_recorder),
                 (recorded.server.kill, recorded.server.start),
             ):
-                time.sleep(chance.uniform(0.5, 1.5))
+                writes.wait_for_successes(chance.randint(750, 1500))
                 kill()
-                time.sleep(chance.uniform(0.2, 2))
+                if kill == recorded.server.kill:
+                    writes.wait_for_attempts(chance.randint(20, 40))
+                else:
+                    writes.wait_for_successes(chance.randint(200, 2000))
                 restart()
                 hashes += hashes_of(recorded.server, chance, 5)
             wait_for(lambda: lag_s(recorded.metrics_port) < LOSS_S, WAIT_S, "the archive has caught up")
-            time.sleep(2 * LOSS_S)
+            writes.wait_for_successes(2000)  # more than may be lost
             end_s = time.monotonic()
             recorded.kill_recorder()
             recorded.server.kill()

@@ -17,6 +17,7 @@ from queue import SimpleQueue
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import grpc
+import hpack
 import pytest
 import structlog
 
@@ -476,17 +477,36 @@ def test_a_close_ends_open_streams(engine: Engine, channel: grpc.Channel) -> Non
     requests.put(None)
 
 
-def test_keepalive_pings_are_accepted(engine: Engine) -> None:
-    """A client with an open stream that pings as often as etcdctl is not disconnected."""
-    with engine.channel(keepalive_time_ms=1000, keepalive_timeout_ms=2000, http2_max_pings_without_data=0) as channel:
-        requests: SimpleQueue[bytes | None] = SimpleQueue()
-        call = stream_stream(channel, "Bidi")(iter(requests.get, None))
+def test_keepalive_pings_are_accepted_while_a_stream_is_in_use(engine: Engine) -> None:
+    """A ping after a response is never too early. Without responses, the same pings end the connection."""
+    data, headers, settings, ping, goaway = 0, 1, 4, 6, 7
+    ack, end_headers = 1, 4
+    with socket.create_connection(("127.0.0.1", engine.port), WAIT_S) as client, client.makefile("rb") as incoming:
+
+        def send(kind: int, payload: bytes = b"", flags: int = 0) -> None:
+            stream_id = 1 if kind in {data, headers} else 0
+            client.sendall(len(payload).to_bytes(3) + bytes([kind, flags]) + stream_id.to_bytes(4) + payload)
+
+        def answer() -> bytes:
+            """Return the payload of the next DATA, acknowledgement of a ping, or GOAWAY."""
+            while True:
+                head = incoming.read(9)
+                kind, flags, payload = head[3], head[4], incoming.read(int.from_bytes(head[:3]))
+                if kind in {data, goaway} or (kind, flags) == (ping, ack):
+                    return payload
+
+        client.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
+        send(settings)
+        call = {":method": "POST", ":scheme": "http", ":authority": "test", ":path": "/test.Echo/Bidi"}
+        send(
+            headers, hpack.Encoder().encode(call | {"content-type": "application/grpc", "te": "trailers"}), end_headers
+        )
+        for kind, payload in [(data, b"\0\0\0\0\1x"), (ping, b"12345678")] * 10:
+            send(kind, payload)
+            assert answer() == payload
         for _ in range(3):
-            requests.put(b"x")
-            assert next(iter(call)) == b"x"
-            time.sleep(1.1)
-        requests.put(None)
-        assert list(call) == []
+            send(ping, b"12345678")
+        assert any(answer().endswith(b"too_many_pings") for _ in range(4))
 
 
 def test_http_and_grpc_share_a_port(native: Engine) -> None:

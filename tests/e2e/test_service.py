@@ -8,8 +8,8 @@ import shutil
 import signal
 import socket
 import subprocess
+import sys
 import threading
-import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -30,8 +30,8 @@ from tests.e2e.harness import ROOT, Server, actcd, running
 
 pytestmark = pytest.mark.e2e
 UNIT = ROOT / "config" / "systemd" / "actcd.service"
-STOPS_WITHIN_S = 4.0
-"""Well below the five seconds for calls in flight, and far above the usual duration of a stop."""
+PATIENT = "from actcd.daemon import server; server.DRAIN_TIMEOUT_S *= 1000; import actcd.cli.__main__ as m; m.main()"
+"""A member that gives calls in flight more than an hour: if its stop waited for a stream, it would not end."""
 
 
 def test_systemd_is_notified_of_start_and_stop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -74,7 +74,8 @@ def test_open_streams_do_not_delay_a_stop(tmp_path: Path) -> None:
 
     Their status code makes clients reconnect to another member.
     """
-    with running(Server(actcd(), tmp_path)) as server, connect(server.endpoint) as client:
+    program = actcd()._replace(command=(sys.executable, "-c", PATIENT))
+    with running(Server(program, tmp_path)) as server, connect(server.endpoint) as client:
         client.kv.Put(PutRequest(key=b"k", value=b"v" * 100_000))
         lease = client.lease.LeaseGrant(LeaseGrantRequest(TTL=60)).ID
         stop = threading.Event()
@@ -93,9 +94,7 @@ def test_open_streams_do_not_delay_a_stop(tmp_path: Path) -> None:
         assert json.loads(lines.readline())["result"]["created"]
         snapshot = client.maintenance.Snapshot(SnapshotRequest())
         blob = next(snapshot).blob
-        begun_s = time.monotonic()
-        server.stop()
-        assert time.monotonic() - begun_s < STOPS_WITHIN_S
+        assert server.stop() == -signal.SIGTERM
         stop.set()
         for stream in (watch, keep_alive):
             with pytest.raises(grpc.RpcError) as ended:

@@ -3,7 +3,6 @@
 import os
 import signal
 import sys
-import time
 from pathlib import Path
 
 import pytest
@@ -23,9 +22,17 @@ PROGRAMS = {
 """The command, a part of its output when it runs, and its exit code."""
 
 
+def is_idle(pid):
+    """Whether all threads are blocked, so that the main one waits neither for the GIL nor for another's work."""
+    try:
+        return all("State:\tS" in status.read_text() for status in Path(f"/proc/{pid}/task").glob("*/status"))
+    except (FileNotFoundError, ProcessLookupError):  # a thread has just ended
+        return False
+
+
 def terminate_through_another_thread(pid):
     """Send SIGTERM to the id of another thread than the main one. Linux then delivers it to that thread."""
-    time.sleep(0.3)  # the main thread must have begun its wait
+    wait_for(lambda: is_idle(pid), 60.0, "the main thread has begun its wait")
     os.kill(min({int(task.name) for task in Path(f"/proc/{pid}/task").iterdir()} - {pid}), signal.SIGTERM)
 
 
