@@ -103,8 +103,8 @@ if TYPE_CHECKING:
 HASHES_WAITING_MAX = 1000
 """Maximum number of passwords that wait to be hashed. At the default cost, they take a minute."""
 
-ELECTIONS_WITHOUT_LEADER = 3
-"""Number of election timeouts without a leader, after which watches that require one are closed (etcd's limit). Streams
+ELECTIONS_WITHOUT_LEADER = 2.5
+"""Number of election timeouts without a leader, after which watches that require one are closed (etcd: 2 to 3). Streams
 of renewals are closed after one, so that their clients reach another member before their leases end."""
 
 

@@ -178,7 +178,8 @@ class RaftNode:
     def tick(self) -> None:
         """Advance the clock by one tick, which may start an election or send heartbeats."""
         self.lag.note_commit(self.commit)
-        self.lag.tick(self._deliverable(), self.applied)
+        received = self.lag.commit if self.disk_full else self.commit  # a full disk drops what arrives
+        self.lag.tick(received, self._deliverable(), self.applied)
         if self.disk_stalled and self.role is not Role.LEADER:
             return  # this member's own vote would not become durable
         self._behaviour.tick()

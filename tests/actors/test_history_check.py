@@ -132,6 +132,7 @@ def test_peers_that_were_replaced_during_a_partition_are_found_to_be_younger():
     raft = Checked(is_new=False)
     raft.receive(HEARTBEAT)
     raft.answer(page(1, 2))
+    raft.sync()
     raft.tell(*[Tick(1.0)] * (10 * (LEADERLESS_TIMEOUTS + 2)))
     raft.receive(HEARTBEAT)
     raft.answer(page(2, 3))

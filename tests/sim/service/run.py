@@ -27,7 +27,7 @@ RECOVERY_S = 2.0
 """After an illness, its members count as sick for this long."""
 REQUESTS_PER_S = 12
 BEHIND_S = 3.0
-LEADERLESS_S = 5.5
+LEADERLESS_S = 5.0
 """Times in which a member ends its watches when it is behind, and when it has no leader."""
 
 

@@ -3,12 +3,12 @@
 from actcd.core.raft.lag import Lag
 
 
-def ticks_behind(commit, synced, applied):
+def ticks_behind(commit, synced, applied, received=None):
     """Return the ticks at which a member is behind.  Each argument returns an index for a tick."""
     lag, behind = Lag(10), []
     for tick in range(200):
         lag.note_commit(commit(tick))
-        lag.tick(synced(tick), applied(tick))
+        lag.tick((received or commit)(tick), synced(tick), applied(tick))
         behind += [tick] * lag.is_behind
     return behind
 
@@ -23,6 +23,11 @@ def stalled(first, last):
 
 def test_a_member_that_stops_syncing_is_behind_until_it_has_applied():
     assert ticks_behind(steady, stalled(10, 60), stalled(10, 70)) == list(range(31, 71))
+
+
+def test_entries_that_the_link_delays_may_take_five_timeouts():
+    assert not ticks_behind(steady, stalled(10, 60), stalled(10, 60), received=stalled(10, 59))
+    assert ticks_behind(steady, stalled(10, 61), stalled(10, 61), received=stalled(10, 60)) == [61]
 
 
 def test_a_stall_of_all_disks_leaves_no_member_behind():
