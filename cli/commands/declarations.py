@@ -1,4 +1,4 @@
-"""Declares the program `actcd` itself, and the commands that are neither tools nor clients, for help and completion.
+"""Declares a member's flags, and the commands that are neither tools nor clients, for help and completion.
 
 The options of a member come from config/schema.py, and those of a proxy from the fields of its dataclass. A start of a
 member does not import this module: config/flags.py checks its flags, to report all faults at once and in Go's words.
@@ -73,24 +73,6 @@ def member() -> Command:
         "flag and its variable exclude each other."
     )
     return Command("", meaning, options=options)
-
-
-def program() -> Command:
-    """Return `actcd` with all its commands."""
-    from actcd.cli.client.program import commands
-    from actcd.cli.tools.programs import TOOLS
-
-    others = (
-        *commands().values(),
-        CHECK,
-        *TOOLS.values(),
-        GATEWAY,
-        GRPC_PROXY,
-        Command(VERSION_FLAG, "Print the version."),
-    )
-    topic = Word("COMMAND", "", optional=True, choices=(*dict.fromkeys(each.name for each in others), "flags"))
-    helping = Command("help", "List the commands, or explain one. `help flags` lists a member's flags.", words=(topic,))
-    return replace(member(), commands=(*others, helping))
 
 
 def read_start(proxy: Command, flags: type[Flags], arguments: Sequence[str]) -> Flags | HelpWanted:

@@ -12,7 +12,7 @@ from actcd.cli.tools.commands import Command, Word
 from actcd.cli.tools.output import put_line
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Callable, Iterator, Sequence
 
     from actcd.cli.tools.commands import Given, Option
 
@@ -192,20 +192,20 @@ def _zsh_quoted(name: str, meaning: str) -> str:
     return "'" + text.replace("'", "'\\''") + "'"
 
 
-def _run(given: Given) -> None:
-    from actcd.cli.commands.declarations import program  # it imports every command, this one too
+def completion_of(program: Callable[[], Command]) -> Command:
+    """Return the command that completes *program*, of which it is a part."""
 
-    put_line(script(given.words[0], places(program())).rstrip("\n"))
+    def run(given: Given) -> None:
+        put_line(script(given.words[0], places(program())).rstrip("\n"))
 
-
-COMPLETION = Command(
-    "completion",
-    "Print a shell script that completes actcd's commands, flags and their values.",
-    _run,
-    (Word("SHELL", "bash, zsh or fish", choices=("bash", "zsh", "fish")),),
-    examples=(
-        "source <(actcd completion bash)",
-        "actcd completion zsh > ~/.zfunc/_actcd",
-        "actcd completion fish > ~/.config/fish/completions/actcd.fish",
-    ),
-)
+    return Command(
+        "completion",
+        "Print a shell script that completes actcd's commands, flags and their values.",
+        run,
+        (Word("SHELL", "bash, zsh or fish", choices=("bash", "zsh", "fish")),),
+        examples=(
+            "source <(actcd completion bash)",
+            "actcd completion zsh > ~/.zfunc/_actcd",
+            "actcd completion fish > ~/.config/fish/completions/actcd.fish",
+        ),
+    )

@@ -1,15 +1,16 @@
-"""Lists the tools, and runs one: determines its exit code, and prints errors as a single line on standard error."""
+"""Lists all commands, and runs a tool: determines its exit code, and prints errors as one line on standard error."""
 
 from __future__ import annotations
 
 import sys
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from actcd.cli.cluster.commands import CLUSTER
 from actcd.cli.data.convert import NotConvertible
 from actcd.cli.data.restore import RestoreError
-from actcd.cli.tools.commands import BadArguments, HelpWanted, read
-from actcd.cli.tools.completion import COMPLETION
+from actcd.cli.tools.commands import BadArguments, Command, HelpWanted, Word, read
+from actcd.cli.tools.completion import completion_of
 from actcd.cli.tools.defrag import DEFRAG
 from actcd.cli.tools.dev import DEV
 from actcd.cli.tools.dump_db import DUMP_DB
@@ -29,14 +30,32 @@ from actcd.wal.errors import WalError
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from actcd.cli.tools.commands import Command
-
 EXIT_FAILED = 1
 EXIT_BAD_ARGUMENTS = 128
 """Both are those of etcdctl."""
 
+
+def program() -> Command:
+    """Return `actcd` with all its commands."""
+    from actcd.cli.client.program import commands
+    from actcd.cli.commands.declarations import CHECK, GATEWAY, GRPC_PROXY, member
+    from actcd.config.flags import VERSION_FLAG
+
+    others = (
+        *commands().values(),
+        CHECK,
+        *TOOLS.values(),
+        GATEWAY,
+        GRPC_PROXY,
+        Command(VERSION_FLAG, "Print the version."),
+    )
+    topic = Word("COMMAND", "", optional=True, choices=(*dict.fromkeys(each.name for each in others), "flags"))
+    helping = Command("help", "List the commands, or explain one. `help flags` lists a member's flags.", words=(topic,))
+    return replace(member(), commands=(*others, helping))
+
+
 _TOOLS = (SNAPSHOT, HASHKV, DEFRAG, DUMP_LOG, DUMP_DB, MIGRATE, CLUSTER, DEV)
-TOOLS: dict[str, Command] = {tool.name: tool for tool in (*_TOOLS, COMPLETION)}
+TOOLS: dict[str, Command] = {tool.name: tool for tool in (*_TOOLS, completion_of(program))}
 
 _REFUSALS = (
     BoltError,

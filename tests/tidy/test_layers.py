@@ -109,7 +109,7 @@ def parsed(path: Path) -> ast.Module:
 def imports(path: Path) -> set[str]:
     """Return the packages that the module at *path* imports at run time, not only for type checking."""
     found: set[str] = set()
-    for node in _running(parsed(path)):
+    for node in _running_imports(path):
         if isinstance(node, ast.Import):
             found |= {alias.name.removeprefix("actcd.").split(".")[0] for alias in node.names}
         elif isinstance(node, ast.ImportFrom) and node.module is not None:
@@ -125,6 +125,11 @@ def named_imports(path: Path) -> Iterator[str]:
             yield from (alias.name for alias in node.names)
         elif isinstance(node, ast.ImportFrom):
             yield node.module or ""
+
+
+@cache
+def _running_imports(path: Path) -> list[ast.Import | ast.ImportFrom]:
+    return [node for node in _running(parsed(path)) if isinstance(node, ast.Import | ast.ImportFrom)]
 
 
 def _running(node: ast.AST) -> list[ast.AST]:
@@ -194,6 +199,27 @@ def test_the_packages_of_the_archive_import_one_way() -> None:
         if (other := name.removeprefix("actcd.archive.").split(".")[0]) != package and levels.get(other, -1) >= level
     ]
     assert wrong == []
+
+
+def test_imports_at_run_time_form_no_circle() -> None:
+    """Imports within functions count, too: they hide a circle, but do not remove it."""
+    paths = {
+        ".".join(("actcd", *path.relative_to(ROOT).with_suffix("").parts)).removesuffix(".__init__"): path
+        for layer in MAY_IMPORT
+        for path in modules(layer)
+    } | {f"actcd.{path.stem}".removesuffix(".__init__"): path for path in (ROOT / "actcd").glob("*.py")}
+
+    def imported(path: Path) -> Iterator[str | None]:
+        for node in _running_imports(path):
+            for alias in node.names:
+                if isinstance(node, ast.Import):
+                    yield alias.name
+                else:
+                    yield name if (name := f"{node.module}.{alias.name}") in paths else node.module
+
+    graph = {name: paths.keys() & imported(path) for name, path in paths.items()}
+    assert any(graph.values())
+    assert set(TopologicalSorter(graph).static_order()) == graph.keys()
 
 
 def test_unit_tests_mirror_the_source() -> None:

@@ -6,8 +6,8 @@ from dataclasses import replace
 from itertools import groupby
 from textwrap import dedent
 
-from actcd.cli.commands.declarations import program
 from actcd.cli.tools.commands import Command, help_of
+from actcd.cli.tools.programs import program
 from actcd.config.schema import DECLARED
 from actcd.config.setting import Setting
 from actcd.services.http.metric_families import FAMILIES

@@ -21,8 +21,8 @@ from actcd.cli.commands.arguments import (
     check_config,
     parse,
 )
-from actcd.cli.commands.declarations import program
 from actcd.cli.commands.overview import GROUPS
+from actcd.cli.tools.programs import program
 from actcd.config.load import SystemInfo
 from actcd.config.schema import DECLARED
 from actcd.daemon.process.system import THIS_MACHINE, resolve
