@@ -13,8 +13,6 @@ from actcd.config.booleans import TRUE
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-_OFF = frozenset({"", "off", "false", "0"})  # "off" in a YAML file is the boolean
-
 
 class DeprecatedFlag(NamedTuple):
     """A retired flag of etcd, and how its value is handled."""

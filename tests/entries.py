@@ -14,7 +14,8 @@ from actcd.core.request_id import RequestIds
 from actcd.core.types import Index, MemberId, Term
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest, RequestHeader
 from actcd.proto.rpc_pb2 import PutRequest
-from actcd.wal.codec import decode_change, encode_conf_change, encode_conf_change_v2
+from actcd.wal.codec import decode_change, encode_conf_change
+from tests.encoders import encode_conf_change_v2
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

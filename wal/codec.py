@@ -66,12 +66,6 @@ def entry_prefix(term: int, kind: int) -> bytes:
     return b"\x08%b\x10%b\x18" % (varint(kind), varint(term))
 
 
-def encode_entry(entry: Entry) -> bytes:
-    """Return raftpb.Entry. The data field is omitted if it is empty."""
-    head = entry_prefix(entry.term, entry.type) + varint(entry.index)
-    return b'%b"%b%b' % (head, varint(len(entry.data)), entry.data) if entry.data else head
-
-
 def decode_entry(data: bytes) -> Entry:
     """Return the raftpb.Entry in *data*."""
     size = len(data)
@@ -207,19 +201,6 @@ def decode_conf_change(data: bytes) -> ConfChange:
     message = raft_pb2.ConfChange()
     _parse(message, data)
     return ConfChange(ConfChangeType(message.type), MemberId(message.node_id), message.id, message.context)
-
-
-def encode_conf_change_v2(change: ConfChangeV2) -> bytes:
-    """Return raftpb.ConfChangeV2, the data of a CONF_CHANGE_V2 entry."""
-    message = raft_pb2.ConfChangeV2(
-        transition=raft_pb2.ConfChangeTransition.Name(change.transition),
-        changes=[
-            raft_pb2.ConfChangeSingle(type=raft_pb2.ConfChangeType.Name(single.type), node_id=single.node_id)
-            for single in change.changes
-        ],
-        context=change.context or None,
-    )
-    return message.SerializeToString(deterministic=True)
 
 
 def decode_conf_change_v2(data: bytes) -> ConfChangeV2:

@@ -12,7 +12,8 @@ import pytest
 import structlog
 
 from actcd.config.schema import Config
-from actcd.core.mvcc.upkeep.integrity_check import check_integrity
+from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
+from actcd.core.steps import finish
 from actcd.daemon.bootstrap.datadir import take
 from actcd.daemon.bootstrap.storage import BootstrapEnv, bootstrap_storage
 from actcd.daemon.server import REFUSALS
@@ -63,7 +64,7 @@ def records_after_start(root):
         opened.callback(booted.applier.close)
         log = booted.raft.log
         booted.applier.apply(log.entries(log.first, log.last + 1), log.last_term)
-        assert check_integrity(booted.applier.store.view()) == ""
+        assert finish(check_integrity_steps(booted.applier.store.view())) == ""
         return list(booted.applier.store.view().revisions())
 
 

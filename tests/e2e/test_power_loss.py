@@ -15,7 +15,8 @@ import pytest
 
 from actcd.core.mvcc.record import decode_kv, untagged
 from actcd.core.mvcc.store import Store
-from actcd.core.mvcc.upkeep.integrity_check import check_integrity
+from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
+from actcd.core.steps import finish
 from actcd.files import piecewise_delete
 from actcd.storage import leveldb
 from actcd.storage.records import cleaning, log, segment
@@ -72,7 +73,7 @@ def check_image(folder, synced_index, states):
         assert store.applied_index >= synced_index
         found = [decode_kv(untagged(record)) for record in store.view().range(b"\0", b"\0")]
         assert {kv.key: kv.value for kv in found} == states[store.applied_index]
-        assert check_integrity(store.view()) == ""
+        assert finish(check_integrity_steps(store.view())) == ""
     finally:
         backend.close()
 

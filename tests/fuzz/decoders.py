@@ -41,6 +41,7 @@ from actcd.storage.records import frame
 from actcd.wal import codec
 from actcd.wal import record as wal_record
 from actcd.wal.errors import WalCorrupt
+from tests.encoders import encode_entry
 from tests.fuzz.mutations import nested
 
 BASE_S, PER_BYTE_S = 1.0, 20e-6
@@ -210,7 +211,7 @@ LOG = (Entry(3, 300, EntryType.NORMAL, b"data"), Entry(3, 301, EntryType.CONF_CH
 APPEND = Message(MessageType.APPEND, 1, 2, 3, 3, 299, LOG, 298)
 
 
-@decoder(*(raft_pb2.Entry.FromString(codec.encode_entry(each)) for each in LOG))
+@decoder(*(raft_pb2.Entry.FromString(encode_entry(each)) for each in LOG))
 def raft_entry(data):
     with suppress(ValueError):
         found = codec.decode_entry(data)

@@ -26,7 +26,7 @@ from actcd.core.errors import Compacted, DuplicateKey, EtcdError, FutureRevision
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.hashing import hash_kv
-from actcd.core.mvcc.upkeep.integrity_check import check_integrity
+from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
 from actcd.core.mvcc.watch.history import History
 from actcd.core.steps import finish
 from actcd.proto.kv_pb2 import KeyValue
@@ -303,7 +303,7 @@ class StoreMachine(RuleBasedStateMachine):
     def flush(self, sync: bool) -> None:
         self.store.flush(sync=sync)
         self.flushed = self.model.copy()
-        assert check_integrity(self.store.view()) == ""
+        assert finish(check_integrity_steps(self.store.view())) == ""
         if sync:
             self.synced = self.model.copy()
 

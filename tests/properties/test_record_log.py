@@ -14,8 +14,9 @@ import pytest
 from actcd.core.mvcc.backend import JobCancelled, MemoryBackend
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.hashing import hash_kv
-from actcd.core.mvcc.upkeep.integrity_check import check_integrity
+from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
 from actcd.core.mvcc.write_buffer import BULK_KEYS_MIN
+from actcd.core.steps import finish
 from actcd.storage import leveldb
 from actcd.storage.bbolt.export import Export, export
 from actcd.storage.leveldb import open_leveldb
@@ -104,7 +105,7 @@ class Pair:
         assert len({hash_kv(view, 0, google_crc32c.extend) for view in views}) == 1
         for view in views:
             check_parts(view)
-        assert check_integrity(views[0]) == check_integrity(views[1]) == ""
+        assert finish(check_integrity_steps(views[0])) == finish(check_integrity_steps(views[1])) == ""
 
 
 @pytest.mark.parametrize("seed", sampled(range(12), 0))

@@ -29,6 +29,7 @@ from actcd.wal.errors import SnapshotNotFound, WalCorrupt
 from actcd.wal.log import WriteAheadLog, valid_snapshots
 from actcd.wal.record import ENTRY, RecordReader, frame_crc, frame_entries
 from actcd.wal.snapshots import Snapshotter
+from tests.encoders import encode_conf_change_v2, encode_entry
 from tests.memory_filesystem import MemoryFileSystem
 
 if TYPE_CHECKING:
@@ -51,7 +52,7 @@ JOINT_CHANGES = st.builds(
 )
 
 PAIRS = {
-    "entry": (ENTRIES, codec.encode_entry, codec.decode_entry),
+    "entry": (ENTRIES, encode_entry, codec.decode_entry),
     "hard state": (st.builds(HardState, TERMS, MEMBERS, INDEXES), codec.encode_hard_state, codec.decode_hard_state),
     "metadata": (st.builds(codec.Metadata, MEMBERS, NUMBERS), codec.encode_metadata, codec.decode_metadata),
     "conf state": (CONF_STATES, codec.encode_conf_state, codec.decode_conf_state),
@@ -62,7 +63,7 @@ PAIRS = {
     ),
     "snapshot": (SNAPSHOTS, codec.encode_snapshot, codec.decode_snapshot),
     "conf change": (CHANGES, codec.encode_conf_change, codec.decode_conf_change),
-    "conf change v2": (JOINT_CHANGES, codec.encode_conf_change_v2, codec.decode_conf_change_v2),
+    "conf change v2": (JOINT_CHANGES, encode_conf_change_v2, codec.decode_conf_change_v2),
 }
 
 
@@ -88,7 +89,7 @@ def test_decoders_only_raise_value_error(name: str, content: bytes) -> None:
 @given(ENTRIES)
 def test_entries_are_those_of_protobuf(entry: Entry) -> None:
     """The generated class can read the bytes that are encoded by hand."""
-    message = raft_pb2.Entry.FromString(codec.encode_entry(entry))
+    message = raft_pb2.Entry.FromString(encode_entry(entry))
     assert (message.Term, message.Index, int(message.Type), message.Data) == entry
 
 

@@ -27,7 +27,7 @@ from actcd.core.mvcc.key_encoding import (
     unescape,
 )
 from actcd.core.mvcc.record import key_of, mod_revision_of, revision_of_row, succession
-from actcd.core.steps import Meter, finish, next_rows
+from actcd.core.steps import Meter, next_rows
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -39,11 +39,6 @@ if TYPE_CHECKING:
 
 _ROWS_PER_KEY = 4
 """Checking a key takes about as long as reading this many rows."""
-
-
-def check_integrity(view: View) -> str:
-    """Like check_integrity_steps(), without a pause."""
-    return finish(check_integrity_steps(view))
 
 
 def check_integrity_steps(view: View) -> Steps[str]:

@@ -23,9 +23,10 @@ from actcd.config.schema import Config
 from actcd.config.urls import parse_initial_cluster, parse_urls
 from actcd.core.mvcc.key_encoding import CURRENT, after
 from actcd.core.mvcc.record import decode_kv, untagged
-from actcd.core.mvcc.upkeep.integrity_check import check_integrity
+from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
 from actcd.core.mvcc.upkeep.rebuild import REBUILD_MARK
 from actcd.core.raft.messages import HardState
+from actcd.core.steps import finish
 from actcd.core.types import MemberId, Term
 from actcd.daemon.bootstrap.datadir import take
 from actcd.daemon.bootstrap.storage import BootstrapEnv, BootstrapError, BootstrappedServer, bootstrap_storage
@@ -99,7 +100,7 @@ def found(root: Path, *, force: bool = False) -> Found:
     if applier.store.applied_index < raft.commit:
         write(applier, list(raft.log.entries(applier.store.applied_index + 1, raft.commit + 1)))
     view = applier.store.view()
-    assert check_integrity(view) == ""
+    assert finish(check_integrity_steps(view)) == ""
     assert not list((root / "member" / "snap").glob("*.snap.db")), "a received snapshot was not removed"
     kvs = [decode_kv(untagged(record)) for record in view.range(b"\x00", b"\x00")]
     members = tuple(sorted(member.name for member in applier.cluster.members))

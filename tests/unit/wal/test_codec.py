@@ -20,6 +20,7 @@ from actcd.core.raft.messages import (
 from actcd.core.types import Index, MemberId, Term
 from actcd.proto import raft_pb2
 from actcd.wal import codec
+from tests.encoders import encode_conf_change_v2, encode_entry
 
 BIG = (1 << 64) - 1
 
@@ -37,7 +38,7 @@ ENTRIES = {
 @pytest.mark.parametrize(("entry", "encoded"), ENTRIES.values(), ids=ENTRIES)
 def test_entries_are_written_as_etcd_3_5_does(entry: Entry, encoded: str) -> None:
     """Type, term and index are written even when zero, but empty data is not."""
-    assert codec.encode_entry(entry) == bytes.fromhex(encoded)
+    assert encode_entry(entry) == bytes.fromhex(encoded)
     assert codec.decode_entry(bytes.fromhex(encoded)) == entry
 
 
@@ -129,5 +130,5 @@ def test_conf_changes_are_preserved() -> None:
         ),
         b"c",
     )
-    assert codec.decode_conf_change_v2(codec.encode_conf_change_v2(joint)) == joint
+    assert codec.decode_conf_change_v2(encode_conf_change_v2(joint)) == joint
     assert codec.decode_conf_change_v2(b"") == ConfChangeV2()

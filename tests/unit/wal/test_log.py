@@ -16,10 +16,11 @@ from actcd.core.raft.messages import ConfState, Entry, EntryType, HardState, Sna
 from actcd.core.types import Index, MemberId, Term
 from actcd.files.errors import FileLocked
 from actcd.files.filesystem import PosixFileSystem
-from actcd.wal.codec import Metadata, encode_entry
+from actcd.wal.codec import Metadata
 from actcd.wal.errors import DiskFull, SnapshotNotFound, WalCorrupt, WalFailed
 from actcd.wal.log import WriteAheadLog, exists, valid_snapshots
 from actcd.wal.record import CRC, ENTRY, METADATA, SNAPSHOT, STATE, RecordReader, frame_crc, frame_record
+from tests.encoders import encode_entry
 from tests.memory_filesystem import MemoryFile, MemoryFileSystem
 
 if TYPE_CHECKING:

@@ -9,7 +9,6 @@ import pytest
 from actcd.core.raft.messages import Entry, EntryType
 from actcd.core.types import Index, Term
 from actcd.proto import raft_pb2, wal_pb2
-from actcd.wal.codec import encode_entry
 from actcd.wal.errors import WalCorrupt
 from actcd.wal.record import (
     CRC,
@@ -23,6 +22,7 @@ from actcd.wal.record import (
     frame_record,
     peek_records,
 )
+from tests.encoders import encode_entry
 
 
 def slow_crc32c(data: bytes, crc: int = 0) -> int:

@@ -12,8 +12,9 @@ from actcd.core.mvcc.key_encoding import CURRENT, HISTORY, RECORDS, TOMBSTONE, a
 from actcd.core.mvcc.record import POINTER_TAG, encode_kv, tagged
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.hashing import hash_kv
-from actcd.core.mvcc.upkeep.integrity_check import check_integrity
+from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
 from actcd.core.mvcc.upkeep.rebuild import rebuild_in_place
+from actcd.core.steps import finish
 from tests.entries import contents
 
 if TYPE_CHECKING:
@@ -71,10 +72,10 @@ def test_a_difference_is_found_and_repaired(key: bytes, value: bytes | None, fau
     backend = MemoryBackend()
     sound = filled(backend).view().pin()
     before = contents(backend)
-    assert check_integrity(sound) == ""
+    assert finish(check_integrity_steps(sound)) == ""
     backend.write([(key, value)])
     damaged = Store.open(backend).view()
-    assert check_integrity(damaged) == fault
+    assert finish(check_integrity_steps(damaged)) == fault
     assert hash_kv(damaged, 0, google_crc32c.extend) == hash_kv(sound, 0, google_crc32c.extend)
     rebuild_in_place(backend)
     assert contents(backend) == before

@@ -6,9 +6,10 @@ from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.key_encoding import CURRENT, HISTORY, RECORDS, TOMBSTONE, attached_key, history_key, record_key
 from actcd.core.mvcc.record import encode_key_only, encode_kv, tagged
 from actcd.core.mvcc.store import Store
-from actcd.core.mvcc.upkeep.integrity_check import check_integrity
+from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
 from actcd.core.mvcc.upkeep.rebuild import REBUILD_MARK, needs_rebuild, rebuild_in_place
 from actcd.core.mvcc.upkeep.revived_rows import mark_for_check, needs_check, remove_revived
+from actcd.core.steps import finish
 from actcd.core.wire.varint import varint
 from actcd.storage.bbolt.export import export
 from actcd.storage.received_snapshot import replace_store
@@ -48,7 +49,7 @@ def test_revived_rows_are_removed(spaces):
     assert needs_rebuild(backend)
     rebuild_in_place(backend)
     view = Store.open(backend).view()
-    assert check_integrity(view) == ""
+    assert finish(check_integrity_steps(view)) == ""
     assert len(view.range(b"\0", b"\0")) == 2
     assert not any(b"gone" in kv for _, kv in view.revisions())
 
@@ -62,7 +63,7 @@ def test_a_sound_store_stays_as_it_is():
     assert remove_revived(backend) == 0
     assert not needs_rebuild(backend)
     assert dict(backend.scan(CURRENT, b"z")) == before
-    assert check_integrity(Store.open(backend).view()) == ""
+    assert finish(check_integrity_steps(Store.open(backend).view())) == ""
 
 
 def test_a_revived_attachment_is_removed():

@@ -1,0 +1,24 @@
+"""Encoders that a member does not need: it writes entries as whole records, and proposes no joint changes."""
+
+from actcd.core.wire.varint import varint
+from actcd.proto import raft_pb2
+from actcd.wal.codec import entry_prefix
+
+
+def encode_entry(entry):
+    """Return raftpb.Entry. The data field is omitted if it is empty."""
+    head = entry_prefix(entry.term, entry.type) + varint(entry.index)
+    return b'%b"%b%b' % (head, varint(len(entry.data)), entry.data) if entry.data else head
+
+
+def encode_conf_change_v2(change):
+    """Return raftpb.ConfChangeV2, the data of a CONF_CHANGE_V2 entry."""
+    message = raft_pb2.ConfChangeV2(
+        transition=raft_pb2.ConfChangeTransition.Name(change.transition),
+        changes=[
+            raft_pb2.ConfChangeSingle(type=raft_pb2.ConfChangeType.Name(single.type), node_id=single.node_id)
+            for single in change.changes
+        ],
+        context=change.context or None,
+    )
+    return message.SerializeToString(deterministic=True)
