@@ -40,7 +40,7 @@ class Srv(NamedTuple):
         return f"[{self.target}]:{self.port}" if ":" in self.target else f"{self.target}:{self.port}"
 
 
-class Found(NamedTuple):
+class SrvEndpoint(NamedTuple):
     """An endpoint for clients."""
 
     url: str
@@ -88,13 +88,13 @@ def service_of(service: str, suffix: str, scheme: str) -> str:
     return f"{secured}-{suffix}" if suffix else secured
 
 
-def find_clients(domain: str, suffix: str = "", lookup: Lookup = lookup_srv) -> tuple[Found, ...]:
+def find_clients(domain: str, suffix: str = "", lookup: Lookup = lookup_srv) -> tuple[SrvEndpoint, ...]:
     """Return the client endpoints that DNS lists for *domain*, those with TLS first.
 
     Raises LookupFailed if there are neither records with TLS nor without.  *suffix* is appended to the service's name,
     as with ``discovery-srv-name``.
     """
-    found: list[Found] = []
+    found: list[SrvEndpoint] = []
     failures: list[str] = []
     for scheme in ("https", "http"):
         try:
@@ -102,7 +102,7 @@ def find_clients(domain: str, suffix: str = "", lookup: Lookup = lookup_srv) -> 
         except LookupFailed as failure:
             failures.append(str(failure))
             continue
-        found.extend(Found(f"{scheme}://{srv.address}", srv) for srv in records)
+        found.extend(SrvEndpoint(f"{scheme}://{srv.address}", srv) for srv in records)
     if len(failures) == 2:
         raise LookupFailed(f"dns lookup errors: {failures[0]} and {failures[1]}")
     return tuple(found)

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
     from types import TracebackType
 
-    from actcd.testing.history.calls import Call
+    from actcd.testing.history.calls import RecordedCall
     from actcd.testing.node import Node
 
 
@@ -83,7 +83,7 @@ class History:
         return client
 
     @property
-    def calls(self) -> list[Call]:
+    def calls(self) -> list[RecordedCall]:
         """All recorded calls that concern keys, in the order in which they began."""
         return sorted((note.read(self._began_s) for note in [*self._recorder.notes]), key=lambda call: call.began_s)
 

@@ -12,14 +12,14 @@ from typing import TYPE_CHECKING, Any
 from actcd.actors.messages.watch import Restored, RevisionsApplied
 from actcd.override import override
 from actcd.services.interceptors.auth import CallWrapper
-from actcd.testing.history.calls import READABLE, THE_TEST, Call
+from actcd.testing.history.calls import READABLE, THE_TEST, RecordedCall
 from actcd.testing.store import USER_AGENT
 
 if TYPE_CHECKING:
     from actcd.core.clock import Clock
     from actcd.core.mvcc.watch.event import RevisionEvents
-    from actcd.net.rpc import Call as ServerCall
     from actcd.net.rpc import Context, Status, Stream, StreamHandler, StreamMethod
+    from actcd.net.rpc import Call as ServerCall
 
 READS = frozenset(("/etcdserverpb.KV/Range", "/etcdserverpb.Watch/Watch"))
 
@@ -38,10 +38,10 @@ class Note:
         self.ended_s = inf
         self.answer: bytes | None = None
 
-    def read(self, since_s: float) -> Call:
+    def read(self, since_s: float) -> RecordedCall:
         """Return it with decoded messages, and with times relative to *since_s*."""
         asks, answers = READABLE[self.method]
-        return Call(
+        return RecordedCall(
             self.client,
             self.node,
             self.method,

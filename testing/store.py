@@ -100,7 +100,7 @@ class Store:
         compacted = 0
         # The first revision changes nothing, and compacted revisions may have no changes left.  Every other revision
         # has one, so the result is complete once the latest one has been read.
-        while compacted < newest > 1:
+        while newest > 1 and compacted < newest:
             cut = self._read_changes(compacted + 1, newest, found)
             if not cut:
                 break

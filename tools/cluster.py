@@ -48,7 +48,7 @@ the others continue.
 """
 
 
-class Plan(NamedTuple):
+class MemberPlan(NamedTuple):
     """How a member is started."""
 
     name: str
@@ -56,7 +56,7 @@ class Plan(NamedTuple):
     arguments: tuple[str, ...]
 
 
-def plans_of(file: str) -> list[Plan]:
+def plans_of(file: str) -> list[MemberPlan]:
     """Return the members that *file* describes.  Raises ConfigError."""
 
     def url_of(name: str) -> str:
@@ -66,14 +66,14 @@ def plans_of(file: str) -> list[Plan]:
     config = load_file(file, THIS_MACHINE._replace(host_name=lambda: "")).config
     names = [seat.name for seat in config.seats.members]
     if not names or config.member.name in names:
-        return [Plan(Path(file).stem, url_of(""), ("--config-file", file))]
-    return [Plan(name, url_of(name), ("--config-file", file, "--name", name)) for name in names]
+        return [MemberPlan(Path(file).stem, url_of(""), ("--config-file", file))]
+    return [MemberPlan(name, url_of(name), ("--config-file", file, "--name", name)) for name in names]
 
 
 class Member:
     """The process of one member."""
 
-    def __init__(self, plan: Plan, folder: str, resources: ExitStack) -> None:
+    def __init__(self, plan: MemberPlan, folder: str, resources: ExitStack) -> None:
         """Start it.  It notifies a socket in *folder* when it is ready; *resources* closes that."""
         self.name, self.url, self.arguments = plan
         self.log = Path(f"{self.name}.log")
@@ -123,7 +123,7 @@ def main(config_files: Sequence[str]) -> int:
     if not config_files:
         say("usage: python -m tools.cluster CONFIG_FILE...")
         return 2
-    plans: list[Plan] = []
+    plans: list[MemberPlan] = []
     for file in config_files:
         try:
             plans += plans_of(file)

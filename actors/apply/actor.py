@@ -129,12 +129,12 @@ class ApplyActor(NodeActor[_Message]):
         self._entries: deque[Entry] = deque()
         """Committed entries that are not applied yet."""
         self._latest: ApplyEntries
-        """The message that has brought the last of them."""
+        """The message with the newest committed entries."""
         self._is_applying = False
         self._unannounced: list[Entry] = []
         """Applied entries whose effects are not sent yet."""
         self._began_s = 0.0
-        """When the first of them began."""
+        """When the applying of the oldest unannounced entry began."""
         self._next_install: InstallSnapshot | None = None
         self._held: list[_Message] = []
         self._metrics = ApplyMetrics()

@@ -44,7 +44,7 @@ if TYPE_CHECKING:
 
     from actcd.archive.reading.archive import Moment
     from actcd.archive.timelines.lineage import Line
-    from actcd.cli.tools.commands import Given
+    from actcd.cli.tools.commands import Invocation
     from actcd.client.items import Item
 
 _KEY = Word("KEY", "The key, any text")
@@ -58,7 +58,7 @@ _FROM = filled_option("from", "The earlier moment: a time or a revision", "MOMEN
 _TO = filled_option("to", "The later moment; by default, the last one in the archive", "MOMENT")
 
 
-def _list(given: Given) -> None:
+def _list(given: Invocation) -> None:
     url, _ = place(given)
     with reported():
         archive = opened(url, given)
@@ -99,7 +99,7 @@ def _notes(line: Line, *, is_last: bool) -> Iterator[str]:
         yield f"{doubt}: restores need --timeline"
 
 
-def _get(given: Given) -> None:
+def _get(given: Invocation) -> None:
     url, (key,) = place(given, 1)
     options = print_options(given)._replace(values_only=given[_VALUES_ONLY])
     if options.values_only and options.how != "simple":
@@ -128,7 +128,7 @@ def _wire(item: Item) -> KeyValue:
     )
 
 
-def _history(given: Given) -> None:
+def _history(given: Invocation) -> None:
     url, (key,) = place(given, 1)
     with reported():
         archive = opened(url, given)
@@ -142,7 +142,7 @@ def _history(given: Given) -> None:
         put_line(change_line(change))
 
 
-def _diff(given: Given) -> None:
+def _diff(given: Invocation) -> None:
     url, _ = place(given)
     with reported():
         archive = opened(url, given)

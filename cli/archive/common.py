@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
     from actcd.archive.buckets.objects import Objects
     from actcd.archive.reading.points import Point
-    from actcd.cli.tools.commands import Given
+    from actcd.cli.tools.commands import Invocation
 
 VARIABLE: Final = "ACTCD_ARCHIVE"
 _ENDING_SIGNALS: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
@@ -65,7 +65,7 @@ KEEP_FLAGS: Final = (
 YES = switch("yes", "Do it. Without this flag, the command only shows what it would do")
 
 
-def place(given: Given, others: int = 0) -> tuple[str, tuple[str, ...]]:
+def place(given: Invocation, others: int = 0) -> tuple[str, tuple[str, ...]]:
     """Return the archive's URL, and the *others* words that follow it."""
     words = given.words
     if len(words) > others:
@@ -88,7 +88,7 @@ def checked_url(text: str) -> str:
     return found.url
 
 
-def moment(given: Given) -> datetime | int | None:
+def moment(given: Invocation) -> datetime | int | None:
     """Return the moment in --at or --revision; None for the latest. Raises BadMoment."""
     if given[AT] and given[REVISION]:
         raise CommandError("--at and --revision exclude each other", EXIT_BAD_ARGUMENTS)
@@ -102,7 +102,7 @@ def time_in(text: str) -> datetime:
     return date_of(time_ms)
 
 
-def chosen_point(archive: Archive, given: Given) -> Point:
+def chosen_point(archive: Archive, given: Invocation) -> Point:
     """Return the state that --at, --revision or --before-delete select, and print notes about it."""
     key = given[BEFORE_DELETE]
     if key and (given[AT] or given[REVISION]):
@@ -136,7 +136,7 @@ def objects_at(url: str) -> Objects:
     return objects
 
 
-def opened(url: str, given: Given) -> Archive:
+def opened(url: str, given: Invocation) -> Archive:
     """Open the archive. Raises ArchiveError."""
     return Archive(objects_at(url), timeline=given[TIMELINE], identity=given[IDENTITY])
 

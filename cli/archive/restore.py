@@ -47,7 +47,7 @@ from actcd.wal.errors import WalError
 if TYPE_CHECKING:
     from actcd.archive.reading.archive import Archive
     from actcd.archive.reading.restoring import Plan
-    from actcd.cli.tools.commands import Given
+    from actcd.cli.tools.commands import Invocation
 
 OLD_USERS = switch("accept-old-users", "Restore the keys even if the archive has only earlier users and roles")
 _SNAPSHOT_FILE = filled_option(
@@ -55,7 +55,7 @@ _SNAPSHOT_FILE = filled_option(
 )
 
 
-def _restore(given: Given) -> None:
+def _restore(given: Invocation) -> None:
     url, _ = place(given)
     if given[_SNAPSHOT_FILE] and given[DATA_DIR]:
         raise CommandError("--snapshot-file and --data-dir exclude each other", EXIT_BAD_ARGUMENTS)
@@ -66,7 +66,7 @@ def _restore(given: Given) -> None:
             _to_directory(given, url, progress)
 
 
-def _to_file(given: Given, url: str, path: Path, progress: Progress) -> None:
+def _to_file(given: Invocation, url: str, path: Path, progress: Progress) -> None:
     if path.exists():
         raise RestoreError(f"{path} exists: choose another name, or remove it")
     if not path.parent.is_dir():
@@ -80,7 +80,7 @@ def _to_file(given: Given, url: str, path: Path, progress: Progress) -> None:
     put_line(f"saved {described(plan.point)} as {path}: {human_size(size_bytes)}")
 
 
-def _to_directory(given: Given, url: str, progress: Progress) -> None:
+def _to_directory(given: Invocation, url: str, progress: Progress) -> None:
     options = restore_options(given, Path(), skip_hash_check=True)
     check(options)
     target = options.data_dir.absolute()  # if it is a volume, its parent may be small or read-only
@@ -97,7 +97,7 @@ def _to_directory(given: Given, url: str, progress: Progress) -> None:
         sys.stderr.write(f"note: restore the other members with --timeline {point.timeline} {same}, too\n")
 
 
-def chosen_state(archive: Archive, given: Given, folder: Path, progress: Progress) -> Plan:
+def chosen_state(archive: Archive, given: Invocation, folder: Path, progress: Progress) -> Plan:
     """Find and read the state that the flags select, with temporary files in *folder*. Print notes about it."""
     point = chosen_point(archive, given)
     if len(archive.listing.lines) > 1:
@@ -108,7 +108,7 @@ def chosen_state(archive: Archive, given: Given, folder: Path, progress: Progres
     return plan
 
 
-def _prepared(given: Given, url: str, folder: Path, target: Path, progress: Progress) -> Plan:
+def _prepared(given: Invocation, url: str, folder: Path, target: Path, progress: Progress) -> Plan:
     plan = chosen_state(opened(url, given), given, folder, progress)
     point, size = plan.point, plan.size
     put_line(

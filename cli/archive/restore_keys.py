@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from actcd.archive.reading.archive import Archive
     from actcd.archive.reading.undelete import Plan, Write
     from actcd.cli.client.connection import CommandClient
-    from actcd.cli.tools.commands import Given
+    from actcd.cli.tools.commands import Invocation
     from actcd.client.items import Item
 
 _KEYS_PER_READ = 1000
@@ -45,7 +45,7 @@ _OTHER_CLUSTER = switch("other-cluster", "Accept an archive of another cluster")
 _DETACH = switch("without-lease", "Also write keys whose lease has ended, as permanent keys")
 
 
-def _restore_keys(given: Given) -> None:
+def _restore_keys(given: Invocation) -> None:
     url, _ = place(given)
     if not (given[AT] or given[REVISION] or given[BEFORE_DELETE]):
         raise CommandError(

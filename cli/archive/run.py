@@ -41,7 +41,7 @@ from actcd.daemon.logging.logger import make_logger
 if TYPE_CHECKING:
     from types import FrameType
 
-    from actcd.cli.tools.commands import Given
+    from actcd.cli.tools.commands import Invocation
 
 TO = text_option("to", "The archive, if it is not given as a word", "", "URL")
 EVERY = duration_option("every", "Changes reach the archive within this time", EVERY_S)
@@ -59,7 +59,7 @@ _URL = Word("URL", "The archive: a folder, s3://BUCKET/PREFIX, gs:// or az://", 
 _CONNECTION = (ENDPOINTS, USER, PASSWORD, CACERT, CERT, KEY, INSECURE, SKIP_VERIFY, DIAL_TIMEOUT, COMMAND_TIMEOUT)
 
 
-def _options(given: Given) -> Options:
+def _options(given: Invocation) -> Options:
     if given[EVERY] <= 0 or given[BASE_EVERY] <= 0:
         raise CommandError("--every and --base-every must be longer than 0")
     if given[WORK_DIR] and not Path(given[WORK_DIR]).is_dir():
@@ -72,18 +72,18 @@ def _options(given: Given) -> Options:
     return Options(name, given[EVERY], given[BASE_EVERY], given[WORK_DIR], keys, policy if given[PRUNE] else None)
 
 
-def _url(given: Given) -> str:
+def _url(given: Invocation) -> str:
     return checked_url(given[TO]) if given[TO] else place(given)[0]
 
 
-def _base(given: Given) -> None:
+def _base(given: Invocation) -> None:
     url, options = _url(given), _options(given)
     with reported(EtcdError), closing(ClientSource(client_settings(settings_of(given)))) as source:
         entry = add_base(source, objects_at(url), options, lambda: read_clocks().wall_ms)
     put_line(f"archived revision {entry.last_revision} in timeline {entry.timeline}: {human_size(entry.size_bytes)}")
 
 
-def _adopt(given: Given) -> None:
+def _adopt(given: Invocation) -> None:
     url, _ = place(given)
     with reported(EtcdError), closing(ClientSource(client_settings(settings_of(given)))) as source:
         number = adopt(source, objects_at(url), read_clocks().wall_ms)
@@ -93,7 +93,7 @@ def _adopt(given: Given) -> None:
     )
 
 
-def _run(given: Given) -> None:
+def _run(given: Invocation) -> None:
     url, options = _url(given), _options(given)
     settings = client_settings(settings_of(given))
     try:

@@ -28,13 +28,13 @@ from actcd.proto.rpc_pb2 import HashKVRequest, HashKVResponse
 
 if TYPE_CHECKING:
     from actcd.archive.reading.restoring import Plan
-    from actcd.cli.tools.commands import Given
+    from actcd.cli.tools.commands import Invocation
 
 _HASH_KV = Method("/etcdserverpb.Maintenance/HashKV", HashKVResponse, reads=True)
 _LIVE = replace(ENDPOINTS, default="", meaning="Also compare the last archived state with this running cluster")
 
 
-def _prune(given: Given) -> None:
+def _prune(given: Invocation) -> None:
     url, _ = place(given)
     policy = Policy(*(given[each] for each in KEEP_FLAGS))
     now_ms = int(time.time() * 1000)
@@ -65,7 +65,7 @@ def _prune(given: Given) -> None:
         put_line(f"removed {what}" if given[YES] else f"nothing was removed: add --yes to remove {what}")
 
 
-def _verify(given: Given) -> None:
+def _verify(given: Invocation) -> None:
     url, _ = place(given)
     faults = []
     with reported(), Progress() as progress, tempfile.TemporaryDirectory(prefix="actcd-verify-") as folder:
@@ -89,7 +89,7 @@ def _verify(given: Given) -> None:
     put_line(f"{url}: all segments are complete, and have the hashes of the source")
 
 
-def _compared(plan: Plan, given: Given) -> str:
+def _compared(plan: Plan, given: Invocation) -> str:
     """Compare the last state with the running cluster. Raises CommandError if they differ."""
     point = plan.point
     try:

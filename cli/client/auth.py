@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
     from actcd.cli.client.calls import Said
-    from actcd.cli.tools.commands import Given
+    from actcd.cli.tools.commands import Invocation
 
 _ROOT: Final = "root"
 _PERMISSIONS: Final = ("READ", "WRITE", "READWRITE")
@@ -55,14 +55,14 @@ def _command(
     """Return a command whose *words* are the fields of the request."""
     kind = getattr(rpc_pb2, f"Auth{method.removeprefix('Auth')}Request")
 
-    def request(given: Given) -> Any:
+    def request(given: Invocation) -> Any:
         return kind(**dict(zip(words, given.words, strict=True)))
 
     run = calling(named(method), request, said)
     return Command(name, meaning, run, tuple(words.values()), examples=(f"actcd {example}",), shared=GLOBAL)
 
 
-def _add_user(given: Given) -> rpc_pb2.AuthUserAddRequest:
+def _add_user(given: Invocation) -> rpc_pb2.AuthUserAddRequest:
     if given[_NO_PASSWORD]:
         return rpc_pb2.AuthUserAddRequest(name=given.word(0), options=UserAddOptions(no_password=True))
     if given[_NEW_PASSWORD]:
@@ -73,7 +73,7 @@ def _add_user(given: Given) -> rpc_pb2.AuthUserAddRequest:
     return rpc_pb2.AuthUserAddRequest(name=name, password=password if has_password else _new_password(given))
 
 
-def _new_password(given: Given) -> str:
+def _new_password(given: Invocation) -> str:
     """Ask for the password twice, or return the first line of standard input."""
     if not given[_INTERACTIVE]:
         return sys.stdin.readline().rstrip("\r\n")
@@ -86,7 +86,7 @@ def _new_password(given: Given) -> str:
     return password
 
 
-def _get_user(given: Given) -> None:
+def _get_user(given: Invocation) -> None:
     options, name = print_options(given), given.word(0)
     with client_of(given) as client:
         user = client.call(named("UserGet"), rpc_pb2.AuthUserGetRequest(name=name))
@@ -120,7 +120,7 @@ def _interval(key: str, end: bytes) -> str:
     return f"[{key}, {'<open ended>' if end == FROM_KEY else f'{os.fsdecode(end)})'}" if end else key
 
 
-def _grant(given: Given) -> rpc_pb2.AuthRoleGrantPermissionRequest:
+def _grant(given: Invocation) -> rpc_pb2.AuthRoleGrantPermissionRequest:
     name, kind = given.words[:2]
     if kind.upper() not in _PERMISSIONS:
         raise CommandError(f"invalid permission type: {kind}", EXIT_BAD_ARGUMENTS)
@@ -129,7 +129,7 @@ def _grant(given: Given) -> rpc_pb2.AuthRoleGrantPermissionRequest:
     return rpc_pb2.AuthRoleGrantPermissionRequest(name=name, perm=permission)
 
 
-def _revoke(given: Given) -> rpc_pb2.AuthRoleRevokePermissionRequest:
+def _revoke(given: Invocation) -> rpc_pb2.AuthRoleRevokePermissionRequest:
     key, end = key_range(given, 1)
     return rpc_pb2.AuthRoleRevokePermissionRequest(role=given.word(0), key=key or b"\0", range_end=end)
 
@@ -140,13 +140,13 @@ def _revoked(request: rpc_pb2.AuthRoleRevokePermissionRequest, _answer: object) 
     yield f"Permission of {what} {interval} is revoked from role {request.role}"
 
 
-def _enable(given: Given) -> None:
+def _enable(given: Invocation) -> None:
     with client_of(given) as client:
         client.administer(Admin.enable_auth)
     put_line("Authentication Enabled")
 
 
-def _disable(given: Given) -> None:
+def _disable(given: Invocation) -> None:
     with client_of(given) as client:
         client.administer(Admin.disable_auth)
     put_line("Authentication Disabled")

@@ -13,19 +13,21 @@ if TYPE_CHECKING:
     from google.protobuf.message import Message
 
     from actcd.cli.client.connection import Method
-    from actcd.cli.tools.commands import Given
+    from actcd.cli.tools.commands import Invocation
 
     Said = str | Callable[[Any, Any], Iterable[str]] | None
 
 
-def calling(method: Method, request_of: Callable[[Given], Message], said: Said = None) -> Callable[[Given], None]:
+def calling(
+    method: Method, request_of: Callable[[Invocation], Message], said: Said = None
+) -> Callable[[Invocation], None]:
     """Return the function of a command that sends one request by *method*, and prints the response.
 
     *said* produces the lines of the simple format from request and response: it is a function, or a text for
     str.format().  Without it, printing.py produces them.
     """
 
-    def run(given: Given) -> None:
+    def run(given: Invocation) -> None:
         options, request = print_options(given), request_of(given)
         with client_of(given) as client:
             answer = client.call(method, request)

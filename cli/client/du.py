@@ -23,7 +23,7 @@ from actcd.proto.usage_pb2 import DiskUsageRequest
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from actcd.cli.tools.commands import Given
+    from actcd.cli.tools.commands import Invocation
 
 _DEPTH = number_option("depth", "Levels of prefixes below PREFIX", 2)
 _PREFIXES = number_option("prefixes", f"Number of the largest prefixes to show, at most {LARGEST_MAX}", 25)
@@ -36,7 +36,7 @@ _BAR_WIDTH: Final = 12
 _NAME_LENGTH_MAX: Final = 200
 
 
-def _du(given: Given) -> None:
+def _du(given: Invocation) -> None:
     as_json = given[FORMAT] == "json"
     if max(given[_PREFIXES], given[_KEYS]) > LARGEST_MAX:
         raise BadArguments(f"--prefixes and --keys can be at most {LARGEST_MAX}")

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from google.protobuf.message import Message
 
     from actcd.cli.client.connection import Settings
-    from actcd.cli.tools.commands import Given
+    from actcd.cli.tools.commands import Invocation
 
 WHOLE_CLUSTER = switch("cluster", "Use all members of the cluster, not only --endpoints")
 _REVISION = number_option("rev", "Revision of the hash; the latest if not given")
@@ -41,7 +41,7 @@ _NO_USER: Final = "etcdserver: user name is empty"
 _LOGIN_OPTIONAL = switch("login-optional", "Pass without a user if the member has a quorum; alarms are then not seen")
 
 
-def each_endpoint(given: Given) -> list[Settings]:
+def each_endpoint(given: Invocation) -> list[Settings]:
     """Return separate settings for each endpoint."""
     settings = settings_of(given)
     endpoints = list(settings.endpoints)
@@ -52,16 +52,16 @@ def each_endpoint(given: Given) -> list[Settings]:
     return [settings._replace(endpoints=(endpoint,)) for endpoint in endpoints]
 
 
-def _status(given: Given) -> None:
+def _status(given: Invocation) -> None:
     _ask_each(given, connection.STATUS, StatusRequest(), EndpointStatus, "status")
 
 
-def _hash(given: Given) -> None:
+def _hash(given: Invocation) -> None:
     _ask_each(given, named("HashKV"), HashKVRequest(revision=given[_REVISION]), EndpointHash, "hash")
 
 
 def _ask_each(
-    given: Given, method: Method, request: Message, kind: type[EndpointStatus | EndpointHash], what: str
+    given: Invocation, method: Method, request: Message, kind: type[EndpointStatus | EndpointHash], what: str
 ) -> None:
     options, found, failed = print_options(given), [], False
     for settings in each_endpoint(given):
@@ -78,7 +78,7 @@ def _ask_each(
         raise CommandError("")
 
 
-def _health(given: Given) -> None:
+def _health(given: Invocation) -> None:
     options, endpoints = print_options(given), each_endpoint(given)
     with ThreadPoolExecutor(len(endpoints)) as pool:
         found = list(pool.map(partial(health_of, login_optional=given[_LOGIN_OPTIONAL]), endpoints))
@@ -111,7 +111,7 @@ def health_of(settings: Settings, *, login_optional: bool = False) -> EndpointHe
     return EndpointHealth(settings.endpoints[0], format_duration(time.monotonic() - began_s), error)
 
 
-def _defragment(given: Given) -> None:
+def _defragment(given: Invocation) -> None:
     failed = False
     for settings in each_endpoint(given):
         member, began_s = f"etcd member[{settings.endpoints[0]}]", time.monotonic()
@@ -128,7 +128,7 @@ def _defragment(given: Given) -> None:
         raise CommandError("")
 
 
-def _disarm(given: Given) -> None:
+def _disarm(given: Invocation) -> None:
     options, ended = print_options(given), AlarmResponse()
     with client_of(given) as client:
         for alarm in client.administer(Admin.disarm):

@@ -20,7 +20,7 @@ from actcd.client.items import prefix_end
 from actcd.proto.rpc_pb2 import CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest
 
 if TYPE_CHECKING:
-    from actcd.cli.tools.commands import Given, Option
+    from actcd.cli.tools.commands import Invocation, Option
 
 SECOND_THOUGHT_S = 2.0
 """Time to interrupt the deletion of a range, as in etcdctl 3.7."""
@@ -70,7 +70,7 @@ _SORT_TARGETS: Final = {
 }
 
 
-def key_range(given: Given, at: int = 0) -> tuple[bytes, bytes]:
+def key_range(given: Invocation, at: int = 0) -> tuple[bytes, bytes]:
     """Return the key and range_end that the flags, and the words from index *at* on, describe."""
     key, end = os.fsencode(given.word(at)), os.fsencode(given.word(at + 1))
     if given[PREFIX] and given[FROM_KEY_ON]:
@@ -97,7 +97,7 @@ def hexadecimal(text: str, what: str, bits: int = 63) -> int:
     return found
 
 
-def put_request(given: Given, *, from_input: bool = True) -> PutRequest:
+def put_request(given: Invocation, *, from_input: bool = True) -> PutRequest:
     """Return the PutRequest of the command line.
 
     If there is no value, and *from_input* permits it, the value is read from standard input.
@@ -120,7 +120,7 @@ def put_request(given: Given, *, from_input: bool = True) -> PutRequest:
     )
 
 
-def range_request(given: Given) -> RangeRequest:
+def range_request(given: Invocation) -> RangeRequest:
     """Return the RangeRequest of the command line."""
     if given[_KEYS_ONLY] and given[_COUNT_ONLY]:
         raise CommandError(
@@ -145,13 +145,13 @@ def range_request(given: Given) -> RangeRequest:
     )
 
 
-def delete_request(given: Given) -> DeleteRangeRequest:
+def delete_request(given: Invocation) -> DeleteRangeRequest:
     """Return the DeleteRangeRequest of the command line."""
     key, end = key_range(given)
     return DeleteRangeRequest(key=key, range_end=end, prev_kv=given[PREVIOUS])
 
 
-def _get(given: Given) -> None:
+def _get(given: Invocation) -> None:
     options = print_options(given)._replace(values_only=given[_VALUES_ONLY])
     if given[_COUNT_ONLY] and options.how != "fields":
         raise CommandError("--count-only is only for `--write-out=fields`", EXIT_BAD_ARGUMENTS)
@@ -162,7 +162,7 @@ def _get(given: Given) -> None:
         print_response(client.call(connection.RANGE, request), options)
 
 
-def _delete(given: Given) -> None:
+def _delete(given: Invocation) -> None:
     options, request = print_options(given), delete_request(given)
     if len(given.words) > 1 and not given[_RANGE]:
         first, end = map(shlex.quote, given.words)
@@ -175,7 +175,7 @@ def _delete(given: Given) -> None:
         print_response(client.call(connection.DELETE_RANGE, request), options)
 
 
-def _compact(given: Given) -> None:
+def _compact(given: Invocation) -> None:
     text = given.word(0)
     if not (text.isascii() and text.removeprefix("-").isdigit()):
         raise CommandError(f"{text!r} is not a revision: expected a whole number")

@@ -24,7 +24,7 @@ from actcd.proto.rpc_pb2 import (
 
 if TYPE_CHECKING:
     from actcd.cli.client.connection import CommandClient
-    from actcd.cli.tools.commands import Given
+    from actcd.cli.tools.commands import Invocation
 
 KEEP_ALIVES_PER_TTL: Final = 3
 RETRY_S: Final = 0.5
@@ -34,11 +34,11 @@ _KEYS = switch("keys", "Print the attached keys, too")
 _ONCE = switch("once", "Renew the lease only once")
 
 
-def _lease_id(given: Given) -> int:
+def _lease_id(given: Invocation) -> int:
     return hexadecimal(given.word(0), "lease ID arg")
 
 
-def _grant(given: Given) -> None:
+def _grant(given: Invocation) -> None:
     options = print_options(given)
     try:
         ttl_s = int(given.word(0))
@@ -51,7 +51,7 @@ def _grant(given: Given) -> None:
             raise CommandError(f"failed to grant lease ({error})") from error
 
 
-def _revoke(given: Given) -> None:
+def _revoke(given: Invocation) -> None:
     lease_id = _lease_id(given)
     options = print_options(given)._replace(said=(f"lease {lease_id:016x} revoked",))
     with client_of(given) as client:
@@ -61,14 +61,14 @@ def _revoke(given: Given) -> None:
             raise CommandError(f"failed to revoke lease ({error})") from error
 
 
-def _time_to_live(given: Given) -> None:
+def _time_to_live(given: Invocation) -> None:
     options = print_options(given)._replace(with_keys=given[_KEYS])
     request = LeaseTimeToLiveRequest(ID=_lease_id(given), keys=options.with_keys)
     with client_of(given) as client:
         print_response(client.call(connection.LEASE_TIME_TO_LIVE, request), options)
 
 
-def _keep_alive(given: Given) -> None:
+def _keep_alive(given: Invocation) -> None:
     options, lease_id = print_options(given), _lease_id(given)
     with client_of(given) as client:
         renewed = _renew(client, lease_id)

@@ -49,7 +49,7 @@ if TYPE_CHECKING:
     from google.protobuf.message import Message
 
     from actcd.cli.client.connection import Settings
-    from actcd.cli.tools.commands import Given
+    from actcd.cli.tools.commands import Invocation
     from actcd.services.concurrency.steps import Step
 
 _TTL = number_option("ttl", "Seconds until the lock is released if this process dies", 10)
@@ -60,7 +60,7 @@ class Interrupted(CommandError):
     """A signal has ended the wait."""
 
 
-class Session:
+class LockSession:
     """A lease that exists until the end of the ``with`` block.  Use it in the main thread.
 
     Other threads wait for the members.  The main thread waits only for their results or a signal, so signals never
@@ -160,10 +160,10 @@ def carry_out(
                 """Do nothing: the session renews the lease, and its end cancels the steps."""
 
 
-def _lock(given: Given) -> None:
+def _lock(given: Invocation) -> None:
     options, settings = print_options(given), settings_of(given)
     name, *program = given.words
-    with Session(settings, given[_TTL]) as session, CommandClient(settings) as client:
+    with LockSession(settings, given[_TTL]) as session, CommandClient(settings) as client:
         request = LockRequest(name=os.fsencode(name), lease=session.lease)
         held = session.do(lambda client: carry_out(client, lock(request)))
         if program:
@@ -193,7 +193,7 @@ def _run(program: Sequence[str], told: dict[str, str]) -> None:
         raise CommandError(f"exit status {code}" if code > 0 else f"signal: {-code}", max(code, -1))
 
 
-def _elect(given: Given) -> None:
+def _elect(given: Invocation) -> None:
     options, settings, name = print_options(given), settings_of(given), os.fsencode(given.word(0))
     if given[_LISTEN] == (len(given.words) > 1):
         reason = "proposal given but -l is set" if given[_LISTEN] else "no proposal argument but -l not set"
@@ -202,7 +202,7 @@ def _elect(given: Given) -> None:
     def tell(leader: Any) -> None:  # a LeaderResponse, which mypy cannot see
         print_response(RangeResponse(header=leader.header, kvs=[leader.kv]), options)
 
-    with Session(settings, SESSION_TTL_S) as session, CommandClient(settings) as client:
+    with LockSession(settings, SESSION_TTL_S) as session, CommandClient(settings) as client:
         if given[_LISTEN]:
             with suppress(Interrupted):
                 session.do(lambda client: carry_out(client, observe(LeaderRequest(name=name)), tell))

@@ -26,7 +26,7 @@ from actcd.proto.rpc_pb2 import (
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from actcd.cli.tools.commands import Given
+    from actcd.cli.tools.commands import Invocation
 
 _MEMBER: Final = (Word("MEMBER_ID", "Member id in hexadecimal, from 'actcd member list'"),)
 _VERSION: Final = (Word("VERSION", "Target release, one below the cluster's, such as 3.6"),)
@@ -34,7 +34,7 @@ _PEER_URLS = text_option("peer-urls", "URLs for the other members", placeholder=
 _LEARNER = switch("learner", "Add it as a learner, which has no vote until it is promoted")
 
 
-def _member_id(given: Given) -> int:
+def _member_id(given: Invocation) -> int:
     return hexadecimal(given.word(0), "member ID arg", 64)
 
 
@@ -50,7 +50,7 @@ def _by_id(name: str, meaning: str, done: str) -> Command:
     return Command(name, meaning, run, _MEMBER, examples=(f"actcd member {name} 8e9e05c52164694d",), shared=GLOBAL)
 
 
-def _add(given: Given) -> None:
+def _add(given: Invocation) -> None:
     options, urls = print_options(given), given[_PEER_URLS]
     with client_of(given) as client:
         answer = client.call(named("MemberAdd"), MemberAddRequest(peerURLs=urls.split(","), isLearner=given[_LEARNER]))
@@ -73,7 +73,7 @@ def _added(answer: rpc_pb2.MemberAddResponse, name: str, urls: str) -> Iterator[
     yield from ("", *(f"{variable}={quote(os.fsencode(value))}" for variable, value in settings.items()))
 
 
-def _move_leader(given: Given) -> None:
+def _move_leader(given: Invocation) -> None:
     options, settings, target = print_options(given), settings_of(given), _member_id(given)
     try:
         with client_of(given) as client:
@@ -87,7 +87,7 @@ def _move_leader(given: Given) -> None:
 
 
 def _downgrade(name: str, meaning: str, words: tuple[Word, ...] = _VERSION) -> Command:
-    def request(given: Given) -> DowngradeRequest:
+    def request(given: Invocation) -> DowngradeRequest:
         return DowngradeRequest(action=name.upper(), version=given.word(0))
 
     said = f"Downgrade {name} success, cluster version {{answer.version}}"

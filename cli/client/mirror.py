@@ -30,7 +30,7 @@ from actcd.proxy.grpcproxy.namespace import prefix_end
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from actcd.cli.tools.commands import Given
+    from actcd.cli.tools.commands import Invocation
 
 TELL_EVERY_S: Final = 30.0
 _KEYS_PER_READ: Final = 1000
@@ -48,7 +48,7 @@ _USER = text_option("dest-user", "As --user, for the destination", "", "NAME[:PA
 _PASSWORD = text_option("dest-password", "As --password, for the destination")
 
 
-def _destination(given: Given, like: Settings) -> Settings:
+def _destination(given: Invocation, like: Settings) -> Settings:
     return Settings(
         endpoints=given.words,
         cacert=given[_CACERT],
@@ -63,7 +63,7 @@ def _destination(given: Given, like: Settings) -> Settings:
     )
 
 
-def _mirror(given: Given) -> None:
+def _mirror(given: Invocation) -> None:
     if given[_NO_DEST_PREFIX] and given[_DEST_PREFIX]:
         reason = "`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one"
         raise CommandError(reason, EXIT_BAD_ARGUMENTS)

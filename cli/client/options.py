@@ -11,7 +11,7 @@ from actcd.cli.tools.commands import duration_option, switch, text_option, write
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from actcd.cli.tools.commands import Given, Option
+    from actcd.cli.tools.commands import Invocation, Option
 
 DEFAULT_ENDPOINT: Final = "127.0.0.1:2379"
 
@@ -48,7 +48,7 @@ GLOBAL: Final[tuple[Option[Any], ...]] = (
 )
 
 
-def settings_of(given: Given) -> Settings:
+def settings_of(given: Invocation) -> Settings:
     """Return the addresses and credentials in the flags.  Ask for the password if it is missing."""
     return Settings(
         endpoints=tuple(each.strip() for each in given[ENDPOINTS].split(",") if each.strip()),
@@ -65,12 +65,12 @@ def settings_of(given: Given) -> Settings:
     )
 
 
-def client_of(given: Given) -> CommandClient:
+def client_of(given: Invocation) -> CommandClient:
     """Return a client according to the flags."""
     return CommandClient(settings_of(given))
 
 
-def print_options(given: Given) -> PrintOptions:
+def print_options(given: Invocation) -> PrintOptions:
     """Return the output options in the flags."""
     return PrintOptions(given[WRITE_OUT], given[HEX])
 

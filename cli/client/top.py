@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from actcd.cli.client.connection import Settings
-    from actcd.cli.tools.commands import Given
+    from actcd.cli.tools.commands import Invocation
 
     Results = dict[str, TopResponse | str]
     """The latest response of each endpoint, or its error."""
@@ -45,7 +45,7 @@ _ROWS = number_option("rows", "Most rows of each table; fewer if the terminal is
 _POLL_S: Final = 0.1
 
 
-def _top(given: Given) -> None:
+def _top(given: Invocation) -> None:
     as_json, interval_s, rows_max = given[FORMAT] == "json", given[_INTERVAL], given[_ROWS]
     if not DURATION_S_MIN <= interval_s <= DURATION_S_MAX:
         raise BadArguments(f"--interval must be from {DURATION_S_MIN:g}s to {DURATION_S_MAX:g}s")

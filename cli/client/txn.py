@@ -24,7 +24,7 @@ from actcd.proto.rpc_pb2 import Compare, RequestOp, TxnRequest
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from actcd.cli.tools.commands import Given
+    from actcd.cli.tools.commands import Invocation
 
 _INTERACTIVE = replace(switch("interactive", "Print the name of each part before it is read"), short="i")
 _COMPARE: Final = re.compile(r'(\w+)\(\s*("(?:[^"\\]|\\.)*")\)\s*(\S+)\s+("(?:[^"\\]|\\.)*")')
@@ -94,7 +94,7 @@ def _part(title: str, *, interactive: bool) -> Iterator[str]:
     raise CommandError(f"the input ends within the {title}: an empty line must follow them", EXIT_INVALID_INPUT)
 
 
-def _txn(given: Given) -> None:
+def _txn(given: Invocation) -> None:
     options, interactive = print_options(given), given[_INTERACTIVE]
     request = TxnRequest(
         compare=[parse_compare(line) for line in _part("compares", interactive=interactive)],

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
     from actcd.cli.client.connection import CommandClient
-    from actcd.cli.tools.commands import Given
+    from actcd.cli.tools.commands import Invocation
     from actcd.proto.rpc_pb2 import WatchResponse
 
 RETRY_S: Final = 0.5
@@ -37,14 +37,14 @@ _INTERACTIVE = replace(switch("interactive", "Read watches from standard input, 
 _PROGRESS = switch("progress-notify", "Print progress notifications with the current revision")
 
 
-def _watch(given: Given) -> None:
+def _watch(given: Invocation) -> None:
     if given[_INTERACTIVE]:
         run_session(given, replace(WATCH, shared=()), _follow)
     with client_of(given) as client:
         _follow(given, client)
 
 
-def _follow(given: Given, client: CommandClient) -> None:
+def _follow(given: Invocation, client: CommandClient) -> None:
     options = print_options(given)
     given = with_words(given, os.environ)
     key, end = key_range(given)
@@ -69,7 +69,7 @@ def _follow(given: Given, client: CommandClient) -> None:
     raise CommandError("watch is canceled by the server", EXIT_INTERRUPTED)
 
 
-def with_words(given: Given, environ: Mapping[str, str]) -> Given:
+def with_words(given: Invocation, environ: Mapping[str, str]) -> Invocation:
     """Return *given* with the key and range end from the environment, if the command line has none."""
     key = environ.get(KEY_VARIABLE, "")
     if bool(key) == bool(given.words):

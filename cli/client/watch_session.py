@@ -18,14 +18,14 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from actcd.cli.client.connection import CommandClient
-    from actcd.cli.tools.commands import Command, Given
+    from actcd.cli.tools.commands import Command, Invocation
 
-    Follow = Callable[[Given, CommandClient], None]
+    Follow = Callable[[Invocation, CommandClient], None]
 
 PROGRESS: Final = "progress"
 
 
-def run_session(given: Given, command: Command, follow: Follow) -> None:
+def run_session(given: Invocation, command: Command, follow: Follow) -> None:
     """Read lines from standard input until its end, and *follow* each watch on a thread of its own.
 
     A line is the word ``watch`` with the arguments of *command*, or ``progress``, which requests a notification
@@ -52,7 +52,7 @@ def run_session(given: Given, command: Command, follow: Follow) -> None:
     raise CommandError("error reading watch request line: EOF", EXIT_INVALID_INPUT)
 
 
-def _reported(follow: Follow, given: Given, clients: list[CommandClient]) -> None:
+def _reported(follow: Follow, given: Invocation, clients: list[CommandClient]) -> None:
     try:
         with client_of(given) as client:
             clients.append(client)

@@ -18,7 +18,7 @@ from actcd.daemon.wiring.extension_loader import find_extensions
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from actcd.cli.tools.commands import Given, Option
+    from actcd.cli.tools.commands import Invocation, Option
     from actcd.config.schema import Config
     from actcd.core.seats.recovery import Predecessor
 
@@ -37,7 +37,7 @@ class Backup(NamedTuple):
     warnings: tuple[str, ...] = ()
 
 
-def read_backup(given: Given, config: Config, cluster_ids: Sequence[int], folder: Path) -> Backup:
+def read_backup(given: Invocation, config: Config, cluster_ids: Sequence[int], folder: Path) -> Backup:
     """Return the backup for the seats of *cluster_ids*, with temporary files in *folder*. Raises ArchiveError."""
     (source,), warnings = given.words, list[str]()
     path = Path(source)

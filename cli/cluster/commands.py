@@ -24,7 +24,7 @@ from actcd.core.seats.status import why_not_stop
 from actcd.core.seats.survey import names
 
 if TYPE_CHECKING:
-    from actcd.cli.tools.commands import Given
+    from actcd.cli.tools.commands import Invocation
 
 _WRITE_OUT = write_out("table", "json")
 _SAFE_TO_STOP = text_option(
@@ -33,7 +33,7 @@ _SAFE_TO_STOP = text_option(
 _TIMEOUT = duration_option("timeout", "How long to wait; 0 waits without limit", 0.0)
 
 
-def _status(given: Given) -> None:
+def _status(given: Invocation) -> None:
     config = config_of(given)
     _, found = ask_cluster(config)
     put_line(status_json(found) if given[_WRITE_OUT] == "json" else status_text(found, own_certificates(config)))
@@ -42,7 +42,7 @@ def _status(given: Given) -> None:
         raise NotUsable("too few seats have answered" if found.is_unknown else "the cluster has no healthy majority")
 
 
-def _wait(given: Given) -> None:
+def _wait(given: Invocation) -> None:
     name, began_s, shown = given[_SAFE_TO_STOP], time.monotonic(), ""
     config = config_of(given)
     while True:

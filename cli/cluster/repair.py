@@ -42,7 +42,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from actcd.cli.data.restore import Restored
-    from actcd.cli.tools.commands import Given
+    from actcd.cli.tools.commands import Invocation
     from actcd.config.schema import Config
     from actcd.core.seats.survey import Survey
 
@@ -56,7 +56,7 @@ _BUMP = number_option(
 )
 
 
-def _recover(given: Given) -> None:
+def _recover(given: Invocation) -> None:
     config = config_of(given, is_local=True)
     name = config.member.name
     survey, found = ask_cluster(config)
@@ -81,7 +81,7 @@ def _recover(given: Given) -> None:
     put_line(f"{name} starts now, and empty seats join it. Its earlier data will be in {folder.path / 'aside'}.")
 
 
-def _restore(given: Given) -> None:
+def _restore(given: Invocation) -> None:
     config = config_of(given, is_local=True)
     name, folder = config.member.name, _folder(config, needs_data=False)
     with _refusals(), folder.staging() as new:
@@ -160,7 +160,7 @@ def _await_seats(config: Config, before: Survey, cluster_id: int, timeout_s: flo
             raise NotUsable(f"timed out, but the restore goes on. It waits for {printable(found.waiting)}")
 
 
-def _rejoin(given: Given) -> None:
+def _rejoin(given: Invocation) -> None:
     config = config_of(given, is_local=True)
     name = config.member.name
     with _refusals():
@@ -175,7 +175,7 @@ def _rejoin(given: Given) -> None:
     put_line(f"The data is in {aside}. Delete it when it is no longer needed.")
 
 
-def _confirm(given: Given, name: str) -> None:
+def _confirm(given: Invocation, name: str) -> None:
     if given[_YES]:
         return
     sys.stdout.flush()

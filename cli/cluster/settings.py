@@ -17,7 +17,7 @@ from actcd.core.seats.survey import names
 from actcd.daemon.process.system import THIS_MACHINE
 
 if TYPE_CHECKING:
-    from actcd.cli.tools.commands import Given
+    from actcd.cli.tools.commands import Invocation
     from actcd.config.schema import Config
 
 _CONFIG_FILE = text_option(
@@ -28,7 +28,7 @@ _NAME = text_option("name", "This machine's seat, if that is not its host name")
 SHARED = (_CONFIG_FILE, _MEMBERS, _NAME)
 
 
-def config_of(given: Given, *, is_local: bool = False) -> Config:
+def config_of(given: Invocation, *, is_local: bool = False) -> Config:
     """Return the configuration. *is_local*: the command works on this machine's seat."""
     flags = {option.name: given[option] for option in SHARED if given[option]}
     try:

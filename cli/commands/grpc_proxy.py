@@ -80,7 +80,7 @@ class ProxyStartError(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class ProxyPlan:
     """Everything that is needed to start the proxy."""
 
     upstream: Upstream
@@ -112,7 +112,7 @@ def run(arguments: Sequence[str]) -> int:
     return run_plan(lambda _stopped: plan(flags, logger), logger)
 
 
-def run_plan(make_plan: Callable[[Callable[[], bool]], Plan | None], logger: structlog.stdlib.BoundLogger) -> int:
+def run_plan(make_plan: Callable[[Callable[[], bool]], ProxyPlan | None], logger: structlog.stdlib.BoundLogger) -> int:
     """Run a proxy until it is stopped.  After a signal or a crash, the process ends in here."""
     stop = StopSignal()
     raise_limit(logger)
@@ -131,7 +131,7 @@ def run_plan(make_plan: Callable[[Callable[[], bool]], Plan | None], logger: str
     return 0
 
 
-def serve(plan: Plan, logger: structlog.stdlib.BoundLogger, stop: StopSignal) -> None:
+def serve(plan: ProxyPlan, logger: structlog.stdlib.BoundLogger, stop: StopSignal) -> None:
     logger.info(
         "starting the grpc proxy",
         version=SERVER_VERSION,
@@ -164,7 +164,7 @@ def serve(plan: Plan, logger: structlog.stdlib.BoundLogger, stop: StopSignal) ->
 
 
 def assemble(
-    plan: Plan,
+    plan: ProxyPlan,
     host: ThreadActorSystem,
     ticker: Ticker,
     clock: SystemClock,
@@ -254,7 +254,7 @@ def process_numbers(host: ThreadActorSystem) -> list[Sample]:
 # -- from flags to a plan --------------------------------------------------------------------------------------------
 
 
-def plan(flags: ProxyFlags, logger: structlog.stdlib.BoundLogger) -> Plan:
+def plan(flags: ProxyFlags, logger: structlog.stdlib.BoundLogger) -> ProxyPlan:
     """Read files, resolve names, and open the listeners.  Raises ProxyStartError."""
     urls = discovered(flags, logger) or [text.strip() for text in flags.endpoints.split(",") if text.strip()]
     files = upstream_tls_files(flags, urls)
@@ -310,7 +310,7 @@ def plan(flags: ProxyFlags, logger: structlog.stdlib.BoundLogger) -> Plan:
             metrics_sockets = (opened.enter_context(listen(metrics_address(flags.metrics_addr))),)
             logger.info("serving metrics and health", address=flags.metrics_addr)
         opened.pop_all()
-    return Plan(upstream, front, limits, sockets, metrics_sockets, pages_secure, tls_of_listener, fetching)
+    return ProxyPlan(upstream, front, limits, sockets, metrics_sockets, pages_secure, tls_of_listener, fetching)
 
 
 def server_tls(flags: ProxyFlags, logger: structlog.stdlib.BoundLogger) -> ServerTls | None:

@@ -11,7 +11,7 @@ import time
 from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
-from actcd.cli.commands.grpc_proxy import RECEIVE_BYTES_MAX, Plan, ProxyStartError, run_plan
+from actcd.cli.commands.grpc_proxy import RECEIVE_BYTES_MAX, ProxyPlan, ProxyStartError, run_plan
 from actcd.config.tls import peers_side
 from actcd.daemon.bootstrap.existing_cluster import fetch_remote_cluster
 from actcd.daemon.listeners.engines import client_limits
@@ -51,7 +51,7 @@ def run(config: Config, notes: Sequence[ConfigWarning]) -> int:
     return run_plan(lambda stopped: plan(config, logger, stopped), logger)
 
 
-def plan(config: Config, logger: structlog.stdlib.BoundLogger, stopped: Callable[[], bool]) -> Plan | None:
+def plan(config: Config, logger: structlog.stdlib.BoundLogger, stopped: Callable[[], bool]) -> ProxyPlan | None:
     """Query the peers, and open the listeners.
 
     Return None if *stopped* returns true before a peer responds.  Raises ProxyStartError.
@@ -88,7 +88,7 @@ def plan(config: Config, logger: structlog.stdlib.BoundLogger, stopped: Callable
         opened.pop_all()
     for url in config.member.listen_client_urls:
         logger.info("listening for client requests on", address=str(url))
-    return Plan(
+    return ProxyPlan(
         upstream=Upstream(
             endpoints=tuple(address_of(url) for url in urls), tls=tls, sync_interval_s=SYNC_S, proxies=proxies
         ),

@@ -86,7 +86,7 @@ class Command:
     name: str
     meaning: str
     """The first paragraph is a sentence for lists.  Further paragraphs are shown only in the command's own help."""
-    run: Callable[[Given], None] | None = None
+    run: Callable[[Invocation], None] | None = None
     words: tuple[Word, ...] = ()
     options: tuple[Option[Any], ...] = ()
     commands: tuple[Command, ...] = ()
@@ -115,7 +115,7 @@ class Command:
         raise BadArguments(f'unknown command "{name}" for "actcd {self.name}": expected one of {names}')
 
 
-class Given:
+class Invocation:
     """A parsed command line: the words in their order, and the values of the options."""
 
     def __init__(self, words: Sequence[str], values: dict[str, Any], program: Sequence[str] = ()) -> None:
@@ -128,13 +128,13 @@ class Given:
         value: T = self._values.get(option.name, option.default)
         return value
 
-    def with_words(self, words: Sequence[str]) -> Given:
+    def with_words(self, words: Sequence[str]) -> Invocation:
         """Return the same options with other *words*."""
-        return Given(words, self._values, self.program)
+        return Invocation(words, self._values, self.program)
 
-    def with_defaults(self, other: Given) -> Given:
+    def with_defaults(self, other: Invocation) -> Invocation:
         """Return the same with the options of *other* that are not given here."""
-        return Given(self.words, other._values | self._values, self.program)
+        return Invocation(self.words, other._values | self._values, self.program)
 
     def word(self, position: int) -> str:
         """Return the word at *position*; empty if it is missing."""
@@ -148,7 +148,7 @@ class HelpWanted:
     text: str
 
 
-def read(root: Command, arguments: Sequence[str]) -> tuple[Command, Given] | HelpWanted:
+def read(root: Command, arguments: Sequence[str]) -> tuple[Command, Invocation] | HelpWanted:
     """Return the command and its parsed *arguments*.  Raises BadArguments."""
     command, path, rest = root, f"actcd {root.name}", list(arguments)
     while command.commands:
@@ -195,7 +195,7 @@ def read(root: Command, arguments: Sequence[str]) -> tuple[Command, Given] | Hel
     for word, text in zip(command.words, words, strict=False):
         if word.choices and text not in word.choices:
             raise BadArguments(f'invalid argument "{text}" for {word.name}: expected one of {", ".join(word.choices)}')
-    return command, Given(words, values, program)
+    return command, Invocation(words, values, program)
 
 
 def help_of(command: Command, path: str) -> str:

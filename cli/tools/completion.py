@@ -14,7 +14,7 @@ from actcd.cli.tools.output import put_line
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
-    from actcd.cli.tools.commands import Given, Option
+    from actcd.cli.tools.commands import Invocation, Option
 
 
 class Flag(NamedTuple):
@@ -195,7 +195,7 @@ def _zsh_quoted(name: str, meaning: str) -> str:
 def completion_of(program: Callable[[], Command]) -> Command:
     """Return the command that completes *program*, of which it is a part."""
 
-    def run(given: Given) -> None:
+    def run(given: Invocation) -> None:
         put_line(script(given.words[0], places(program())).rstrip("\n"))
 
     return Command(

@@ -19,7 +19,7 @@ from actcd.storage.leveldb import open_leveldb
 from actcd.storage.reserve import ReserveFile
 
 if TYPE_CHECKING:
-    from actcd.cli.tools.commands import Given
+    from actcd.cli.tools.commands import Invocation
 
 _DATA_DIR = text_option("data-dir", "The data directory", placeholder="DIR", is_needed=True)
 _WRITE_OUT = write_out("simple", "json")
@@ -27,7 +27,7 @@ _BORDERS = sorted([RECORDS, CURRENT, HISTORY, ATTACHED, *(bucket.prefix for buck
 """Borders of the ranges that are compacted one after the other, so that progress can be shown."""
 
 
-def _defrag(given: Given) -> None:
+def _defrag(given: Invocation) -> None:
     data_dir = given[_DATA_DIR]
     advice = f"; use 'etcdutl defrag --data-dir {data_dir}', or convert it with 'actcd migrate --to actcd'"
     place = find_member(data_dir, Kind.LEVELDB, advice)

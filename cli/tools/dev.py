@@ -18,14 +18,14 @@ from actcd.cli.tools.output import put_line
 from actcd.waiting import SIGNAL_POLL_S
 
 if TYPE_CHECKING:
-    from actcd.cli.tools.commands import Given
+    from actcd.cli.tools.commands import Invocation
 
 MEMBERS: Final = number_option("members", "Number of members", 3)
 CONTROL: Final = number_option("control", "Port of the control API on 127.0.0.1; 0 selects a free one")
 DATA: Final = text_option("data", "YAML file with the initial keys and values", placeholder="FILE")
 
 
-def _serve(given: Given) -> None:
+def _serve(given: Invocation) -> None:
     try:
         from actcd.testing.cluster import Cluster  # only needed by this command
         from actcd.testing.control import ControlServer

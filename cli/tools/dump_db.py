@@ -28,7 +28,7 @@ from actcd.storage.bbolt.reader import BoltFile
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
-    from actcd.cli.tools.commands import Given
+    from actcd.cli.tools.commands import Invocation
     from actcd.cli.tools.offline import Place
 
     Items = Callable[[bytes], Iterable[tuple[bytes, bytes]]]
@@ -69,7 +69,7 @@ def contents(place: Place, progress: Progress) -> Iterator[Contents]:
         yield Contents(tuple(sorted((*by_name, KEY_BUCKET))), items)
 
 
-def _list(given: Given) -> None:
+def _list(given: Invocation) -> None:
     place = locate_store(Path(given.words[0]))
     rows: list[tuple[str, int, int]] = []
     with lock_store(place, given[LOCK_TIMEOUT]), Progress() as progress, contents(place, progress) as found:
@@ -92,7 +92,7 @@ def _list(given: Given) -> None:
                 put_line(row[0])
 
 
-def _iterate(given: Given) -> None:
+def _iterate(given: Invocation) -> None:
     place = locate_store(Path(given.words[0]))
     bucket = given.words[1].encode()
     limit = given[_LIMIT] or None
@@ -124,7 +124,7 @@ def _item(bucket: bytes, key: bytes, value: bytes, *, values: bool) -> dict[str,
     return made | {"told": describe_item(bucket, key, value, values=values)}
 
 
-def _hash(given: Given) -> None:
+def _hash(given: Invocation) -> None:
     place = locate_store(Path(given.words[0]))
     crc = read_bytes = 0
     with lock_store(place, given[LOCK_TIMEOUT]), Progress() as progress, contents(place, progress) as found:

@@ -27,7 +27,7 @@ from actcd.wal.segment import expect_consecutive, segment_names
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from actcd.cli.tools.commands import Given
+    from actcd.cli.tools.commands import Invocation
     from actcd.core.raft.messages import Entry, HardState
     from actcd.wal.codec import SnapshotRecord
     from actcd.wal.record import Record
@@ -99,7 +99,7 @@ def add(log: Log, name: SegmentName, record: Record) -> None:
         raise WalCorrupt(str(name), record.offset, expected="data of its type", found=str(error)) from error
 
 
-def _dump(given: Given) -> None:
+def _dump(given: Invocation) -> None:
     if given[_RAW] and given[_WRITE_OUT] != "simple":
         raise BadArguments("--raw supports only the simple format")
     folder = _folder(given)
@@ -130,7 +130,7 @@ def _dump(given: Given) -> None:
         raise failure
 
 
-def _folder(given: Given) -> Path:
+def _folder(given: Invocation) -> Path:
     path = Path(given.word(0) or ".")
     if given[_WAL_DIR]:
         folder = Path(given[_WAL_DIR])
@@ -143,7 +143,7 @@ def _folder(given: Given) -> Path:
     return folder
 
 
-def _show(given: Given, log: Log) -> None:
+def _show(given: Invocation, log: Log) -> None:
     values = given[_VALUES]
     wanted = {name.strip() for name in given[_TYPES].split(",") if name.strip()}
     shown = [

@@ -18,7 +18,7 @@ from actcd.core.errors import EtcdError
 from actcd.core.mvcc.upkeep.hashing import HashKv, hash_kv_steps
 
 if TYPE_CHECKING:
-    from actcd.cli.tools.commands import Given
+    from actcd.cli.tools.commands import Invocation
     from actcd.core.mvcc.view import View
 
 _REVISION = number_option("rev", "Revision of the hash; the latest if not given")
@@ -55,7 +55,7 @@ def hash_with_progress(view: View, revision: int, progress: Progress) -> HashKv:
         ) from error
 
 
-def _hashkv(given: Given) -> None:
+def _hashkv(given: Invocation) -> None:
     place = locate_store(Path(given.words[0]))
     with lock_store(place, given[LOCK_TIMEOUT]), Progress() as progress, open_store(place, progress) as store:
         made = hash_with_progress(store.view(), given[_REVISION], progress)

@@ -30,7 +30,7 @@ from actcd.storage.leveldb import open_leveldb
 from actcd.wal.errors import WalCorrupt
 
 if TYPE_CHECKING:
-    from actcd.cli.tools.commands import Given
+    from actcd.cli.tools.commands import Invocation
     from actcd.cli.tools.offline import Place
     from actcd.core.raft.messages import Entry
 
@@ -46,7 +46,7 @@ _TO = choice_option("to", "Convert the data directory for this server", ("etcd",
 _OUTPUT = text_option("output-dir", "Output directory of --to; in place if not given", "", "DIR")
 
 
-def _migrate(given: Given) -> None:
+def _migrate(given: Invocation) -> None:
     if bool(given[_TO]) == bool(given[_TARGET]):
         raise BadArguments("one of --target-version and --to is needed; see 'actcd migrate --help'")
     if given[_OUTPUT] and not given[_TO]:
@@ -67,7 +67,7 @@ def target_version(text: str) -> Version:
     return version
 
 
-def _convert(given: Given) -> None:
+def _convert(given: Invocation) -> None:
     data_dir = Path(given[_DATA_DIR])
     wal_dir = Path(given[_WAL_DIR]) if given[_WAL_DIR] else data_dir / "member" / "wal"
     output = Path(given[_OUTPUT]) if given[_OUTPUT] else None
@@ -99,7 +99,7 @@ def _convert(given: Given) -> None:
         sys.stderr.write(f"note: etcd's store was kept as {kept}, and is no longer needed\n")
 
 
-def _change_version(given: Given, target: Version) -> None:
+def _change_version(given: Invocation, target: Version) -> None:
     place = find_member(given[_DATA_DIR], Kind.LEVELDB)
     wal_dir = Path(given[_WAL_DIR]) if given[_WAL_DIR] else Path(given[_DATA_DIR]) / "member" / "wal"
     with lock_store(place, given[LOCK_TIMEOUT], change=True), closing(open_leveldb(place.store)) as backend:

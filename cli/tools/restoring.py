@@ -14,7 +14,7 @@ from actcd.config.urls import parse_initial_cluster, parse_urls
 
 if TYPE_CHECKING:
     from actcd.cli.data.restore import Restored
-    from actcd.cli.tools.commands import Given, Option
+    from actcd.cli.tools.commands import Invocation, Option
 
 DEFAULT_NAME: Final = "default"
 DEFAULT_PEER_URLS: Final = "http://localhost:2380"
@@ -38,7 +38,7 @@ MEMBER_FLAGS: Final[tuple[Option[Any], ...]] = (DATA_DIR, WAL_DIR, NAME, INITIAL
 BUMP_FLAGS: Final[tuple[Option[Any], ...]] = (BUMP, MARK)
 
 
-def restore_options(given: Given, snapshot: Path, *, skip_hash_check: bool) -> RestoreOptions:
+def restore_options(given: Invocation, snapshot: Path, *, skip_hash_check: bool) -> RestoreOptions:
     """Return the options in the flags.  Raises BadArguments."""
     if bool(given[BUMP]) != given[MARK]:
         raise BadArguments("--mark-compacted required if --bump-revision > 0")

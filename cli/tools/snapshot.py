@@ -27,7 +27,7 @@ from actcd.files.filesystem import PosixFileSystem
 from actcd.storage.bbolt.status import read_status
 
 if TYPE_CHECKING:
-    from actcd.cli.tools.commands import Given
+    from actcd.cli.tools.commands import Invocation
     from actcd.storage.bbolt.status import Status
 
 DEFAULT_ENDPOINT = "127.0.0.1:2379"
@@ -77,7 +77,7 @@ def format_status(status: Status, how: str) -> str:
     return ", ".join(row)
 
 
-def _save(given: Given) -> None:
+def _save(given: Invocation) -> None:
     from actcd.cli.client.options import settings_of  # imports the client, which only this command needs
     from actcd.cli.data.snapshot_save import save
 
@@ -91,13 +91,13 @@ def _save(given: Given) -> None:
         put_line(f"Server version {version}")
 
 
-def _status(given: Given) -> None:
+def _status(given: Invocation) -> None:
     with Progress() as progress:
         status = read_status(Path(given.words[0]), progress)
     put_line(format_status(status, given[_WRITE_OUT]))
 
 
-def _restore(given: Given) -> None:
+def _restore(given: Invocation) -> None:
     options = restore_options(given, Path(given.words[0]), skip_hash_check=given[_SKIP_HASH])
     with Progress() as progress:
         restored = restore(options, PosixFileSystem(), progress)

@@ -59,7 +59,7 @@ class PingStrikes:
         self._last_at_s: float | None = None
 
     def pinged(self, now_s: float, *, data_sent: bool, streams_open: bool) -> bool:
-        """Count a ping; False if it was one too many.  *pardoned*: HEADERS or DATA were sent since the last one."""
+        """Count a ping; False if it was one too many.  *data_sent*: HEADERS or DATA were sent since the last one."""
         last_at_s, self._last_at_s = self._last_at_s, now_s
         if data_sent:
             self._ping_strikes = 0

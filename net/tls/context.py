@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeVar
 from actcd.net.tls.certificates import NOT_ALLOWED, RevocationList, UnreadableList, is_allowed
 from actcd.net.tls.leniency import allow_ecdsa_suites
 from actcd.net.tls.pem import Pair
-from actcd.net.tls.session import Session, SessionContext, allow_short_keys
+from actcd.net.tls.session import SessionContext, TlsSession, allow_short_keys
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -71,7 +71,7 @@ class TlsConfigurationError(Exception):
     """The files or settings cannot be used for TLS; the message says which one and why."""
 
 
-class Handshake(Session):
+class Handshake(TlsSession):
     """One end of a connection, whose handshake completes only after the other end has passed every check."""
 
     outgoing: ssl.MemoryBIO

@@ -6,7 +6,7 @@ import ssl
 from typing import Any
 
 
-class Session(ssl.SSLObject):
+class TlsSession(ssl.SSLObject):
     """One end of a connection."""
 
     rejection = ""
@@ -34,7 +34,7 @@ class SessionContext(ssl.SSLContext):
     The final dot of a server's name is not sent, because Go's servers end such a handshake.
     """
 
-    sslobject_class: type[ssl.SSLObject] = Session
+    sslobject_class: type[ssl.SSLObject] = TlsSession
 
     def wrap_bio(
         self,
@@ -44,10 +44,10 @@ class SessionContext(ssl.SSLContext):
         server_hostname: str | bytes | None = None,
         session: ssl.SSLSession | None = None,
     ) -> ssl.SSLObject:
-        """Return a Session."""
+        """Return a TlsSession."""
         name = _ascii(server_hostname)
         made = super().wrap_bio(incoming, outgoing, server_side, name.rstrip(".") or None, session)
-        assert isinstance(made, Session), made
+        assert isinstance(made, TlsSession), made
         made.server_name = name
         return made
 

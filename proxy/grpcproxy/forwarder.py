@@ -36,7 +36,7 @@ CACHE_CLEARING_ERRORS: Final = frozenset({UserEmpty.text, InvalidAuthToken.text,
 
 
 class UpstreamCalls:
-    """The Forwarder and Carrier of a proxy.  Belongs to ProxyServerActor; *now_s* returns monotonic seconds."""
+    """The Forwarder and UpstreamSender of a ProxyServerActor.  *now_s* returns monotonic seconds."""
 
     def __init__(
         self,

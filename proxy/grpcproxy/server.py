@@ -259,14 +259,14 @@ class ProxyServerActor(NodeActor[FrontMessage], Registered, Probes):
 
     # -- streams -----------------------------------------------------------------------------------------------------
 
-    def _open_shared(self, carrier: Address[ClientEvent], asked_max: int | None, stream: Stream) -> StreamHandler:
+    def _open_shared(self, sharing_actor: Address[ClientEvent], asked_max: int | None, stream: Stream) -> StreamHandler:
         try:
             group = group_of(stream)
         except InvalidMetadataError as error:
             stream.finish(Status(Code.INVALID_ARGUMENT, str(error)))
             return ClosedStreamHandler()
         number = next(self._id_counter)
-        shared = SharedStream(self.actor_ref, self, number, stream, group, carrier, asked_max)
+        shared = SharedStream(self.actor_ref, self, number, stream, group, sharing_actor, asked_max)
         self._streams[number] = shared
         return shared
 

@@ -61,40 +61,40 @@ class SharedStream(StreamHandler):
         number: int,
         stream: Stream,
         group: Group,
-        carrier: Address[ClientEvent],
+        sharing_actor: Address[ClientEvent],
         asked_max: int | None,
     ) -> None:
         self._streams = streams
         self._number = number
         self._stream = stream
-        self._carrier = carrier
+        self._sharing_actor = sharing_actor
         self._blocked = False
         self._asked = 0
         self._asked_max = asked_max
         self._paused = False
-        carrier.tell(ClientOpened(number, group, front))
+        sharing_actor.tell(ClientOpened(number, group, front))
 
     @override
     def on_message(self, message: bytes) -> None:
         self._asked += 1
-        self._carrier.tell(ClientMessage(self._number, message))
+        self._sharing_actor.tell(ClientMessage(self._number, message))
         self._read_or_wait()
 
     @override
     def on_half_close(self) -> None:
-        self._carrier.tell(ClientHalfClosed(self._number))
+        self._sharing_actor.tell(ClientHalfClosed(self._number))
 
     @override
     def on_drained(self) -> None:
         if self._blocked:
             self._blocked = False
-            self._carrier.tell(ClientBlocked(self._number, blocked=False))
+            self._sharing_actor.tell(ClientBlocked(self._number, blocked=False))
         self._read_or_wait()
 
     @override
     def on_closed(self, status: Status) -> None:
         self._streams.forget(self._number)
-        self._carrier.tell(ClientClosed(self._number))
+        self._sharing_actor.tell(ClientClosed(self._number))
 
     def send(self, message: bytes) -> None:
         """Send *message* to the client."""
@@ -102,7 +102,7 @@ class SharedStream(StreamHandler):
         self._stream.send(message)
         if not self._blocked and self._stream.unsent_bytes > UNSENT_BYTES_MAX:
             self._blocked = True
-            self._carrier.tell(ClientBlocked(self._number, blocked=True))
+            self._sharing_actor.tell(ClientBlocked(self._number, blocked=True))
         self._read_or_wait()
 
     def finish(self, status: Status) -> None:

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     import ssl
     from collections.abc import Iterable
 
-    from actcd.net.dns_srv import Found
+    from actcd.net.dns_srv import SrvEndpoint
 
 CONNECT_TIMEOUT_S = 5.0
 
@@ -24,11 +24,11 @@ CONNECT_TIMEOUT_S = 5.0
 class Checked(NamedTuple):
     """The valid endpoints, and the faults of the others."""
 
-    endpoints: tuple[Found, ...]
+    endpoints: tuple[SrvEndpoint, ...]
     faults: tuple[str, ...]
 
 
-def validate_secure_endpoints(endpoints: Iterable[Found], domain: str, trusted_ca_file: str) -> Checked:
+def validate_secure_endpoints(endpoints: Iterable[SrvEndpoint], domain: str, trusted_ca_file: str) -> Checked:
     """Return those of *endpoints* that present a certificate for *domain*.
 
     An empty *trusted_ca_file* means the authorities that the operating system trusts.  Raises OSError if the file
@@ -38,7 +38,7 @@ def validate_secure_endpoints(endpoints: Iterable[Found], domain: str, trusted_c
         context = client_context(TlsFiles(trusted_ca=Path(trusted_ca_file) if trusted_ca_file else None), None)
     except TlsConfigurationError as error:
         raise OSError(str(error)) from error
-    good: list[Found] = []
+    good: list[SrvEndpoint] = []
     faults: list[str] = []
     for endpoint in endpoints:
         fault = _fault(endpoint, domain, context)
@@ -49,7 +49,7 @@ def validate_secure_endpoints(endpoints: Iterable[Found], domain: str, trusted_c
     return Checked(tuple(good), tuple(faults))
 
 
-def _fault(endpoint: Found, domain: str, context: ssl.SSLContext) -> str | None:
+def _fault(endpoint: SrvEndpoint, domain: str, context: ssl.SSLContext) -> str | None:
     if not endpoint.url.startswith("https://"):
         return "is insecure"
     try:

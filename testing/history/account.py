@@ -15,14 +15,14 @@ from actcd.testing.history.calls import operations
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from actcd.testing.history.calls import Call
+    from actcd.testing.history.calls import RecordedCall
     from actcd.testing.history.revisions import Revisions
 
 
 class Account:
     """A complete recording, ready to be checked."""
 
-    def __init__(self, truth: Revisions, calls: Sequence[Call], moments: Mapping[int, float]) -> None:
+    def __init__(self, truth: Revisions, calls: Sequence[RecordedCall], moments: Mapping[int, float]) -> None:
         """*moments* contains the time in seconds at which the first node applied each revision."""
         self.truth = truth
         self.calls = calls
@@ -41,7 +41,7 @@ class Account:
             for call in self.calls
         )
 
-    def _made(self, call: Call) -> int:
+    def _made(self, call: RecordedCall) -> int:
         """Return the revision that *call* caused according to its response; 0 if it changed no key."""
         if call.request is None or call.answer is None:
             return 0
@@ -62,7 +62,7 @@ class Account:
         held = self.truth.get(key, revision)
         return KeyValue.FromString(held).create_revision if held else 0
 
-    def _deletes(self, call: Call, key: bytes, revision: int) -> bool:
+    def _deletes(self, call: RecordedCall, key: bytes, revision: int) -> bool:
         """Whether *call* deletes *key*, or revokes the lease that it had before *revision*."""
         match call.request:
             case UnlockRequest():

@@ -29,7 +29,7 @@ THE_TEST: Final = "the test"
 under test is checked."""
 
 
-class Call(NamedTuple):
+class RecordedCall(NamedTuple):
     """A call, or one message of a stream.
 
     Times are those at which the node got the request and sent the response, in seconds since the start of the

@@ -20,7 +20,7 @@ from actcd.testing.history.story import done, shown, story
 
 if TYPE_CHECKING:
     from actcd.testing.history.account import Account
-    from actcd.testing.history.calls import Call
+    from actcd.testing.history.calls import RecordedCall
     from actcd.testing.history.revisions import Change
 
 SOMEBODY: Final = "somebody"
@@ -126,7 +126,7 @@ def _lock(kv: KeyValue) -> bytes:
     return name if kv.lease and last == b"%x" % kv.lease else bytes(kv.key)
 
 
-def _is_careful(author: Call, prefix: bytes) -> bool:
+def _is_careful(author: RecordedCall, prefix: bytes) -> bool:
     """Whether a write is always allowed: it compares a lock key, or comes from the lock services or the test itself."""
     looks = any(each.key.startswith(prefix) for each in compares(author.request))
     return looks or author.method not in KINDS or author.client == THE_TEST

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from actcd.testing.history.account import Account
-    from actcd.testing.history.calls import Call
+    from actcd.testing.history.calls import RecordedCall
 
 
 class Sight(NamedTuple):
@@ -75,7 +75,7 @@ def check_lost_updates(account: Account, prefix: bytes) -> None:
             seen.add(sight)
 
 
-def _check_write(account: Account, call: Call, revision: int, prefix: bytes, seen: Sights) -> None:
+def _check_write(account: Account, call: RecordedCall, revision: int, prefix: bytes, seen: Sights) -> None:
     for change in account.truth.changes(revision):
         key, sight = change.key, seen.newest(change.key)
         if sight is None or not key.startswith(prefix) or any(_pins(each, key) for each in compares(call.request)):
@@ -104,7 +104,7 @@ def _pins(compare: Compare, key: bytes) -> bool:
     return knows and compare.result == Compare.EQUAL and covers(compare.key, compare.range_end, key)
 
 
-def _shown_by(call: Call) -> Iterator[Sight]:
+def _shown_by(call: RecordedCall) -> Iterator[Sight]:
     """Yield the reads in a response."""
     if isinstance(call.answer, WatchResponse):
         for event in call.answer.events:

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from google.protobuf.message import Message
 
     from actcd.testing.history.account import Account
-    from actcd.testing.history.calls import Call
+    from actcd.testing.history.calls import RecordedCall
 
 
 def check_linearizable(account: Account) -> None:
@@ -46,7 +46,7 @@ def _may_be_old(request: Message) -> bool:
     return isinstance(request, RangeRequest) and bool(request.serializable)
 
 
-def _check_read(account: Account, call: Call, revision: int, floor: int, newest: int) -> None:
+def _check_read(account: Account, call: RecordedCall, revision: int, floor: int, newest: int) -> None:
     """Check a read of *revision*, although *floor* to *newest* were the latest revisions during the call.
 
     It is correct if the keys had the same values at one of these revisions.

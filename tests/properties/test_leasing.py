@@ -385,7 +385,7 @@ def test_writes_without_their_condition_are_detected(monkeypatch: pytest.MonkeyP
     """The planted fault: writes that bypass the owner of the key."""
 
     def write(leasing: LeasingKv, write: Any, body: bytes) -> None:
-        leasing._carrier.pass_on(write.call, body, write.then)
+        leasing._upstream.pass_on(write.call, body, write.then)
 
     monkeypatch.setattr(LeasingKv, "_write", write)
     assert found_stale()

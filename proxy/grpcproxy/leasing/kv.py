@@ -40,7 +40,7 @@ from actcd.proxy.grpcproxy.cache import overlap
 from actcd.proxy.grpcproxy.errors import ABANDONED, SURE, malformed
 from actcd.proxy.grpcproxy.kv import Forwarder, writes
 from actcd.proxy.grpcproxy.leasing.keys import LeaseKey, Write, may_be_owned, unwrapped
-from actcd.proxy.grpcproxy.leasing.session import CALL_TIMEOUT_S, RETRY_S, Session
+from actcd.proxy.grpcproxy.leasing.session import CALL_TIMEOUT_S, RETRY_S, LeasingSession
 from actcd.proxy.grpcproxy.metadata import InvalidMetadataError, metadata_of
 from actcd.proxy.grpcproxy.methods import DELETE_RANGE, PUT, RANGE, TXN
 from actcd.proxy.grpcproxy.namespace import prefix_end
@@ -53,7 +53,7 @@ if TYPE_CHECKING:
     from actcd.net.rpc import Call
     from actcd.proto.kv_pb2 import KeyValue
     from actcd.proxy.grpcproxy.leasing.keys import Interval
-    from actcd.proxy.grpcproxy.leasing.session import Carrier, Outcome
+    from actcd.proxy.grpcproxy.leasing.session import Outcome, UpstreamSender
 
 REVOKE: Final = b"REVOKE"
 YIELDED_S: Final = 2.0
@@ -66,10 +66,10 @@ OWNED_MAX: Final = 100_000
 class LeasingKv(Forwarder):
     """Handles the unary KV calls: answers reads of owned keys, and makes writes wait for the owners of their keys."""
 
-    def __init__(self, carrier: Carrier, prefix: bytes, namespace: bytes, log: Any) -> None:
-        self._carrier = carrier
+    def __init__(self, upstream: UpstreamSender, prefix: bytes, namespace: bytes, log: Any) -> None:
+        self._upstream = upstream
         self._prefix = prefix
-        self._session = Session(carrier, prefix, namespace, self._seen, log)
+        self._session = LeasingSession(upstream, prefix, namespace, self._seen, log)
         self._owned: dict[bytes, LeaseKey] = {}
         self._acquiring: dict[bytes, bool] = {}
         """Keys that are being acquired, and whether a write or another proxy has claimed them since."""
@@ -87,12 +87,12 @@ class LeasingKv(Forwarder):
     @property
     @override
     def endpoint_count(self) -> int:
-        return self._carrier.endpoint_count
+        return self._upstream.endpoint_count
 
     @override
     def pass_on(self, call: Call, body: bytes, then: Callable[[Outcome], None]) -> None:
         handlers = {RANGE: self._range, PUT: self._put, DELETE_RANGE: self._delete_range, TXN: self._txn}
-        handlers.get(call.method, self._carrier.pass_on)(call, body, then)
+        handlers.get(call.method, self._upstream.pass_on)(call, body, then)
 
     def samples(self) -> list[Sample]:
         """Return the metrics of leasing: owned keys, and reads that were answered from them."""
@@ -105,7 +105,7 @@ class LeasingKv(Forwarder):
         """Retry the writes that are due."""
         if self._session.tick():
             self._owned.clear()
-        now_s = self._carrier.now_s()
+        now_s = self._upstream.now_s()
         for key in [key for key, at_s in self._yielded.items() if now_s - at_s > YIELDED_S]:
             del self._yielded[key]
         self._wake(lambda write: now_s >= write.again_s)
@@ -121,7 +121,7 @@ class LeasingKv(Forwarder):
         request = RangeRequest.FromString(body)
         key = request.key
         if not self._session.good or not may_be_owned(request) or token_in(call.metadata) is not None:
-            self._carrier.pass_on(call, body, then)
+            self._upstream.pass_on(call, body, then)
             return
         owned = self._owned.get(key)
         if owned is not None and owned.known:
@@ -130,7 +130,7 @@ class LeasingKv(Forwarder):
         elif owned is not None and not owned.writes:
             self._fill(call, request, owned, then)
         elif owned is not None or request.serializable or not self._may_acquire(key):
-            self._carrier.pass_on(call, body, then)
+            self._upstream.pass_on(call, body, then)
         else:
             self._acquire(call, request, then)
 
@@ -158,7 +158,7 @@ class LeasingKv(Forwarder):
     def _know(self, key: bytes, owned: LeaseKey, kv: KeyValue | None) -> None:
         if kv is not None and kv.lease:
             del self._owned[key]  # the lease may expire and delete it without a write
-            self._yielded[key] = self._carrier.now_s()
+            self._yielded[key] = self._upstream.now_s()
             self._yield(self._prefix + key, owned.created)
         else:
             owned.known, owned.kv = True, kv
@@ -192,7 +192,7 @@ class LeasingKv(Forwarder):
             found = answer.responses[0].response_range
             kv = found.kvs[0] if found.kvs else None
             if not answer.succeeded:
-                self._yielded[key] = self._carrier.now_s()
+                self._yielded[key] = self._upstream.now_s()
             elif spoiled:
                 self._yield(leasing_key, answer.header.revision)
             elif session == self._session.lease:
@@ -219,7 +219,7 @@ class LeasingKv(Forwarder):
     def _write(self, write: Write, body: bytes) -> None:
         """Execute a write once no other proxy owns any of its keys."""
         if not write.intervals or not all(key for key, _ in write.intervals):
-            self._carrier.pass_on(write.call, body, write.then)  # it changes nothing, or the member rejects it
+            self._upstream.pass_on(write.call, body, write.then)  # it changes nothing, or the member rejects it
             return
         try:
             write.metadata = metadata_of(write.call)
@@ -275,7 +275,7 @@ class LeasingKv(Forwarder):
         if not write.awaits and write.tries == 1:
             self._attempt(write)  # ownership by this proxy has changed since the conditions were written
             return
-        write.again_s = self._carrier.now_s() + (RETRY_S if write.awaits else 0.0)
+        write.again_s = self._upstream.now_s() + (RETRY_S if write.awaits else 0.0)
         self._waiting.append(write)
 
     def _find_owners(self, write: Write, lease: int, answer: TxnResponse) -> None:
@@ -302,7 +302,7 @@ class LeasingKv(Forwarder):
         there = created_at(kv.key, kv.create_revision)
         asking = RequestOp(request_put=PutRequest(key=kv.key, value=REVOKE, ignore_lease=True))
         txn = TxnRequest(compare=[there], success=[asking]).SerializeToString()
-        self._carrier.ask(TXN, txn, write.metadata, CALL_TIMEOUT_S, lambda _outcome: None)
+        self._upstream.ask(TXN, txn, write.metadata, CALL_TIMEOUT_S, lambda _outcome: None)
 
     def _wake(self, due: Callable[[Write], bool]) -> None:
         waiting, self._waiting = self._waiting, []
@@ -325,7 +325,7 @@ class LeasingKv(Forwarder):
             self._wake(lambda write: not write.awaits)
         elif event.kv.value == REVOKE and event.kv.lease in {self._session.lease, *self._session.past}:
             self._owned.pop(key, None)
-            self._yielded[key] = self._carrier.now_s()
+            self._yielded[key] = self._upstream.now_s()
             if key in self._acquiring:
                 self._acquiring[key] = True
             self._yield(leasing_key, event.kv.create_revision)
@@ -340,11 +340,11 @@ class LeasingKv(Forwarder):
 
         def end(outcome: Outcome) -> None:
             if isinstance(outcome, Status) and outcome.code not in SURE and self._session.lease:
-                self._carrier.ask(TXN, txn, (), CALL_TIMEOUT_S, end)
+                self._upstream.ask(TXN, txn, (), CALL_TIMEOUT_S, end)
             elif self._yielding.get(leasing_key) == create_revision:
                 del self._yielding[leasing_key]
 
-        self._carrier.ask(TXN, txn, (), CALL_TIMEOUT_S, end)
+        self._upstream.ask(TXN, txn, (), CALL_TIMEOUT_S, end)
 
     def _give_up_all(self) -> None:
         self._owned.clear()
@@ -360,8 +360,8 @@ class LeasingKv(Forwarder):
             then(Status(Code.INVALID_ARGUMENT, str(error)))
             return
         deadline_s = call.deadline_s
-        timeout_s = None if deadline_s is None else max(deadline_s - self._carrier.now_s(), 0.0)
-        self._carrier.ask(path, body, metadata, timeout_s, then)
+        timeout_s = None if deadline_s is None else max(deadline_s - self._upstream.now_s(), 0.0)
+        self._upstream.ask(path, body, metadata, timeout_s, then)
 
     def _txn_answer(self, outcome: Outcome, then: Callable[[Outcome], None]) -> TxnResponse | None:
         """Return the response to a transaction.  If there is none, call *then* with the error and return None."""

@@ -65,7 +65,7 @@ class Receiver(Protocol):
         """Handle the end of the stream."""
 
 
-class Carrier(Protocol):
+class UpstreamSender(Protocol):
     """Sends calls and streams to the members; implemented for ProxyServerActor."""
 
     @property
@@ -93,12 +93,12 @@ class Carrier(Protocol):
         """Close the stream *number*.  Its receiver is not called again."""
 
 
-class Session:
+class LeasingSession:
     """A lease, and the watch of all leasing keys."""
 
     def __init__(
         self,
-        carrier: Carrier,
+        upstream: UpstreamSender,
         prefix: bytes,
         namespace: bytes,
         seen: Callable[[Event], None],
@@ -108,7 +108,7 @@ class Session:
 
         For keys that exist when the watch starts, it is called with a put.
         """
-        self._carrier = carrier
+        self._upstream = upstream
         self._prefix = prefix
         self._namespace = namespace
         self._seen = seen
@@ -130,18 +130,18 @@ class Session:
     @property
     def good(self) -> bool:
         """Whether the lease certainly exists."""
-        return self.lease != 0 and self._carrier.now_s() < self._good_until_s
+        return self.lease != 0 and self._upstream.now_s() < self._good_until_s
 
     def tick(self) -> bool:
         """Renew the lease if it is due; return whether it was lost."""
-        now_s = self._carrier.now_s()
+        now_s = self._upstream.now_s()
         if self._watch is None and now_s >= self._watch_at_s:
-            self._watch = self._carrier.open(WATCH, _Watch(self))
+            self._watch = self._upstream.open(WATCH, _Watch(self))
         if not self.lease:
             if not self._stopped and not self._granting and now_s >= self._next_s:
                 self._granting = True
                 grant = LeaseGrantRequest(TTL=TTL_S).SerializeToString()
-                self._carrier.ask(GRANT, grant, (), CALL_TIMEOUT_S, lambda outcome: self._granted(now_s, outcome))
+                self._upstream.ask(GRANT, grant, (), CALL_TIMEOUT_S, lambda outcome: self._granted(now_s, outcome))
             return False
         if now_s >= self._good_until_s:
             self._log.warning("lost the lease of the leasing keys", lease_id=self.lease)
@@ -149,10 +149,10 @@ class Session:
             return True
         if now_s >= self._next_s and self._pinged_s is None:
             if self._pings is None:
-                self._pings = self._carrier.open(KEEP_ALIVE, _Pings(self))
+                self._pings = self._upstream.open(KEEP_ALIVE, _Pings(self))
             self._pinged_s = now_s
             self._next_s = now_s + RENEW_S
-            self._carrier.send_on(self._pings, LeaseKeepAliveRequest(ID=self.lease).SerializeToString())
+            self._upstream.send_on(self._pings, LeaseKeepAliveRequest(ID=self.lease).SerializeToString())
         return False
 
     def drop(self) -> None:
@@ -160,7 +160,7 @@ class Session:
         if self.lease:
             revoke = LeaseRevokeRequest(ID=self.lease).SerializeToString()
             self.past.add(self.lease)
-            self._carrier.ask(REVOKE, revoke, (), CALL_TIMEOUT_S, lambda _outcome: None)
+            self._upstream.ask(REVOKE, revoke, (), CALL_TIMEOUT_S, lambda _outcome: None)
         self.lease = 0
         self._pinged_s = None
         self._next_s = 0.0
@@ -177,7 +177,7 @@ class Session:
         except DecodeError:
             answer = None
         if answer is None or not answer.ID:
-            self._next_s = self._carrier.now_s() + RETRY_S
+            self._next_s = self._upstream.now_s() + RETRY_S
             return
         self.lease = answer.ID
         self._good_until_s = sent_s + answer.TTL - MARGIN_S
@@ -204,7 +204,7 @@ class Session:
         self._pings = None
         if self._pinged_s is not None:
             self._pinged_s = None
-            self._next_s = self._carrier.now_s() + RETRY_S
+            self._next_s = self._upstream.now_s() + RETRY_S
 
     # -- the watch -----------------------------------------------------------------------------------------------------
 
@@ -212,7 +212,7 @@ class Session:
         """List the leasing keys, then watch from that revision on."""
         watch = self._watch
         listing = RangeRequest(key=self._prefix, range_end=prefix_end(self._prefix)).SerializeToString()
-        self._carrier.ask(RANGE, listing, (), CALL_TIMEOUT_S, lambda outcome: self._on_listed(watch, outcome))
+        self._upstream.ask(RANGE, listing, (), CALL_TIMEOUT_S, lambda outcome: self._on_listed(watch, outcome))
 
     def _on_listed(self, watch: int | None, outcome: Outcome) -> None:
         if watch is None or watch != self._watch:
@@ -228,7 +228,7 @@ class Session:
             self._seen(Event(kv=kv))
         prefix = self._namespace + self._prefix
         create = WatchCreateRequest(key=prefix, range_end=prefix_end(prefix), start_revision=answer.header.revision + 1)
-        self._carrier.send_on(watch, WatchRequest(create_request=create).SerializeToString())
+        self._upstream.send_on(watch, WatchRequest(create_request=create).SerializeToString())
 
     def watched(self, message: bytes) -> None:
         """Handle a message of the watch."""
@@ -244,19 +244,19 @@ class Session:
             self._seen(event)
 
     def _watch_again(self, watch: int) -> None:
-        self._carrier.close(watch)
+        self._upstream.close(watch)
         self.watch_ended()
 
     def watch_ended(self) -> None:
         """Schedule a new watch."""
         self._watch = None
-        self._watch_at_s = self._carrier.now_s() + RETRY_S
+        self._watch_at_s = self._upstream.now_s() + RETRY_S
 
 
 class _Pings(Receiver):
     """Receives the responses to renewals."""
 
-    def __init__(self, session: Session) -> None:
+    def __init__(self, session: LeasingSession) -> None:
         self._session = session
 
     @override
@@ -276,7 +276,7 @@ class _Pings(Receiver):
 class _Watch(Receiver):
     """Receives the changes of leasing keys."""
 
-    def __init__(self, session: Session) -> None:
+    def __init__(self, session: LeasingSession) -> None:
         self._session = session
 
     @override

@@ -17,7 +17,7 @@ from actcd.cli.client.program import commands, split_command
 from actcd.cli.client.quoting import QuotingError, quote, split, unquote
 from actcd.cli.client.txn import parse_compare, parse_request
 from actcd.cli.names import GLOBAL_FLAGS, MODULES, TOOL_NAMES, is_for_client
-from actcd.cli.tools.commands import BadArguments, Given, HelpWanted, read
+from actcd.cli.tools.commands import BadArguments, HelpWanted, Invocation, read
 from actcd.config.flags import FLAG_NAMES
 from actcd.proto.rpc_pb2 import Compare, PutRequest, RequestOp
 from tests.unit.cli.test_tools import walk
@@ -25,7 +25,7 @@ from tests.unit.cli.test_tools import walk
 COMMANDS = commands()
 
 
-def given_by(arguments: list[str], **environ: str) -> Given:
+def given_by(arguments: list[str], **environ: str) -> Invocation:
     command, rest = split_command(arguments, from_variables(environ))
     asked = read(command, rest)
     assert not isinstance(asked, HelpWanted)

@@ -16,8 +16,8 @@ from actcd.cli.tools import programs
 from actcd.cli.tools.commands import (
     BadArguments,
     Command,
-    Given,
     HelpWanted,
+    Invocation,
     Word,
     choice_option,
     duration_option,
@@ -52,7 +52,7 @@ LOUD = switch("loud", "a switch")
 HOW = choice_option("how", "a choice", ("simple", "json"), short="w")
 
 
-def ignore(_given: Given) -> None:
+def ignore(_given: Invocation) -> None:
     """Do nothing."""
 
 
@@ -60,7 +60,7 @@ WORDS = (Word("A", "first"), Word("B", "last", optional=True))
 TOOL = Command("tool", "Do it.\n\nIn full.", ignore, WORDS, (TEXT, NUMBER, WAIT, LOUD, HOW))
 
 
-def given(*arguments: str) -> Given:
+def given(*arguments: str) -> Invocation:
     asked = read(TOOL, arguments)
     assert not isinstance(asked, HelpWanted)
     return asked[1]

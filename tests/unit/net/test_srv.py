@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import dns.resolver
 import pytest
 
-from actcd.net.dns_srv import Found, LookupFailed, Srv, find_clients, lookup_srv, ordered, service_of
+from actcd.net.dns_srv import LookupFailed, Srv, SrvEndpoint, find_clients, lookup_srv, ordered, service_of
 from tests.dns_server import resolver_of, serving
 
 if TYPE_CHECKING:
@@ -70,7 +70,7 @@ def lookup(service: str, domain: str) -> Sequence[Srv]:
 
 def test_clients_find_both_kinds_of_endpoints() -> None:
     """Either kind of record suffices. If both are missing, the error names both lookups."""
-    secure, plain = Found("https://s:1", Srv("s", 1)), Found("http://[::1]:2", Srv("::1", 2))
+    secure, plain = SrvEndpoint("https://s:1", Srv("s", 1)), SrvEndpoint("http://[::1]:2", Srv("::1", 2))
     assert find_clients("both", lookup=lookup) == (secure, plain)
     assert find_clients("secure", lookup=lookup) == (secure,)
     assert find_clients("plain", lookup=lookup) == (plain,)
