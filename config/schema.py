@@ -810,7 +810,7 @@ class Unsafe(NamedTuple):
         "force-new-cluster",
         SWITCH,
         False,
-        "Whether to start a new cluster of this member alone from its data; uncommitted entries are discarded.",
+        "Whether to start a new cluster of this member alone from its data, with the last writes in its log.",
     )
     unsafe_no_fsync: bool = setting(
         "unsafe-no-fsync",

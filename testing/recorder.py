@@ -18,8 +18,8 @@ from actcd.testing.store import USER_AGENT
 if TYPE_CHECKING:
     from actcd.core.clock import Clock
     from actcd.core.mvcc.watch.event import RevisionEvents
-    from actcd.net.rpc import Context, Status, Stream, StreamHandler, StreamMethod
     from actcd.net.rpc import Call as ServerCall
+    from actcd.net.rpc import Context, Status, Stream, StreamHandler, StreamMethod
 
 READS = frozenset(("/etcdserverpb.KV/Range", "/etcdserverpb.Watch/Watch"))
 

@@ -26,7 +26,8 @@ HEAD = """\
 # To change a setting, remove the '#' directly before its key, and for keys inside an object also the one before the
 # object's name. Check the file with: actcd check-config FILE. Then start with: actcd --config-file FILE.
 #
-# With a configuration file, all flags and environment variables are ignored. Lists of URLs are separated by commas.
+# Beside a file, flags and environment variables are ignored, except --name or ETCD_NAME to select an entry of members.
+# Lists of URLs are separated by commas.
 # Durations are whole nanoseconds, as in etcd; texts such as 5s are also accepted.
 """
 
