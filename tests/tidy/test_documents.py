@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from tests.tidy.test_advisories import NAMED, names_in
-from tests.tidy.test_layers import ROOT
+from tests.tidy.test_layers import MAY_IMPORT, ROOT, modules
 from tools.bench import page
 
 if TYPE_CHECKING:
@@ -33,6 +33,20 @@ def test_paths_and_links_exist(document: Path) -> None:
     ]
     missing += [link for link in LINK.findall(text) if not (document.parent / link).exists()]
     assert missing == []
+
+
+def test_the_texts_and_names_that_operators_search_for_exist() -> None:
+    """The errors and log messages of the troubleshooting guide, and the metrics, events and settings of four guides."""
+    source = "".join(path.read_text() for layer in MAY_IMPORT for path in modules(layer))
+    pages = ("troubleshooting", "monitoring", "maintenance", "sizing")
+    guides = "".join((ROOT / "docs" / f"{name}.md").read_text() for name in pages)
+    first_cells = re.findall(r"^\| `[^|]+", guides.partition("## Timeouts")[0], re.MULTILINE)
+    texts = re.findall(r"`([^`]+)`", "".join(first_cells))
+    names = re.findall(r"`((?:actcd|etcd)_\w+|[a-z]+(?:-[a-z]+)+)`", guides)
+    composed = {"alarm:NOSPACE", "alarm:CORRUPT", "connection refused", "certificate expired"}  # or by the system
+    assert texts
+    assert names
+    assert [each for each in {*texts, *names} - composed if each not in source] == []
 
 
 def test_each_use_of_a_librarys_internals_names_a_test_that_exists() -> None:
