@@ -76,6 +76,7 @@ def install(version: str, python: Path, *, oldest: bool) -> str:
         "--editable",
         ".[compile,test]",
         "hatchling",
+        "pip",
         "uv",
     ]
     subprocess.run(command, cwd=ROOT, env={**os.environ, "ACTCD_PURE": "1"}, check=True)

@@ -189,6 +189,8 @@ def test_reflection_describes_every_service(limited: Server, version: str) -> No
         counts = {name: len(pool.FindServiceByName(name).methods) for name in wanted}
         assert counts == {name: len(Default().FindServiceByName(name).methods) for name in wanted}
         put, got = (pool.FindMethodByName(f"etcdserverpb.KV.{name}") for name in ("Put", "Range"))
+    # Old reflection clients leave their streams open, and this server allows few on a connection.
+    with grpc.insecure_channel(limited.endpoint, options=CHANNEL_OPTIONS) as channel:
         for method, request in ((put, {"key": b"reflected", "value": version.encode()}), (got, {"key": b"reflected"})):
             call: Any = channel.unary_unary(
                 f"/etcdserverpb.KV/{method.name}",

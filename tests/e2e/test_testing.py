@@ -58,6 +58,7 @@ def test_a_wiped_node_is_empty(node: Node) -> None:
         assert not client.lease.LeaseLeases(rpc_pb2.LeaseLeasesRequest()).leases
         client.auth.UserAdd(rpc_pb2.AuthUserAddRequest(name="ann", password="secret"))
         node.wipe()
+    with connect(node.endpoint) as client:  # the node has restarted
         assert not client.auth.UserList(rpc_pb2.AuthUserListRequest(), wait_for_ready=True, timeout=20.0).users
 
 
