@@ -165,7 +165,7 @@ def _enum(field: FieldDescriptor, given: object) -> int | None:
     """Return the number of *given*; None for an unknown name, which etcd 3.7 ignores like an unknown field."""
     if isinstance(given, str) and not isinstance(given, Number):
         assert field.enum_type is not None, field.full_name
-        value = field.enum_type.values_by_name.get(given)
+        value = field.enum_type.values_by_name.get(given) if given.isascii() else None  # surrogates would raise
         return None if value is None else value.number
     return _integer(given, _ENUM, -(1 << 31), (1 << 31) - 1)
 

@@ -113,6 +113,7 @@ def test_lone_surrogates_do_not_get_in() -> None:
     request = read(AuthUserGetRequest(), '{"name":"\\ud800x"}')
     assert isinstance(request, AuthUserGetRequest)
     assert request.name == "\ufffdx"
+    assert read(RangeRequest(), '{"sort_order":"\\ud800","\\ud800":1}') == RangeRequest()
 
 
 @pytest.mark.parametrize(
