@@ -1,11 +1,14 @@
 """The public interface for extensions; see docs/adding-an-extension.md.
 
-An extension is a subclass of ``ExtensionActor``.  It sends requests to the member through ``self.node``, a ``NodeApi``,
-and receives their results and the requests of clients as messages, whose types are the other names here.
+An extension is a subclass of ``ExtensionActor``.  It uses the store through ``self.client``, and the rest of its member
+through ``self.node``, a ``NodeApi``.  The decorators ``page``, ``rpc``, ``stream`` and ``guard`` declare its tasks.
 """
 
-from actcd.actors.extensions.api import ExtensionActor, NodeApi
+from actcd.actors.extensions.actor import ExtensionActor
+from actcd.actors.extensions.api import NodeApi
+from actcd.actors.extensions.declarations import guard, page, rpc, stream
 from actcd.actors.extensions.founding import Founding, FoundingRefused
+from actcd.actors.extensions.values import Changes, Refused, Request, Response, Write
 from actcd.actors.messages.common import SoftState
 from actcd.actors.messages.extension import (
     Actors,
@@ -38,6 +41,7 @@ __all__ = [
     "AuthRules",
     "CallResult",
     "Caller",
+    "Changes",
     "ClientStreamClosed",
     "Code",
     "Distribution",
@@ -49,8 +53,11 @@ __all__ = [
     "ObservedCalls",
     "PageRequest",
     "Predecessor",
+    "Refused",
+    "Request",
     "RequestMessage",
     "RequestsEnded",
+    "Response",
     "RpcRequest",
     "Sample",
     "SlowRequest",
@@ -61,4 +68,9 @@ __all__ = [
     "StreamOpened",
     "TooManyRequests",
     "WatchUpdate",
+    "Write",
+    "guard",
+    "page",
+    "rpc",
+    "stream",
 ]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
@@ -22,9 +22,13 @@ class Endpoint(NamedTuple):
     tls: bool
     server_name: str = ""
     """The name that the member's certificate must contain, if not *host*."""
+    dial: Callable[[], Any] | None = None
+    """Returns a connected socket, for a blocking client inside a member.  *host* is then only a name for messages."""
 
     def __str__(self) -> str:
         """Return the endpoint as text for messages."""
+        if self.dial is not None:
+            return self.host
         if self.port is None:
             return f"unix{'s' if self.tls else ''}://{self.host}"
         host = f"[{self.host}]" if ":" in self.host else self.host

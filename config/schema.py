@@ -885,6 +885,7 @@ class ActcdOptions(NamedTuple):
         (),
         'Extensions to run, as a list of {actor: "package.module:Class", options: {...}}.',
         flag=False,
+        reloads=True,
     )
     limits: tuple[Limit, ...] = setting(
         "limits",

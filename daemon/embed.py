@@ -327,10 +327,18 @@ class Cluster(ManagedServer):
         client = connect(cluster.endpoints)
     """
 
-    def __init__(self, size: int = 3, *, settings: Mapping[str, object] | None = None) -> None:
-        """Create the members without starting them, with *settings* for all."""
+    def __init__(
+        self,
+        size: int = 3,
+        *,
+        settings: Mapping[str, object] | None = None,
+        extensions: Sequence[Mapping[str, object]] = (),
+    ) -> None:
+        """Create the members without starting them, with *settings* and *extensions* for all."""
         self._all = ExitStack()
-        self.nodes = [Node(name=f"node{number}", settings=settings) for number in range(1, size + 1)]
+        self.nodes = [
+            Node(name=f"node{number}", settings=settings, extensions=extensions) for number in range(1, size + 1)
+        ]
         initial_cluster = ",".join(f"{node.name}={node.peer_url}" for node in self.nodes)
         for node in self.nodes:
             node.joins(initial_cluster)

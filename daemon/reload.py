@@ -16,6 +16,7 @@ from actcd.config.errors import ConfigError
 from actcd.config.load import load_file
 from actcd.config.reload import reload
 from actcd.daemon.logging.logger import write_notes
+from actcd.daemon.wiring.extension_loader import ExtensionLoadError, find_extensions
 from actcd.override import override
 
 if TYPE_CHECKING:
@@ -98,6 +99,10 @@ class ReloadActor(NodeActor[PollFile | ReloadNow]):
     def _load(self, text: str, fault: str, *, is_asked: bool) -> None:
         try:
             loaded = load_file(self._path, self._machine._replace(read_text=lambda _path: text))
+            if loaded.config.own.extensions != self._config.own.extensions:
+                find_extensions(loaded.config.own.extensions)
+        except ExtensionLoadError as error:
+            fault = str(error)
         except ConfigError as error:
             fault = "; ".join(map(str, error.faults))
         if fault:

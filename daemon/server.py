@@ -12,7 +12,7 @@ from concurrent.futures import TimeoutError as FutureTimeoutError
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from random import Random, SystemRandom
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from actcd.actors.corruption.actor import CorruptionError
 from actcd.actors.messages.common import Barrier
@@ -169,10 +169,7 @@ class RunningMember:
                 return False
         for client in self._node.clients:
             client.tell(StartServing())
-        if self._node.extensions is not None:
-            from actcd.actors.messages.extension import StartExtensions  # only needed with extensions
-
-            self._node.extensions.tell(StartExtensions())
+        node.extensions.start()
         logger.info("ready to serve client requests")
         self._log_client_addresses()
         return True
@@ -212,7 +209,7 @@ class RunningMember:
         # Extensions observe the last call of the last client, and can still use their node when they stop.
         close_listeners(node.clients, drain_s)
         stop_extensions(node, patient=patient)
-        close_listeners([*node.inside, node.peers], drain_s)
+        close_listeners([node.peers], drain_s)
         with self._resources:
             self.ticker.stop()
             node.cancel_store_jobs()
@@ -224,7 +221,7 @@ class RunningMember:
         node = self._node
         close_listeners(node.clients, 0.0)
         stop_extensions(node, patient=False)
-        close_listeners([*node.inside, node.peers], 0.0)
+        close_listeners([node.peers], 0.0)
         with self._resources:
             self.ticker.stop()
             self._host.abandon()
@@ -379,25 +376,25 @@ def bind_listeners(config: Config, transport: MemberTls, resources: ExitStack) -
 
 def stop_extensions(node: MemberActors, *, patient: bool) -> None:
     """Stop the extensions while everything that they may use still runs."""
-    if node.extensions is not None:
+    if (actors := node.extensions.close()) is not None:
         from actcd.actors.extensions.supervisor import STOP_TIMEOUT_S  # only needed with extensions
         from actcd.actors.messages.extension import StopExtensions  # only needed with extensions
 
         if patient:
-            flush_watches(node)
+            flush_watches(node, actors.inside)
         stopped = unresolved()
-        node.extensions.tell(StopExtensions(Delivery(FutureRef(stopped), None)))
+        actors.supervisor.tell(StopExtensions(Delivery(FutureRef(stopped), None)))
         with suppress(FutureTimeoutError):
             stopped.result(timeout=STOP_TIMEOUT_S + 1.0 if patient else 1.0)
+        close_listeners([actors.inside], 0.0)
 
 
-def flush_watches(node: MemberActors) -> None:
+def flush_watches(node: MemberActors, listener: Address[Any]) -> None:
     """Wait until the batched events of the extensions' watches are in their mailboxes."""
-    for listener in node.inside:
-        flushed = unresolved()
-        node.watch.tell(FlushBatch(Delivery(listener, Barrier(Delivery(FutureRef(flushed), None)))))
-        with suppress(FutureTimeoutError):
-            flushed.result(timeout=DRAIN_TIMEOUT_S)
+    flushed = unresolved()
+    node.watch.tell(FlushBatch(Delivery(listener, Barrier(Delivery(FutureRef(flushed), None)))))
+    with suppress(FutureTimeoutError):
+        flushed.result(timeout=DRAIN_TIMEOUT_S)
 
 
 def transfer_leadership(node: MemberActors) -> None:

@@ -54,6 +54,7 @@ class AuditActor(ExtensionActor):
 
     Options = AuditOptions
     observes_calls = True
+    runs_on_learners = True
 
     def setup(self) -> None:
         options: AuditOptions = self.node.options

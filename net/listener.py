@@ -12,6 +12,7 @@ import socket
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
+from actcd.net.http2.connection import Http2Connection
 from actcd.net.mux import MuxConnection
 from actcd.net.server_state import ServerState
 from actcd.net.timer_wheel import TimerWheel
@@ -86,6 +87,19 @@ class NativeListener:
             create = loop.create_unix_server if sock.family is socket.AF_UNIX else loop.create_server
             self._servers.append(await create(make, sock=sock, backlog=ACCEPTS_A_TURN))
             sock.listen(BACKLOG)
+
+    async def adopt(self, connected: socket.socket) -> None:
+        """Serve a socket that is connected already."""
+        if self._server is None:
+            await self.start([])
+        assert self._server is not None
+        await asyncio.get_running_loop().connect_accepted_socket(partial(MuxConnection, self._server), connected)
+
+    def forget_routes(self) -> None:
+        """Empty the connections' caches of requests, which contain their methods."""
+        for connection in () if self._server is None else self._server.connections:
+            if isinstance(connection, Http2Connection):
+                connection.block_cache.clear()
 
     @property
     def delivering(self) -> bool:

@@ -17,6 +17,8 @@ from actcd.net.rpc_counters import RpcCounters
 from actcd.override import override
 
 if TYPE_CHECKING:
+    import socket
+
     from actcd.net.http1.websocket import WebSocket
 
 
@@ -185,7 +187,7 @@ StreamMethod = Callable[[Stream], StreamHandler]
 """Opens a streaming call of any kind.  The single request of a server stream arrives as its first message."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Routes:
     """Every gRPC method of a listener, by full path.
 
@@ -199,6 +201,10 @@ class Routes:
     """Counters of the calls of these methods."""
     on_refused: Callable[[Context, Status], None] | None = field(default=None, compare=False)
     """Called for each call that is rejected before it reaches a method."""
+
+    def become(self, newer: Routes) -> None:
+        """Take the methods of *newer*, and keep the counters.  Call Engine.forget_routes afterwards."""
+        self.unary, self.streams, self.on_refused = newer.unary, newer.streams, newer.on_refused
 
 
 class HttpRequest(NamedTuple):
@@ -304,6 +310,13 @@ class Engine(Protocol):
 
     async def start(self) -> None:
         """Start to accept connections."""
+
+    async def adopt(self, connected: socket.socket) -> None:
+        """Serve one end of a pair of sockets.  Engines with a port close it."""
+        connected.close()
+
+    def forget_routes(self) -> None:
+        """Look up the methods of further calls again, because the Routes have changed."""
 
     def flush(self) -> None:
         """Send the response of a single client now, instead of at the end of this turn of the loop."""

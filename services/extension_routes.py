@@ -7,10 +7,12 @@ through the actor that supervises extensions.
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 from actcd.core.auth.rules import ANONYMOUS, AuthInfo, AuthRules
-from actcd.net.rpc import Routes, StreamHandler
+from actcd.core.errors import UserEmpty
+from actcd.net.rpc import Code, Routes, Status, StreamHandler
 from actcd.override import override
 from actcd.services.errors import status_of
 from actcd.services.gateway.calls import refuse
@@ -21,13 +23,12 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
     from actcd.core.clock import Clock
-    from actcd.core.errors import EtcdError
     from actcd.net.rpc import (
         Call,
+        Context,
         HttpHandler,
         HttpRequest,
         HttpResponder,
-        Status,
         Stream,
         StreamMethod,
         UnaryMethod,
@@ -43,6 +44,24 @@ BUILT_IN_PAGES: Final = ("/v3/", "/v3beta/", "/v3alpha/", "/debug/", "/livez/", 
 BUILT_IN_PATHS: Final = frozenset(
     ("/", "/v3", "/health", "/livez", "/readyz", "/version", "/metrics", "/raft", "/members", "/v3beta", "/v3alpha")
 )
+
+AUTHOR: Final = "actcd-extension"
+LED_TERM: Final = "actcd-led-term"
+"""Metadata of an extension's calls: its number, and the term that it is bound to. Listeners for clients ignore both."""
+
+NO_LOGIN: Final = Status(Code.UNAUTHENTICATED, UserEmpty.text)
+"""etcd's text, on which its clients log in."""
+
+
+class Guard(NamedTuple):
+    """The prefixes whose writes the extension *number* checks, and the policy of its entry."""
+
+    number: int
+    name: str
+    prefixes: tuple[bytes, ...]
+    timeout_s: float
+    allows_on_failure: bool
+    report_only: bool
 
 
 class ExtensionBackend(Protocol):
@@ -97,13 +116,25 @@ class ExtensionRoutes(NamedTuple):
     it."""
     observes: bool = False
     """Whether any extension observes calls."""
+    closed: frozenset[str] = frozenset()
+    """The paths that need a login while authentication is on."""
+    guards: tuple[Guard, ...] = ()
+    is_inside: bool = False
+    """Whether the listener is the one that extensions call."""
+
+    def updated(self, newer: ExtensionRoutes, carrier: ExtensionBackend, clock: Clock) -> ExtensionRoutes:
+        """Return *newer* for one listener, as an instance of this class."""
+        return type(self)(*newer._replace(carrier=carrier, clock=clock))
+
+    def guarded_prefixes(self) -> tuple[bytes, ...]:
+        return tuple(prefix for guard in self.guards for prefix in guard.prefixes)
 
     def routes(self, node: EtcdServer, routes: Routes) -> Routes:
         """Return *routes* with those of the extensions, observed if any extension wants that."""
         if self.carrier is None:
             return routes
-        added = {path: self._method(node, self.carrier, number) for path, number in self.methods.items()}
-        opened = {path: self._stream(node, self.carrier, number) for path, number in self.streams.items()}
+        added = {path: self._method(node, self.carrier, path) for path in self.methods}
+        opened = {path: self._stream(node, self.carrier, path) for path in self.streams}
         routes = Routes({**routes.unary, **added}, {**routes.streams, **opened}, routes.tallies)
         if not self.observes:
             return routes
@@ -139,16 +170,13 @@ class ExtensionRoutes(NamedTuple):
             def then(identity: AuthInfo) -> None:
                 carrier.ask_page(found, request, identity, responder, rules=node.auth, is_local=is_local)
 
-            if node.auth.enabled:
-                node.identify(_Visit(request), then, lambda error: refuse(responder, status_of(error)))
-            else:
-                then(ANONYMOUS)
+            _admit(node, _Visit(request), path in self.closed, then, partial(refuse, responder))
 
         return handle
 
     def for_extensions(self) -> ExtensionRoutes:
-        """Return the additions for the listener that extensions call: only the observation of calls."""
-        return ExtensionRoutes(self.carrier, self.clock, observes=self.observes)
+        """Return the additions for the listener that extensions call: only guards and the observation of calls."""
+        return ExtensionRoutes(self.carrier, self.clock, observes=self.observes, guards=self.guards, is_inside=True)
 
     def note_slow(self, request: SlowRequest) -> None:
         """Report a slow request to the extensions."""
@@ -162,29 +190,47 @@ class ExtensionRoutes(NamedTuple):
         else:
             self.carrier.describe(then)
 
-    def _stream(self, node: EtcdServer, carrier: ExtensionBackend, number: int) -> StreamMethod:
-        return lambda stream: _Carried(node, carrier, number, stream)
+    def _stream(self, node: EtcdServer, carrier: ExtensionBackend, path: str) -> StreamMethod:
+        return lambda stream: _Carried(node, carrier, self.streams[path], stream, path in self.closed)
 
-    def _method(self, node: EtcdServer, carrier: ExtensionBackend, number: int) -> UnaryMethod:
+    def _method(self, node: EtcdServer, carrier: ExtensionBackend, path: str) -> UnaryMethod:
         def method(call: Call, payload: bytes) -> None:
-            def then(identity: AuthInfo) -> None:
-                carrier.ask_method(number, call, payload, identity)
-
-            def refused(error: EtcdError) -> None:
-                call.fail(status_of(error))
-
-            if node.auth.enabled:
-                node.identify(call, then, refused)
-            else:
-                then(ANONYMOUS)
+            ask = partial(carrier.ask_method, self.methods[path], call, payload)
+            _admit(node, call, path in self.closed, ask, call.fail)
 
         return method
+
+
+def lacks_login(rules: AuthRules, identity: AuthInfo) -> bool:
+    """Whether a closed route refuses the caller. A certificate or a signed token may name a user who does not exist."""
+    return rules.enabled and identity.user not in rules.users
+
+
+def _admit(
+    node: EtcdServer,
+    context: Context,
+    is_closed: bool,
+    then: Callable[[AuthInfo], None],
+    fail: Callable[[Status], None],
+) -> None:
+    def check(identity: AuthInfo) -> None:
+        if is_closed and lacks_login(node.auth, identity):
+            fail(NO_LOGIN)
+        else:
+            then(identity)
+
+    if node.auth.enabled:
+        node.identify(context, check, lambda error: fail(status_of(error)))
+    else:
+        then(ANONYMOUS)
 
 
 class _Carried(StreamHandler):
     """Forwards a stream to an extension, after the caller has been identified."""
 
-    def __init__(self, node: EtcdServer, carrier: ExtensionBackend, number: int, stream: Stream) -> None:
+    def __init__(
+        self, node: EtcdServer, carrier: ExtensionBackend, number: int, stream: Stream, is_closed: bool
+    ) -> None:
         self._carrier = carrier
         self._number = number
         self._stream = stream
@@ -192,9 +238,7 @@ class _Carried(StreamHandler):
         self._opened = self._closed = False
         if node.auth.enabled:
             stream.pause_reading()
-            node.identify(stream, self._open, lambda error: stream.finish(status_of(error)))
-        else:
-            self._open(ANONYMOUS)
+        _admit(node, stream, is_closed, self._open, stream.finish)
 
     @override
     def on_message(self, message: bytes) -> None:

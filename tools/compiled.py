@@ -38,7 +38,7 @@ MODULES: Final = {
     "actors/serve": "actor authenticator long_reads prefix_limits proposal_queue queries reads watch_streams writes",
     "core": "metrics request_id steps tuples types",
     "core/alarms": "alarm_store quota",
-    "core/apply": "applier cost effects entry_kinds fast_path header kv lease_moves metrics operations"
+    "core/apply": "applier cost effects entry_kinds fast_path guarded header kv lease_moves metrics operations"
     " range txn validation",
     "core/lease": "lease_store",
     "core/mvcc": "key_encoding range_reader record record_parts staged_rows store view write_buffer write_txn",

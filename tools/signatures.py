@@ -66,7 +66,7 @@ def _members(kind: type) -> Iterator[str]:
             yield name
         elif not name.startswith("_"):
             found = getattr(kind, name, None)
-            yield name + (_signature(found) if inspect.isroutine(found) else "")
+            yield name + (_signature(found) if inspect.isroutine(found) and callable(found) else "")
     if issubclass(kind, BaseException):  # programs catch it by these
         yield from (f"__mro__.{base.__name__}" for base in kind.__mro__[1:] if base not in Exception.__mro__)
 

@@ -1,45 +1,58 @@
-"""ExtensionActor, the base class of extensions, and NodeApi, their interface to the member.
+"""NodeApi, the interface of an extension to its member.
 
-An extension has a thread of its own, so it may block; its queue of messages is bounded. The response to each request
-arrives as a message (actors/messages/extension.py). If the extension crashes, it is restarted later as a new object,
-and the member is not affected. The tutorial is docs/adding-an-extension.md.
+The response to each request arrives as a message (actors/messages/extension.py). All arguments are checked here, on the
+extension's thread, because an exception in an actor of the member would end the process.
 """
 
 from __future__ import annotations
 
-import re
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any, ClassVar, TypeVar
+from threading import Event
+from typing import TYPE_CHECKING, Any, cast
 
-from actcd.actors.extensions.options import NoOptions
+from actcd.actors.extensions.actor import ExtensionActor as ExtensionActor  # noqa: PLC0414 - its former place
+from actcd.actors.extensions.checks import (
+    check_blocking,
+    checked,
+    checked_caller,
+    checked_enum,
+    checked_page,
+    checked_sample,
+    checked_status,
+    ticket_of,
+)
+from actcd.actors.extensions.jobs import Job, Timers, attempt
+from actcd.actors.extensions.links import Links
+from actcd.actors.extensions.log import ExtensionLogger
+from actcd.actors.extensions.own_metrics import OwnMetrics
 from actcd.actors.messages.common import SoftState
 from actcd.actors.messages.extension import (
     Actors,
     CallResult,
     CloseStream,
-    ExtensionMessage,
     GatherMetrics,
     MakeCall,
     Metrics,
     OpenStream,
     Outcome,
+    PageRequest,
     PageResponse,
     PublishMetrics,
     ReportActors,
+    RpcRequest,
     SendResponse,
     SendStreamMessage,
     SendToStream,
     StreamEnded,
     StreamMessage,
+    StreamOpened,
     WatchUpdate,
 )
-from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
 from actcd.core.errors import Compacted, TooManyRequests
 from actcd.core.types import MemberId, Term
 from actcd.net.rpc import OK, Code, Status
-from actcd.override import override
 from actcd.proto.rpc_pb2 import (
     DeleteRangeRequest,
     DeleteRangeResponse,
@@ -64,27 +77,23 @@ from actcd.proto.rpc_pb2 import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Mapping, Sequence
 
     import structlog
     from google.protobuf.message import Message
+    from prometheus_client import CollectorRegistry
 
-    from actcd.actors.extensions.founding import Founding
-    from actcd.actors.messages.extension import Caller, PageRequest, RpcRequest, StreamOpened, SupervisorMessage
+    from actcd.actors.extensions.following import Follower
+    from actcd.actors.extensions.values import Changes
+    from actcd.actors.messages.extension import Caller, SupervisorMessage
     from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.clock import Clock
     from actcd.core.metrics import Sample
-    from actcd.core.seats.recovery import Predecessor
-
-M = TypeVar("M", bound="Message")
 
 CALLS_MAX = 1000
 """Maximum number of an extension's calls that are pending or have a response that it has not processed yet."""
 STREAMS_MAX = 100
 WATCH = "/etcdserverpb.Watch/Watch"
-
-_HEADER_NAME = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]+")
-_HEADER_VALUE = re.compile(r"[\t\x20-\x7e\x80-\xff]*")
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,23 +114,37 @@ class ExtensionInfo:
 class NodeApi:
     """The member's interface for one life of an extension, from a start to its end.
 
-    Use it only on the extension's thread.
+    Use its methods only on the extension's thread.
 
     Calls are made by the member itself, with the rights of root if auth is enabled. `call`, `watch` and `open_stream`
     can also be made on behalf of a *caller* with fewer rights. Methods return a token, and the result arrives as a
     message with this token. They raise TooManyRequests if too many requests are pending.
     """
 
-    def __init__(self, info: ExtensionInfo, life: int, supervisor: Address[SupervisorMessage]) -> None:
+    def __init__(
+        self,
+        info: ExtensionInfo,
+        life: int,
+        supervisor: Address[SupervisorMessage],
+        metadata: Mapping[str, str] | None = None,
+    ) -> None:
+        self.stopping = Event()
+        """Set when this life is about to end, for any reason. Threads and long loops of the extension wait for it."""
+        self.links = Links(life, supervisor, metadata or {})
+        self.own_metrics = OwnMetrics(info, life, supervisor)
+        self.timers = Timers(info)
+        self._logger = ExtensionLogger(info.logger)
         self._info = info
         self._life = life
         self._supervisor = supervisor
+        self.followers: list[Follower] = []
         self._last_token = 0
         self._calls = 0
         self._streams: set[int] = set()
         self._decoders: dict[int, Callable[[bytes | Status], object]] = {}
         """For the token of each pending call and open stream, the function that turns an Outcome into a message."""
         self._role = SoftState(Term(0), MemberId(0), is_leader=False)
+        self._has_newest_role = False
         self._self: Address[object] | None = None
 
     # -- constant properties -----------------------------------------------------------------------------------------
@@ -148,8 +171,13 @@ class NodeApi:
 
     @property
     def logger(self) -> structlog.stdlib.BoundLogger:
-        """The member's log. The lines contain the extension's name."""
-        return self._info.logger
+        """The member's log. The lines contain the extension's name, and can have an ``event`` of their own."""
+        return cast("structlog.stdlib.BoundLogger", self._logger)
+
+    @property
+    def registry(self) -> CollectorRegistry:
+        """The registry for prometheus-client's metrics, which /metrics shows with the label ``extension``."""
+        return self.own_metrics.registry
 
     @property
     def clock(self) -> Clock:
@@ -160,8 +188,13 @@ class NodeApi:
 
     @property
     def is_leader(self) -> bool:
-        """Whether this member is the leader, as of the last processed message."""
-        return self._role.is_leader
+        """Whether this member is the leader now, whatever waits in the mailbox. False after this life."""
+        return self._role.is_leader and not self.links.is_cut_off
+
+    @property
+    def term(self) -> int:
+        """Raft's current term. With `leader_only` it is the same for a whole life, and a later leader's is higher."""
+        return self._role.term
 
     @property
     def leader(self) -> MemberId:
@@ -172,10 +205,12 @@ class NodeApi:
 
     def call(self, method: str, request: Message, response: type[Message], *, caller: Caller | None = None) -> int:
         """Call a unary method of the API, given its full path, such as ``/etcdserverpb.Cluster/MemberList``."""
-        _check_method(method)
+        payload, caller = checked(request.SerializeToString(), bytes), checked_caller(caller)
+        checked(method, str)
+        check_blocking(response.FromString)
         token = self._question()
         self._decoders[token] = partial(_answer, token, response)
-        self._supervisor.tell(MakeCall(self._life, token, method, request.SerializeToString(), caller))
+        self._supervisor.tell(MakeCall(self._life, token, method, payload, caller))
         return token
 
     def metrics(self) -> int:
@@ -196,9 +231,9 @@ class NodeApi:
     def publish(self, samples: Sequence[Sample]) -> None:
         """Show *samples* on /metrics, instead of those published before.
 
-        services/http/metric_families.py has to define their families.
+        Only the families of services/http/metric_families.py can have labels; `registry` has no such limit.
         """
-        self._supervisor.tell(PublishMetrics(self._life, samples))
+        self._supervisor.tell(PublishMetrics(self._life, [checked_sample(each, self.name) for each in samples]))
 
     def put(self, key: bytes, value: bytes, *, lease: int = 0, prev_kv: bool = False) -> int:
         """Put one key. The response is a PutResponse."""
@@ -268,11 +303,25 @@ class NodeApi:
             start_revision=start_revision,
             prev_kv=prev_kv,
             progress_notify=progress_notify,
-            filters=filters,
+            filters=[checked_enum(each) for each in filters],
         )
         token = self._open(WATCH, _watched, caller)
         self.send(token, WatchRequest(create_request=create).SerializeToString())
         return token
+
+    def follow(self, prefix: str | bytes, handler: Callable[[Changes], object], *, cursor: str | None = "") -> Follower:
+        """Call *handler* with the changes of each revision below *prefix*: in order, and at least once.
+
+        The position is kept in the store, for this class of extension, the prefix and the name *cursor*; unless the
+        extension is `leader_only`, for each member. Without a position, and after a compaction has passed it, *handler*
+        gets a reload with all keys. With ``cursor=None`` no position is kept, so each life begins with a reload.
+
+        After an OSError or an error of the client, *handler* gets the same changes again, with growing pauses.
+        """
+        from actcd.actors.extensions.following import Follower  # imports the client
+
+        check_blocking(handler)
+        return Follower(self, prefix, handler, cursor)
 
     def snapshot(self) -> int:
         """Request the store as a file. StreamMessages with a SnapshotResponse each arrive until StreamEnded."""
@@ -285,15 +334,14 @@ class NodeApi:
 
         The events of a *batched* Watch accumulate for up to 50 ms, which costs a busy member much less.
         """
-        _check_method(method)
-        return self._open(method, _said, caller, batched=batched)
+        return self._open(checked(method, str), _said, caller, batched=bool(batched))
 
     def send(self, token: int, message: bytes, *, last: bool = False) -> None:
         """Send a message on a stream. *last*: no more will follow. Messages on a stream that has ended are dropped."""
-        _check_bytes(message)
+        checked(message, bytes)
         if token not in self._streams:
             return
-        self._supervisor.tell(SendToStream(self._life, token, message, last))
+        self._supervisor.tell(SendToStream(self._life, token, message, bool(last)))
 
     def close(self, token: int) -> None:
         """Close a watch or stream. Messages in flight may still arrive; StreamEnded does not."""
@@ -313,43 +361,56 @@ class NodeApi:
         headers: Sequence[tuple[str, str]] = (),
     ) -> None:
         """Respond to a request for a page. Raises ValueError if the response is not valid in HTTP."""
-        all_headers = [("content-type", content_type), *headers]
-        if not 200 <= status <= 599 or not isinstance(body, bytes):
-            raise ValueError(f"invalid response: status {status!r}, body of {type(body).__name__}")
-        for name, value in all_headers:
-            if not _HEADER_NAME.fullmatch(name) or not _HEADER_VALUE.fullmatch(value):
-                raise ValueError(f"invalid header: {name!r}: {value!r}")
-        self._answer(asked.ticket, PageResponse(status, all_headers, body))
+        self._answer(
+            ticket_of(asked, PageRequest), checked_page(status, [("content-type", content_type), *headers], body)
+        )
 
     def answer(self, called: RpcRequest, response: bytes) -> None:
         """Respond to a call with OK and an encoded response."""
-        _check_bytes(response)
-        self._answer(called.ticket, response)
+        self._answer(ticket_of(called, RpcRequest), checked(response, bytes))
 
     def refuse(self, called: RpcRequest, status: Status) -> None:
         """Respond to a call with an error status."""
-        assert status.code, "OK is no refusal"
-        self._answer(called.ticket, status)
+        if not status.code:
+            raise ValueError("OK is no refusal")
+        self._answer(ticket_of(called, RpcRequest), checked_status(status))
 
     def send_to_client(self, opened: StreamOpened, message: bytes) -> None:
         """Send a message on a client's stream. The stream is closed if the client does not read for too long."""
-        _check_bytes(message)
-        self._supervisor.tell(SendStreamMessage(self._life, opened.ticket, message))
+        self._supervisor.tell(SendStreamMessage(self._life, ticket_of(opened, StreamOpened), checked(message, bytes)))
 
     def finish(self, opened: StreamOpened, status: Status = OK) -> None:
         """Close a client's stream."""
-        self._supervisor.tell(SendStreamMessage(self._life, opened.ticket, status))
+        self._supervisor.tell(SendStreamMessage(self._life, ticket_of(opened, StreamOpened), checked_status(status)))
 
     # -- time --------------------------------------------------------------------------------------------------------
 
     def later(self, delay_s: float, message: object) -> None:
         """Send *message* to this extension after *delay_s* seconds, unless this life has ended by then."""
         assert self._self is not None, "for use from setup on"
-        if not 0 <= delay_s < float("inf"):
-            raise ValueError(f"a delay must be a number of seconds, not {delay_s!r}")
-        self._info.later(delay_s, Delivery(self._self, message))
+        self.timers.start(delay_s, Delivery(self._self, message))
+
+    def every(self, interval_s: float, job: Callable[[], object]) -> None:
+        """Call *job* on the extension's thread, with a pause of *interval_s* seconds before each call.
+
+        An OSError or an error of the client is logged, and the calls go on.
+        """
+        if interval_s <= 0:
+            raise ValueError(f"an interval must be a positive number of seconds, not {interval_s!r}")
+        check_blocking(job)
+
+        def run() -> None:
+            if not self.stopping.is_set():
+                attempt(self, job, interval_s)
+                self.later(interval_s, Job(run))
+
+        self.later(interval_s, Job(run))
 
     # -- called by the dispatcher ------------------------------------------------------------------------------------
+
+    def set_role(self, role: SoftState) -> None:
+        """Set the leader, on the supervisor's thread."""
+        self._role, self._has_newest_role = role, True
 
     def set_address(self, address: Address[object]) -> None:
         """Set the extension's own address."""
@@ -364,7 +425,7 @@ class NodeApi:
         return None if decoder is None else decoder(message.content)
 
     def note(self, message: object) -> None:
-        """Update the counters and the leader before *message* is handled."""
+        """Update the counters before *message* is handled."""
         match message:
             case CallResult():
                 if message.token in self._streams:
@@ -375,7 +436,7 @@ class NodeApi:
                 self._calls -= 1
             case StreamEnded():
                 self.close(message.token)
-            case SoftState():
+            case SoftState() if not self._has_newest_role:  # without a supervisor, as in an extension's unit tests
                 self._role = message
 
     def _question(self) -> int:
@@ -392,6 +453,7 @@ class NodeApi:
         *,
         batched: bool = False,
     ) -> int:
+        caller = checked_caller(caller)
         if len(self._streams) >= STREAMS_MAX:
             raise TooManyRequests
         token = self._token()
@@ -406,53 +468,6 @@ class NodeApi:
     def _token(self) -> int:
         self._last_token += 1
         return self._last_token
-
-
-class ExtensionActor(NodeActor[Any]):
-    """Base class of extensions. Implement setup, handle and teardown.
-
-    Owns: its own state. Tells: the member, through *node*. Fails when: any exception escapes. Then a new object is
-    created after a back-off, and its setup runs again.
-    """
-
-    Options: ClassVar[type[Any]] = NoOptions
-    """A frozen dataclass of the settings below ``options``. Its __post_init__ may raise ValueError."""
-    pages: ClassVar[Sequence[str]] = ()
-    """Paths that it serves over HTTP. A path that ends with a slash includes everything below it."""
-    methods: ClassVar[Sequence[str]] = ()
-    """Full paths of the unary gRPC methods that it serves, such as ``/shop.Orders/Cancel``."""
-    streams: ClassVar[Sequence[str]] = ()
-    """Full paths of the streaming gRPC methods that it serves."""
-    observes_calls: ClassVar[bool] = False
-    """Whether it receives ObservedCalls."""
-
-    def __init__(self, dispatcher: Dispatcher, node: NodeApi, /) -> None:
-        super().__init__(dispatcher)
-        self.node = node
-        node.set_address(self.actor_ref)
-
-    @classmethod
-    def before_founding(cls, options: Any, founding: Founding) -> None:
-        """Refuse an empty start by FoundingRefused, or restore data. Called before a member founds a cluster."""
-
-    @classmethod
-    def predecessor(cls, options: Any, cluster_ids: Sequence[int], given_up: Callable[[], bool]) -> Predecessor | None:
-        """Return the cluster that a new one on the seats of *cluster_ids* succeeds, if any. Raises FoundingRefused."""
-
-    @override
-    def handle(self, message: ExtensionMessage | Any) -> None:
-        """Process *message* on the extension's own thread. An exception ends this life of the extension."""
-        raise NotImplementedError
-
-
-def _check_bytes(message: object) -> None:
-    if not isinstance(message, bytes):
-        raise TypeError(f"a message must be bytes, not {type(message).__name__}")
-
-
-def _check_method(method: object) -> None:
-    if not isinstance(method, str):
-        raise TypeError(f"a method must be given by its path, not {method!r}")
 
 
 def _answer(token: int, kind: type[Message], outcome: bytes | Status) -> CallResult:

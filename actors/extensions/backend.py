@@ -18,6 +18,7 @@ from actcd.actors.messages.extension import (
     ClientLeft,
     ClientMessage,
     CloseStream,
+    Connect,
     Describe,
     HttpRequestReceived,
     LifeBegan,
@@ -27,17 +28,22 @@ from actcd.actors.messages.extension import (
     PageResponse,
     PauseClient,
     Requester,
+    RequestWithdrawn,
     Respond,
     SendToClient,
     SendToStream,
+    SetListener,
     SlowRequestEnded,
     StreamReceived,
+    WriteReceived,
+    WriteRequest,
 )
 from actcd.net.rpc import Code, Routes, Status
 from actcd.override import override
 from actcd.services.extension_routes import ExtensionBackend
 
 if TYPE_CHECKING:
+    import socket
     from collections.abc import Callable, Sequence
 
     from actcd.actors.messages.extension import ListenerMessage, SupervisorMessage
@@ -57,7 +63,15 @@ PLAIN: Final = (("content-type", "text/plain; charset=utf-8"),)
 class SupervisorBackend(ExtensionBackend):
     """Belongs to one ServeActor; see ExtensionBackend."""
 
-    def __init__(self, supervisor: Address[SupervisorMessage], listener: Address[FromExtensions]) -> None:
+    def __init__(
+        self,
+        supervisor: Address[SupervisorMessage],
+        listener: Address[FromExtensions],
+        adopt: Callable[[socket.socket], None],
+    ) -> None:
+        """*adopt* lets the listener's engine serve a socket."""
+        self._adopt = adopt
+        self._reported: SetListener | None = None
         self._supervisor = supervisor
         self._listener = listener
         self._tokens = count(1)
@@ -68,7 +82,7 @@ class SupervisorBackend(ExtensionBackend):
         self._stream_requesters: dict[int, Requester] = {}
         """How the supervisor knows each of these streams, by the stream's id()."""
         self._outgoing: dict[int, OutgoingCalls] = {}
-        """The calls of extensions, by life. Only the listener without a socket has any."""
+        """The calls of extensions, by life. Only the listener without a port has any."""
 
     # -- to the supervisor -------------------------------------------------------------------------------------------
 
@@ -84,13 +98,36 @@ class SupervisorBackend(ExtensionBackend):
         rules: AuthRules,
         is_local: bool,
     ) -> None:
+        if responder.done:
+            return
         requester = self._expect(partial(_answer_page, responder))
         self._supervisor.tell(HttpRequestReceived(number, request, identity, requester, rules, is_local))
+        responder.follow(lambda: None, partial(self.withdraw, number, requester))
 
     @override
     def ask_method(self, number: int, call: Call, payload: bytes, identity: AuthInfo, /) -> None:
+        if call.done:
+            return
         requester = self._expect(partial(_answer_call, call))
         self._supervisor.tell(CallReceived(number, requester, call.method, call.peer, payload, identity))
+        call.when_cancelled(partial(self.withdraw, number, requester))
+
+    def ask_guard(self, number: int, request: WriteRequest, then: Callable[[Status], None]) -> Requester:
+        """Call *then* with the verdict of the extension *number*, unless the request is withdrawn."""
+        requester = self._expect(then)
+        self._supervisor.tell(WriteReceived(number, requester, request))
+        return requester
+
+    def withdraw(self, number: int, requester: Requester) -> None:
+        """Stop waiting for a response of the extension *number*."""
+        if self._waiting.pop(requester.token, None) is not None:
+            self._supervisor.tell(RequestWithdrawn(number, requester))
+
+    def report(self, *, is_learner: bool, has_auth: bool) -> None:
+        """Offer this listener for the calls of extensions, with the member's state if that has changed."""
+        if (state := SetListener(self._listener, is_learner, has_auth)) != self._reported:
+            self._reported = state
+            self._supervisor.tell(state)
 
     @override
     def open_stream(self, number: int, stream: Stream, identity: AuthInfo, /) -> None:
@@ -134,7 +171,8 @@ class SupervisorBackend(ExtensionBackend):
         """Handle a message of the supervisor. Extensions may call *routes*."""
         match message:
             case Respond():
-                self._waiting.pop(message.token)(message.outcome)
+                if message.token in self._waiting:
+                    self._waiting.pop(message.token)(message.outcome)
             case SendToClient():
                 if message.token in self._streams:
                     _send(self._streams[message.token], message.content)
@@ -145,7 +183,10 @@ class SupervisorBackend(ExtensionBackend):
                 elif stream is not None:
                     stream.resume_reading()
             case LifeBegan():
-                self._outgoing[message.life] = OutgoingCalls(message.extension)
+                self._outgoing[message.life] = OutgoingCalls(message.extension, message.metadata)
+            case Connect():
+                self._outgoing[message.life].sockets.add(message.socket)
+                self._adopt(message.socket)
             case LifeEnded():
                 self._outgoing.pop(message.life).cancel_all()
             case MakeCall():

@@ -1,60 +1,78 @@
 """The dispatcher of an extension: one thread for each of its lives, isolated from the rest of the member.
 
-The thread creates the actor, runs its setup, delivers its messages, and finally reports whether it has crashed. This
-includes exceptions such as SystemExit, which Pykka would treat as a request to stop all actors of the process.
+The thread creates the actor, runs its setup, delivers its messages, and runs its teardown, also after a crash. Crashes
+include exceptions such as SystemExit, which Pykka would treat as a request to stop all actors of the process.
 """
 
 from __future__ import annotations
 
 import threading
-from queue import SimpleQueue
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
-from pykka._envelope import Envelope  # Pykka does not export this class
-
-from actcd.actors.messages.extension import Ack, ExtensionEnded, ExtensionStarted, TrackedMessage
+from actcd.actors.extensions.handlers import Handlers
+from actcd.actors.extensions.jobs import Job
+from actcd.actors.extensions.log import describe
+from actcd.actors.extensions.mailbox import ExtensionMailbox, Stop
+from actcd.actors.messages.extension import (
+    Ack,
+    ExtensionCrashed,
+    ExtensionEnded,
+    ExtensionStarted,
+    SendResponse,
+    TrackedMessage,
+    WriteRequest,
+)
 from actcd.actors.runtime.actor import Dispatcher, Mailbox
+from actcd.client.errors import EtcdError
 from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from actcd.actors.extensions.api import ExtensionActor
+    from actcd.actors.extensions.actor import ExtensionActor
+    from actcd.actors.extensions.api import NodeApi
+    from actcd.actors.extensions.lives import ExtensionSpec
     from actcd.actors.messages.extension import SupervisorMessage
     from actcd.actors.runtime.actor import NodeActor
     from actcd.actors.runtime.address import Address
 
 
-class Stop(NamedTuple):
-    """Ends the extension."""
-
-
-class ExtensionMailbox(SimpleQueue[Envelope[Any]], Mailbox):
-    """The mailbox of an extension during one life."""
-
-
 class ExtensionDispatcher(Dispatcher):
     """Runs one life of an extension."""
 
-    def __init__(
-        self, name: str, life: int, supervisor: Address[SupervisorMessage], make: Callable[[Dispatcher], ExtensionActor]
-    ) -> None:
+    def __init__(self, kind: ExtensionSpec, node: NodeApi, life: int, supervisor: Address[SupervisorMessage]) -> None:
         self.inbox = ExtensionMailbox()
-        self._name = name
+        self.node = node
+        self._kind = kind
         self._life = life
         self._supervisor = supervisor
-        self._make = make
-        self._actor: ExtensionActor
-        self._error: BaseException | None = None
+        self._actor: ExtensionActor | None = None
+        self._handlers: Handlers
+        self._has_failed = False
 
     def launch(self) -> None:
         """Start the thread."""
-        # A daemon, so that an extension that does not stop cannot keep the process alive.
-        threading.Thread(target=self._run, name=f"Extension {self._name}", daemon=True).start()
+        try:  # a daemon, so that an extension that does not stop cannot keep the process alive
+            threading.Thread(target=self._run, name=f"Extension {self.node.name}", daemon=True).start()
+        except RuntimeError as error:  # the process has too many threads
+            self.fatal(self.node.name, error)
+            self._end()
 
     def tell(self, message: object) -> None:
         """Append *message* to the mailbox. Thread-safe."""
         self.inbox.tell(message)
+
+    def stop(self) -> None:
+        """End this life after the messages in its mailbox. Thread-safe."""
+        self.node.stopping.set()
+        self.inbox.tell(Stop())
+
+    def cut_off(self) -> None:
+        """End this life after its current message. It cannot use the member any more. Thread-safe."""
+        self.node.links.is_cut_off = True
+        self.node.stopping.set()
+        self.node.own_metrics.close()
+        self.inbox.close()
 
     @property
     def depth(self) -> int:
@@ -63,9 +81,10 @@ class ExtensionDispatcher(Dispatcher):
 
     @override
     def fatal(self, _actor: str, error: BaseException) -> None:
-        """End only this life of the extension."""
-        if self._error is None:
-            self._error = error
+        """Report the first exception, unless it only shows that this life was cut off."""
+        if not self._has_failed and not (self.node.links.is_cut_off and isinstance(error, EtcdError)):
+            self._supervisor.tell(ExtensionCrashed(self._life, type(error).__name__, *describe(error)))
+        self._has_failed = True
 
     @override
     def make_mailbox(self, _actor: NodeActor[Any]) -> Mailbox:
@@ -77,46 +96,62 @@ class ExtensionDispatcher(Dispatcher):
 
     def begin(self) -> bool:
         """Create the actor and run its setup. Return False if this life has ended."""
-        return self._guarded(self._begin)
+        return self._guarded(self._begin) or self._end()
 
     def deliver_next(self) -> bool:
         """Wait for the next message and deliver it. Return False if this life has ended."""
-        return self._guarded(self._deliver_next)
+        return self._guarded(self._deliver_next) or self._end()
 
     def _run(self) -> None:
         living = self.begin()
         while living:
             living = self.deliver_next()
 
-    def _guarded(self, step: Callable[[], bool]) -> bool:
-        living = False
+    def _guarded(self, step: Callable[[], bool | None]) -> bool:
         try:
-            living = step()
+            return bool(step())
         except BaseException as error:  # noqa: BLE001 - whatever it was, only this extension ends
-            self.fatal(self._name, error)
-        if not living:
-            self._supervisor.tell(ExtensionEnded(self._life, self._error))
-        return living
+            self.fatal(self.node.name, error)
+            return False
 
     def _begin(self) -> bool:
-        self._actor = self._make(self)
+        self._actor = self._kind.make(self, self.node)
+        self._handlers = Handlers(self._actor, self.node, self._kind.declared)
         self._actor.on_start()
         self._supervisor.tell(ExtensionStarted(self._life))
         return True
 
+    def _end(self) -> bool:
+        self.node.stopping.set()
+        self._guarded(self._tear_down)
+        self._guarded(self.node.links.close)
+        self._supervisor.tell(ExtensionEnded(self._life))
+        return False
+
+    def _tear_down(self) -> None:
+        if self._actor is not None:
+            self._actor.actor_stopped.set()
+            self._actor.on_stop()
+        for follower in self.node.followers:
+            follower.flush()
+
     def _deliver_next(self) -> bool:
         actor = self._actor
+        assert actor is not None
         message = self.inbox.get().message
         if type(message) is Stop:
-            actor.actor_stopped.set()
-            actor.on_stop()
             return False
-        if type(message) is TrackedMessage:
-            opened = actor.node.decode(message.message)
-            if opened is not None:
-                actor.node.note(opened)
-                actor.on_receive(opened)
-            self._supervisor.tell(Ack(self._life, message.token, message.size_bytes, type(opened)))
-        else:
+        if type(message) is Job:
+            message.run()
+        elif type(message) is not TrackedMessage:
             actor.on_receive(message)
+        elif isinstance(write := message.message, WriteRequest):
+            self._supervisor.tell(SendResponse(self._life, write.ticket, self._handlers.check(write)))
+        else:
+            opened = self.node.decode(message.message)
+            if opened is not None:
+                self.node.note(opened)
+                if not self._handlers.take(opened):
+                    actor.on_receive(opened)
+            self._supervisor.tell(Ack(self._life, message.token, message.size_bytes, type(opened)))
         return True

@@ -1,4 +1,4 @@
-"""Requests of clients to an extension during one life: pages, calls and streams.
+"""Requests of clients to an extension during one life: pages, calls, streams and guarded writes.
 
 The number of pending requests is limited. If a client sends on a stream faster than the extension processes the
 messages, reading from the client pauses.
@@ -8,18 +8,21 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from itertools import count
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.actors.messages.extension import (
     CallReceived,
     ClientStreamClosed,
     HttpRequestReceived,
     PageRequest,
+    PageResponse,
     RequestMessage,
     RequestsEnded,
     RpcRequest,
     StreamOpened,
     TrackedMessage,
+    WriteReceived,
+    WriteRequest,
 )
 from actcd.net.rpc import Code, Status
 
@@ -37,11 +40,19 @@ if TYPE_CHECKING:
 ASKED_MAX: Final = 1000
 ASKED_BYTES_MAX: Final = 64 << 20
 """Limits of the pending requests and calls of one extension."""
+WRITES_MAX: Final = 10_000
+"""The limit for writes that wait for a guard. It is higher, because they have a timeout."""
 
 UNPROCESSED_BYTES_MAX: Final = 1 << 20
 """Reading from a client's stream pauses while the extension has more than this to process."""
 MESSAGE_FIXED_BYTES: Final = 100
 """Approximate size of a message without its content."""
+
+
+class _Asked(NamedTuple):
+    requester: Requester
+    size_bytes: int
+    response: type
 
 
 @dataclass(slots=True)
@@ -60,35 +71,46 @@ class IncomingRequests:
     def __init__(self, dispatcher: ExtensionDispatcher) -> None:
         self._dispatcher = dispatcher
         self._tickets = count(1)
-        self._asked: dict[int, tuple[Requester, int]] = {}
-        """Pending requests with their sizes in bytes."""
+        self._asked: dict[int, _Asked] = {}
+        self._ticket_of: dict[Requester, int] = {}
         self._asked_bytes = 0
         self._served: dict[int, _Served] = {}
 
-    def ask(self, message: HttpRequestReceived | CallReceived) -> bool:
+    def ask(self, message: HttpRequestReceived | CallReceived | WriteReceived) -> bool:
         """Forward a request to the extension. Return False if it has too many pending requests."""
-        if len(self._asked) >= ASKED_MAX or self._asked_bytes >= ASKED_BYTES_MAX:
+        count_max = WRITES_MAX if isinstance(message, WriteReceived) else ASKED_MAX
+        if len(self._asked) >= count_max or self._asked_bytes >= ASKED_BYTES_MAX:
             return False
         ticket = next(self._tickets)
-        forwarded: PageRequest | RpcRequest
-        if isinstance(message, HttpRequestReceived):
-            forwarded = PageRequest(ticket, message.request, message.identity, message.rules, message.is_local)
-            size_bytes = len(message.request.body)
-        else:
-            forwarded = RpcRequest(ticket, message.method, message.payload, message.peer, message.identity)
-            size_bytes = len(message.payload)
-        self._asked[ticket] = (message.requester, size_bytes)
-        self._asked_bytes += size_bytes
-        self._dispatcher.tell(TrackedMessage(forwarded))
+        forwarded: PageRequest | RpcRequest | WriteRequest
+        match message:
+            case HttpRequestReceived():
+                forwarded = PageRequest(ticket, message.request, message.identity, message.rules, message.is_local)
+                asked = _Asked(message.requester, len(message.request.body), PageResponse)
+            case CallReceived():
+                forwarded = RpcRequest(ticket, message.method, message.payload, message.peer, message.identity)
+                asked = _Asked(message.requester, len(message.payload), bytes)
+            case WriteReceived():
+                forwarded = message.request._replace(ticket=ticket)
+                asked = _Asked(message.requester, len(forwarded.body), Status)
+        self._asked[ticket], self._ticket_of[message.requester] = asked, ticket
+        self._asked_bytes += asked.size_bytes
+        self._dispatcher.inbox.offer(ticket, TrackedMessage(forwarded))
         return True
 
     def answer(self, message: SendResponse) -> None:
-        """Send the extension's response to the client."""
-        found = self._asked.pop(message.ticket, None)
-        if found is not None:
-            requester, size_bytes = found
-            self._asked_bytes -= size_bytes
-            requester.respond(message.outcome)
+        """Send the extension's response to the client, unless its ticket is that of another kind of request."""
+        asked = self._asked.get(message.ticket)
+        if asked is not None and isinstance(message.outcome, (asked.response, Status)):
+            self.withdraw(asked.requester)
+            asked.requester.respond(message.outcome)
+
+    def withdraw(self, requester: Requester) -> None:
+        """Forget a request. If it is still in the mailbox, the extension never sees it."""
+        ticket = self._ticket_of.pop(requester, None)
+        if ticket is not None:
+            self._asked_bytes -= self._asked.pop(ticket).size_bytes
+            self._dispatcher.inbox.withdraw(ticket)
 
     def open(self, message: StreamReceived) -> int | None:
         """Forward a new stream to the extension and return its ticket, or None if there are too many."""
@@ -140,8 +162,8 @@ class IncomingRequests:
         served, self._served = self._served, {}
         for each in served.values():
             each.requester.send(unavailable(reason))
-        asked, self._asked = self._asked, {}
-        for requester, _ in asked.values():
+        for requester in list(self._ticket_of):
+            self.withdraw(requester)
             requester.respond(unavailable(reason))
 
 

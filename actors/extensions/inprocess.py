@@ -1,6 +1,6 @@
 """Calls and streams of extensions: they implement net.rpc's Call and Stream without a connection.
 
-Services cannot distinguish them from a client's. They belong to the loop of a listener without a socket, which serves
+Services cannot distinguish them from a client's. They belong to the loop of a listener without a port, which serves
 them. Messages that an extension has not processed yet count as unsent, so a stream waits for a slow extension.
 """
 
@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import deque
 from typing import TYPE_CHECKING, Final
+from urllib.parse import quote, unquote
 
 from actcd.core.errors import AuthOldRevision
 from actcd.net.rpc import OK, Code, Status
@@ -33,7 +34,7 @@ CANCELED: Final = Status(Code.CANCELLED, "context canceled")
 class InternalTokenProvider(StatelessTokenProvider):
     """Identifies calls inside the member: as root, or as the user named by the token.
 
-    Only for the listener without a socket; see TokenProvider.
+    Only for the listener without a port; see TokenProvider.
     """
 
     @override
@@ -42,11 +43,18 @@ class InternalTokenProvider(StatelessTokenProvider):
 
     @override
     def identify(self, token: str, rules: AuthRules, now_s: float) -> AuthInfo | None:
-        return AuthInfo(token.removeprefix(PEER) or ROOT_USER, rules.revision)
+        return AuthInfo(unquote(token.removeprefix(PEER)) or ROOT_USER, rules.revision)
 
     @override
     def tick(self, now_s: float) -> None:
         pass
+
+
+def token_of(caller: Caller | None) -> str:
+    """Return the token for InternalTokenProvider; empty for an anonymous caller."""
+    if caller is None:
+        return PEER
+    return caller.identity.user and PEER + quote(caller.identity.user)
 
 
 class InProcessContext:
@@ -58,8 +66,8 @@ class InProcessContext:
     def __init__(self, method: str, caller: Caller | None) -> None:
         self.method = method
         self.peer = PEER if caller is None else caller.peer
-        user = "" if caller is None else caller.identity.user
-        self.metadata: Mapping[str, Sequence[str]] = {"token": (PEER + user,)} if caller is None or user else {}
+        token = token_of(caller)
+        self.metadata: Mapping[str, Sequence[str]] = {"token": (token,)} if token else {}
 
 
 class InProcessCall(InProcessContext):

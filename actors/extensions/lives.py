@@ -6,17 +6,20 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
 from actcd.actors.extensions.audit_queue import AuditQueue
+from actcd.actors.extensions.declarations import Declared
 from actcd.actors.extensions.incoming_requests import IncomingRequests
 from actcd.actors.messages.extension import TrackedMessage
+from actcd.core.metrics import Sample
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from actcd.actors.extensions.api import ExtensionActor, ExtensionInfo, NodeApi
+    from actcd.actors.extensions.actor import ExtensionActor
+    from actcd.actors.extensions.api import ExtensionInfo, NodeApi
     from actcd.actors.extensions.dispatcher import ExtensionDispatcher
     from actcd.actors.messages.common import SoftState
+    from actcd.actors.messages.extension import Requester, WriteReceived
     from actcd.actors.runtime.actor import Dispatcher
-    from actcd.core.metrics import Sample
 
 BACK_OFF_FIRST_S: Final = 0.5
 
@@ -30,16 +33,25 @@ class ExtensionSpec:
     actor: str
     """The actor's name as in the configuration."""
     observes: bool
+    declared: Declared = field(default_factory=Declared)
+    leader_only: bool = False
+    runs_on_learners: bool = False
+    open_routes: Sequence[str] = ()
+    """Routes that serve anonymous clients, although neither their author nor the operator has said so."""
 
 
 class Life:
     """One life of an extension, from a start to its end."""
 
-    def __init__(self, number: int, dispatcher: ExtensionDispatcher, since_s: float) -> None:
+    def __init__(self, number: int, dispatcher: ExtensionDispatcher, since_s: float, led_term: int) -> None:
         self.number = number
         self.dispatcher = dispatcher
         self.since_s = since_s
-        self.started = False
+        self.led_term = led_term
+        """The term that it is bound to; 0 unless it runs only on the leader."""
+        self.started = self.is_stopping = self.has_crashed = False
+        self.is_cut_off = False
+        """Whether its requests have ended, in both directions. Further ones are dropped."""
         self.samples: Sequence[Sample] = ()
         """Metrics that it has published."""
         self.incoming = IncomingRequests(dispatcher)
@@ -48,6 +60,7 @@ class Life:
 
     def tell_role(self, role: SoftState) -> None:
         """Notify it of the leader. Only the latest notification matters if it is slow."""
+        self.dispatcher.node.set_role(role)
         if self._role_in_transit:
             self._role_next = role
         else:
@@ -65,6 +78,7 @@ class Life:
 class Extension:
     """An extension, including its restarts."""
 
+    number: int
     kind: ExtensionSpec
     state: str = "waiting"
     life: Life | None = None
@@ -73,10 +87,19 @@ class Extension:
     """Type of the exception that caused the latest crash. The log contains the details."""
     back_off_s: float = BACK_OFF_FIRST_S
     audit: AuditQueue = field(default_factory=AuditQueue)
+    is_removed: bool = False
+    """Whether its entry has left the configuration."""
+    held: dict[Requester, WriteReceived] = field(default_factory=dict)
+    """Guarded writes that wait for its next life, until their listeners withdraw them."""
+
+    @property
+    def serving(self) -> Life | None:
+        """The life that takes requests."""
+        return self.life if self.state == "running" else None
 
     def flush_audit(self) -> None:
         """Send the observed calls to the extension if it is running."""
-        if self.life is not None and self.life.started:
+        if self.life is not None and self.life.started and not self.life.is_stopping:
             self.audit.flush(self.life.dispatcher)
 
 
@@ -91,3 +114,14 @@ def extension_status(extension: Extension) -> dict[str, object]:
         "mailbox_depth": 0 if extension.life is None else extension.life.dispatcher.depth,
         "calls_lost": extension.audit.lost_in_all,
     }
+
+
+def extension_samples(extension: Extension) -> list[Sample]:
+    name, life = extension.kind.info.name, extension.life
+    return [
+        Sample("actcd_extension_state", 1, (name, extension.state)),
+        Sample("actcd_extension_restarts_total", extension.restarts, (name,)),
+        Sample("actcd_extension_mailbox_depth", 0 if life is None else life.dispatcher.depth, (name,)),
+        Sample("actcd_extension_calls_lost_total", extension.audit.lost_in_all, (name,)),
+        *(life.samples if life is not None else ()),
+    ]

@@ -1,25 +1,32 @@
 """Convert the options of an extension from the configuration to the frozen dataclass that it declares.
 
-Fields may be str, int, float, bool, tuple[str, ...] or dict[str, object]. Those without a default are required. Keys
-are the names of the fields, with dashes or underscores.
+Fields may be str, int, float, bool, Path, a Literal or another dataclass, and lists, tuples, mappings and unions of
+these. Those without a default are required. Keys are the names of the fields, with dashes or underscores.
 """
 
 from __future__ import annotations
 
 import dataclasses
-from typing import TYPE_CHECKING, Any, Final, get_type_hints
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+from types import NoneType, UnionType
+from typing import Any, Final, Literal, Union, get_args, get_origin, get_type_hints
 
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-KINDS: Final[Mapping[object, str]] = {
-    str: "a text",
-    int: "a whole number",
-    float: "a number",
-    bool: "true or false",
-    tuple[str, ...]: "a list of texts",
-    dict[str, object]: "an object",
+KINDS: Final[Mapping[object, tuple[str, str]]] = {
+    str: ("a text", "texts"),
+    int: ("a whole number", "whole numbers"),
+    float: ("a number", "numbers"),
+    bool: ("true or false", "true or false"),
+    Path: ("a path", "paths"),
+    NoneType: ("null", "nulls"),
 }
+"""The words for one value and for several."""
+LISTS: Final = (list, tuple, set, frozenset, Sequence)
+
+
+class _Misfit(Exception):
+    """A value has the wrong type."""
 
 
 class OptionsError(Exception):
@@ -33,22 +40,27 @@ class NoOptions:
 
 def read_options(kind: type[Any], given: Mapping[str, object]) -> Any:
     """Return *given* as an instance of *kind*. Raises OptionsError with all errors."""
-    fields = {each.name: each for each in dataclasses.fields(kind)}
+    if not dataclasses.is_dataclass(kind):
+        raise OptionsError("its Options must be a dataclass")
+    fields = {each.name: each for each in dataclasses.fields(kind) if each.init}
     hints = get_type_hints(kind)
     faults: list[str] = []
     values: dict[str, object] = {}
     for key, value in given.items():
-        name = key.replace("-", "_")
+        name = str(key).replace("-", "_")
         if name not in fields:
             known = ", ".join(each.replace("_", "-") for each in fields) or "none"
             faults.append(f"there is no option {key} (known: {known})")
         elif name in values:
             faults.append(f"the option {key} is given twice")
         else:
-            fitting = _fitted(hints[name], value)
-            if fitting is None:
-                faults.append(f"the option {key} must be {KINDS.get(hints[name], 'something else')}, not {value!r}")
-            values[name] = fitting
+            values[name] = None
+            try:
+                values[name] = _fitted(hints[name], value)
+            except _Misfit:
+                faults.append(f"the option {key} must be {_described(hints[name])}, not {value!r}")
+            except OptionsError as error:
+                faults.append(f"in the option {key}: {error}")
     for name, each in fields.items():
         if name not in values and each.default is dataclasses.MISSING and each.default_factory is dataclasses.MISSING:
             faults.append(f"the option {name.replace('_', '-')} is missing")
@@ -60,14 +72,38 @@ def read_options(kind: type[Any], given: Mapping[str, object]) -> Any:
         raise OptionsError(str(error)) from error
 
 
-def _fitted(kind: object, value: object) -> object | None:
-    """Return *value* converted to *kind*, or None if it has the wrong type."""
-    if kind is float and isinstance(value, int) and not isinstance(value, bool):
-        return float(value)
-    if kind is int and isinstance(value, bool):
-        return None
-    if kind == tuple[str, ...]:
-        return tuple(value) if isinstance(value, list) and all(isinstance(each, str) for each in value) else None
-    if kind == dict[str, object]:
-        return value if isinstance(value, dict) else None
-    return value if isinstance(kind, type) and isinstance(value, kind) else None
+def _fitted(kind: Any, value: object) -> object:
+    """Return *value* converted to *kind*. Raises _Misfit, or OptionsError for a nested dataclass."""
+    origin, parts = get_origin(kind) or kind, get_args(kind)
+    if origin in (Union, UnionType):
+        for part in parts:
+            with suppress(_Misfit):
+                return _fitted(part, value)
+    elif origin in LISTS and isinstance(value, list):
+        if origin is not tuple or not parts or parts[-1] is ...:
+            parts = (parts[:1] or (Any,)) * len(value)
+        if len(parts) == len(value):
+            return (tuple if origin is Sequence else origin)(map(_fitted, parts, value))
+    elif origin in (dict, Mapping) and isinstance(value, dict):
+        keys, values = parts or (Any, Any)
+        return {str(key) if keys is str else _fitted(keys, key): _fitted(values, each) for key, each in value.items()}
+    elif dataclasses.is_dataclass(origin) and isinstance(value, dict):
+        return read_options(kind, value)
+    elif (kind, type(value)) in ((float, int), (Path, str)):
+        return kind(value)
+    elif kind in (Any, object, type(value)) or (origin is Literal and value in parts):
+        return value
+    raise _Misfit
+
+
+def _described(kind: Any) -> str:
+    origin, parts = get_origin(kind) or kind, get_args(kind)
+    if origin in (Union, UnionType, Literal):
+        return " or ".join(map(str if origin is Literal else _described, parts))
+    if origin is tuple and parts and parts[-1] is not ...:
+        return f"a list with {', then '.join(map(_described, parts))}"
+    if origin in LISTS:
+        return f"a list of {KINDS[parts[0]][1]}" if parts and parts[0] in KINDS else "a list"
+    if origin in (dict, Mapping) or dataclasses.is_dataclass(origin):
+        return f"an object of {KINDS[parts[1]][1]}" if parts and parts[1] in KINDS else "an object"
+    return KINDS[kind][0] if kind in KINDS else f"of the type {getattr(kind, '__name__', kind)}"

@@ -1,8 +1,11 @@
-"""Calls and streams of an extension to the member's services during one life, without a socket."""
+"""Calls and streams of an extension to the member's services during one life."""
 
 from __future__ import annotations
 
+import socket
+from contextlib import suppress
 from typing import TYPE_CHECKING
+from weakref import WeakSet
 
 from actcd.actors.extensions.inprocess import InProcessCall, InProcessStream
 from actcd.actors.messages.extension import Outcome, TrackedMessage
@@ -10,14 +13,19 @@ from actcd.actors.messages.watch import BATCHED
 from actcd.net.rpc import Code, Routes, Status
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
+
     from actcd.actors.messages.extension import CloseStream, MakeCall, OpenStream, SendToStream
     from actcd.actors.runtime.address import Address
 
 
 class OutgoingCalls:
-    """The pending calls and open streams. Belongs to the listener without a socket."""
+    """The pending calls and open streams. Belongs to the listener without a port."""
 
-    def __init__(self, extension: Address[TrackedMessage]) -> None:
+    def __init__(self, extension: Address[TrackedMessage], metadata: Mapping[str, str]) -> None:
+        self.sockets: WeakSet[socket.socket] = WeakSet()
+        """The member's ends of the connections of the extension's clients. The engine closes them."""
+        self._metadata = {name: (value,) for name, value in metadata.items()}
         self._extension = extension
         self._calls: dict[int, InProcessCall] = {}
         self._streams: dict[int, InProcessStream] = {}
@@ -36,6 +44,7 @@ class OutgoingCalls:
             then(unknown(message.method))
             return
         call = self._calls[token] = InProcessCall(message.method, message.payload, unary, then, message.caller)
+        call.metadata = {**call.metadata, **self._metadata}
         call.begin()
 
     def open(self, message: OpenStream, routes: Routes) -> None:
@@ -77,6 +86,9 @@ class OutgoingCalls:
             call.drop()
         for stream in list(self._streams.values()):
             stream.cancel()
+        for connected in self.sockets:
+            with suppress(OSError):
+                connected.shutdown(socket.SHUT_RDWR)
         self._calls.clear()
         self._streams.clear()
 

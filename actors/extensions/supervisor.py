@@ -1,19 +1,26 @@
 """ExtensionSupervisor: runs the extensions of a member, and transports all messages between them and the member.
 
-A listener without a socket serves the requests of extensions. Faults of an extension do not spread beyond this actor:
+A listener without a port serves the requests of extensions. Faults of an extension do not spread beyond this actor:
 after a crash, it is logged and restarted with a back-off, and the number of pending requests to it is limited.
 """
 
 from __future__ import annotations
 
-import traceback
 from collections import deque
 from typing import TYPE_CHECKING, Final, final
 
 from actcd.actors.extensions.api import NodeApi
-from actcd.actors.extensions.dispatcher import ExtensionDispatcher, Stop
-from actcd.actors.extensions.incoming_requests import IncomingRequests, unavailable
-from actcd.actors.extensions.lives import BACK_OFF_FIRST_S, Extension, ExtensionSpec, Life, extension_status
+from actcd.actors.extensions.dispatcher import ExtensionDispatcher
+from actcd.actors.extensions.incoming_requests import ASKED_MAX, IncomingRequests, unavailable
+from actcd.actors.extensions.lives import (
+    BACK_OFF_FIRST_S,
+    Extension,
+    ExtensionSpec,
+    Life,
+    extension_samples,
+    extension_status,
+)
+from actcd.actors.extensions.scrapes import Scrapes
 from actcd.actors.messages.common import Reply, SoftState
 from actcd.actors.messages.extension import (
     Ack,
@@ -23,7 +30,10 @@ from actcd.actors.messages.extension import (
     ClientLeft,
     ClientMessage,
     CloseStream,
+    Configure,
+    Connect,
     Describe,
+    ExtensionCrashed,
     ExtensionEnded,
     ExtensionStarted,
     GatherMetrics,
@@ -35,8 +45,11 @@ from actcd.actors.messages.extension import (
     ObservedCalls,
     OpenStream,
     PublishMetrics,
+    RegistryRead,
     ReportActors,
+    RequestWithdrawn,
     RestartExtension,
+    ScrapeTimeout,
     SendResponse,
     SendStreamMessage,
     SendToStream,
@@ -44,23 +57,25 @@ from actcd.actors.messages.extension import (
     SlowRequestEnded,
     StartExtensions,
     StillStarting,
+    StillStopping,
     StopExtensions,
     StopNext,
     StopTimeout,
     StreamReceived,
     SupervisorMessage,
     TrackedMessage,
+    WriteReceived,
 )
-from actcd.actors.messages.metrics import Collect, Collected, Gather
+from actcd.actors.messages.metrics import Collect, Gather
 from actcd.actors.messages.raft import ObserveRole
 from actcd.actors.messages.serve import FromExtensions
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
-from actcd.core.metrics import Sample
 from actcd.override import override
+from actcd.services.extension_routes import AUTHOR, LED_TERM
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Mapping, Sequence
 
     import structlog
 
@@ -78,7 +93,7 @@ WELL_AFTER_S: Final = 60.0
 """After running this long, an extension restarts with the shortest back-off."""
 
 STOP_TIMEOUT_S: Final = 5.0
-"""Total time for all extensions to stop. Those that have not stopped by then are abandoned."""
+"""Time for one life to end, and for all together when the member stops. Those that take longer are abandoned."""
 
 START_SLOW_S: Final = 10.0
 """An extension that takes longer to start is logged."""
@@ -104,7 +119,6 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
         dispatcher: Dispatcher,
         /,
         *,
-        kinds: Sequence[ExtensionSpec],
         raft: Address[RaftMessage],
         metrics: Address[MetricsMessage],
         report: Callable[[], Sequence[ActorReport]],
@@ -115,7 +129,8 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
     ) -> None:
         """*report* returns the statistics of all actors. *launch* starts a dispatcher."""
         super().__init__(dispatcher)
-        self._extensions = [Extension(kind) for kind in kinds]
+        self._extensions: dict[int, Extension] = {}
+        self._scrapes = Scrapes(self.actor_ref, later)
         self._raft = raft
         self._metrics = metrics
         self._report = report
@@ -129,6 +144,8 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
         self._logger = logger
         self._listener: Address[FromExtensions]
         """Serves the calls of extensions. It is set before they start."""
+        self._member: SetListener | None = None
+        self._may_start = False
         self._lives: dict[int, Extension] = {}
         self._serving: dict[Requester, tuple[IncomingRequests, int]] = {}
         """For each client's stream: the requests of the extension that serves it, and its ticket."""
@@ -153,12 +170,17 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
                 self._audit(message.call)
             case _Flush():
                 self._flushing = False
-                for extension in self._extensions:
+                for extension in self._extensions.values():
                     extension.flush_audit()
             case MakeCall() | OpenStream() | SendToStream() | CloseStream() | SendResponse() | SendStreamMessage():
                 life = self._life_of(message.life)
                 if life is not None:
                     self._take(life, message)
+            case Connect():
+                if self._life_of(message.life) is None:
+                    message.socket.close()
+                else:
+                    self._listener.tell(FromExtensions(message))
             case PublishMetrics():
                 life = self._life_of(message.life)
                 if life is not None:
@@ -177,8 +199,10 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
                 self._answer(message.life, Actors(message.token, self._report(), self._statuses()))
             case Ack():
                 self._acknowledge(message)
-            case HttpRequestReceived() | CallReceived():
+            case HttpRequestReceived() | CallReceived() | WriteReceived():
                 self._ask(message)
+            case RequestWithdrawn():
+                self._withdraw(message)
             case StreamReceived():
                 self._serve(message)
             case ClientMessage():
@@ -191,21 +215,33 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
                     requests.forget(ticket, message)
             case SoftState():
                 self._role = message
-                for extension in self._extensions:
-                    if extension.life is not None:
-                        extension.life.tell_role(message)
+                self._reconcile()
+                for life in self._connected_lives():
+                    life.tell_role(message)
             case SetListener():
-                self._listener = message.listener
+                had_auth = self._member is not None and self._member.has_auth
+                self._member, self._listener = message, message.listener
+                if not had_auth:
+                    self._warn_of_open_routes(self._configured())
+                self._reconcile()
+            case Configure():
+                self._configure(message.kinds)
             case StartExtensions():
-                for extension in self._extensions:
-                    self._start(extension)
+                self._may_start = True
+                self._reconcile()
             case ExtensionStarted():
                 self._note_start(message.life)
+            case ExtensionCrashed():
+                self._note_crash(message)
             case ExtensionEnded():
-                self._end(message)
+                self._end(message.life)
+            case StillStopping():
+                self._abandon(message.life)
             case RestartExtension():
-                if self._extensions[message.number].state == "backing off":
-                    self._start(self._extensions[message.number])
+                extension = self._extensions[message.number]
+                if extension.state == "backing off" and extension.restarts == message.restarts:
+                    extension.state = "waiting"
+                    self._reconcile()
             case StopExtensions():
                 self._begin_stop(message)
             case StillStarting():
@@ -214,27 +250,74 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
                 if message.life == self._stopping_life and message.life in self._lives:
                     self._stop_next()
             case StopTimeout():
-                self._abandon_running()
+                for number in list(self._lives):
+                    self._abandon(number)
             case Describe():
                 message.requester.respond(self._statuses())
             case Collect():
-                message.reply_to.tell(Collected(message.round, self._samples()))
+                samples = [sample for each in self._configured() for sample in extension_samples(each)]
+                self._scrapes.begin(message, samples, self._connected_lives())
+            case RegistryRead() | ScrapeTimeout():
+                self._scrapes.take(message)
 
     # -- lives -------------------------------------------------------------------------------------------------------
 
-    def _start(self, extension: Extension) -> None:
+    def _configure(self, kinds: Mapping[int, ExtensionSpec]) -> None:
+        changed = []
+        for number, kind in kinds.items():
+            extension = self._extensions.pop(number, None)
+            if extension is None or extension.kind.declared is not kind.declared:  # each loaded entry has its own
+                extension = extension or Extension(number, kind)
+                extension.kind, extension.back_off_s = kind, BACK_OFF_FIRST_S
+                changed.append(extension)
+            self._extensions[number] = extension
+        for number, extension in self._extensions.items():
+            extension.is_removed = number not in kinds
+            if extension.is_removed or any(extension is each for each in changed):
+                extension.state = "waiting"
+                self._stop_life(extension)
+        self._warn_of_open_routes(changed)
+        self._reconcile()
+
+    def _configured(self) -> list[Extension]:
+        return [extension for extension in self._extensions.values() if not extension.is_removed]
+
+    def _warn_of_open_routes(self, extensions: Sequence[Extension]) -> None:
+        for kind in (extension.kind for extension in extensions):
+            if kind.open_routes and self._member is not None and self._member.has_auth:
+                self._logger.warning(
+                    "an extension serves clients without a login; require-login in its entry closes its routes",
+                    extension=kind.info.name,
+                    routes=kind.open_routes,
+                )
+
+    def _reconcile(self) -> None:
+        """End the lives whose terms are over, and start the extensions that should run."""
+        led_term = self._role.term if self._role is not None and self._role.is_leader else 0
+        for extension in self._extensions.values():
+            life, kind = extension.life, extension.kind
+            if life is not None:
+                if life.led_term not in {0, led_term}:
+                    self._cut_off(life)
+                    self._stop_life(extension)
+            elif self._may_start and self._member and not extension.is_removed and extension.state != "backing off":
+                if (kind.leader_only and not led_term) or (self._member.is_learner and not kind.runs_on_learners):
+                    extension.state = "standby"
+                else:
+                    self._start(extension, led_term if kind.leader_only else 0)
+
+    def _start(self, extension: Extension, led_term: int) -> None:
         self._last_life += 1
         number, kind = self._last_life, extension.kind
-        node = NodeApi(kind.info, number, self.actor_ref)
-        dispatcher = ExtensionDispatcher(
-            kind.info.name, number, self.actor_ref, lambda dispatcher: kind.make(dispatcher, node)
-        )
-        extension.life = Life(number, dispatcher, self._clock.monotonic_s())
+        metadata = {AUTHOR: str(extension.number), **({LED_TERM: str(led_term)} if led_term else {})}
+        node = NodeApi(kind.info, number, self.actor_ref, metadata)
+        dispatcher = ExtensionDispatcher(kind, node, number, self.actor_ref)
+        extension.life = Life(number, dispatcher, self._clock.monotonic_s(), led_term)
         extension.state = "starting"
         self._lives[number] = extension
         if self._role is not None:
             extension.life.tell_role(self._role)
-        self._listener.tell(FromExtensions(LifeBegan(number, dispatcher)))
+        self._listener.tell(FromExtensions(LifeBegan(number, dispatcher, metadata)))
         self._launch(dispatcher)
         self._later(START_SLOW_S, Delivery(self.actor_ref, StillStarting(number)))
 
@@ -251,31 +334,57 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
                 extension.state = "running"
             self._logger.info("started an extension", extension=extension.kind.info.name)
             extension.flush_audit()
+            held, extension.held = extension.held, {}
+            for message in held.values():
+                self._ask(message)
 
-    def _end(self, message: ExtensionEnded) -> None:
-        extension = self._lives.pop(message.life, None)
+    def _note_crash(self, crash: ExtensionCrashed) -> None:
+        extension = self._lives.get(crash.life)
+        if extension is not None and extension.life is not None:
+            name, extension.last_error = extension.kind.info.name, crash.kind
+            self._logger.error("an extension crashed", extension=name, error=crash.error, stacktrace=crash.stacktrace)
+            extension.life.has_crashed = not extension.life.is_stopping
+            extension.life.incoming.reject_all("the extension has stopped")
+            self._stop_life(extension)
+
+    def _stop_life(self, extension: Extension) -> None:
+        """Let the current life end, if there is one. It is abandoned if it takes too long."""
+        life = extension.life
+        if life is None:
+            return
+        extension.state = "stopping"
+        if not life.is_stopping:
+            if not life.has_crashed and not life.is_cut_off:
+                # send the rest of the calls, even if the previous message has not been processed
+                extension.audit.acknowledge()
+                extension.flush_audit()
+            life.is_stopping = True
+            life.dispatcher.stop()
+            self._later(STOP_TIMEOUT_S, Delivery(self.actor_ref, StillStopping(life.number)))
+
+    def _abandon(self, number: int) -> None:
+        if number in self._lives:
+            name = self._lives[number].kind.info.name
+            self._logger.warning("an extension did not stop in time and is abandoned", extension=name)
+            self._end(number)
+
+    def _end(self, number: int) -> None:
+        extension = self._lives.pop(number, None)
         if extension is None:
             return
         life, name = extension.life, extension.kind.info.name
         assert life is not None, name
         extension.life = None
-        self._end_requests(life)
+        self._cut_off(life)
         extension.audit.end_life()
-        if message.error is not None:
-            extension.last_error = type(message.error).__name__
-            self._logger.error(
-                "an extension crashed",
-                extension=name,
-                error=repr(message.error),
-                stacktrace="".join(traceback.format_exception(message.error)),
-            )
-        if self._stopped is not None:
+        if self._stopped is not None or not life.has_crashed:
             extension.state = "stopped"
             self._logger.info("stopped an extension", extension=name)
             if life.number == self._stopping_life:
                 self._stop_next()
             else:
                 self._end_stop()
+            self._reconcile()
             return
         if self._clock.monotonic_s() - life.since_s >= WELL_AFTER_S:
             extension.back_off_s = BACK_OFF_FIRST_S
@@ -285,17 +394,21 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
         self._logger.warning(
             "an extension will be restarted", extension=name, wait_s=wait_s, restarts=extension.restarts
         )
-        again = RestartExtension(self._extensions.index(extension))
+        again = RestartExtension(extension.number, extension.restarts)
         self._later(wait_s, Delivery(self.actor_ref, again))
 
-    def _end_requests(self, life: Life) -> None:
-        """End all requests of a life, in both directions."""
-        life.incoming.reject_all("the extension has stopped")
-        self._listener.tell(FromExtensions(LifeEnded(life.number)))
+    def _cut_off(self, life: Life) -> None:
+        """End all requests of a life, in both directions, and drop its mailbox."""
+        if not life.is_cut_off:
+            life.is_cut_off = True
+            life.dispatcher.cut_off()
+            life.incoming.reject_all("the extension has stopped")
+            self._listener.tell(FromExtensions(LifeEnded(life.number)))
 
     def _begin_stop(self, message: StopExtensions) -> None:
         """Stop the extensions one by one in reverse order, but do not let a slow one delay the others."""
-        self._stopping = list(self._extensions)
+        self._stopping = list(self._extensions.values())
+        self._may_start = False
         self._stopped = message.after
         self._stop_timeout_s = STOP_TIMEOUT_S / 2 / max(len(self._extensions), 1)
         self._later(STOP_TIMEOUT_S, Delivery(self.actor_ref, StopTimeout()))
@@ -308,11 +421,7 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
             if life is None:
                 extension.state = "stopped"
                 continue
-            extension.state = "stopping"
-            # send the rest of the calls, even if the previous message has not been processed
-            extension.audit.acknowledge()
-            extension.flush_audit()
-            life.dispatcher.tell(Stop())
+            self._stop_life(extension)
             self._stopping_life = life.number
             self._later(self._stop_timeout_s, Delivery(self.actor_ref, StopNext(life.number)))
             return
@@ -323,23 +432,14 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
             self._all_stopped = True
             self._stopped.send()
 
-    def _abandon_running(self) -> None:
-        for extension in list(self._lives.values()):
-            life = extension.life
-            assert life is not None, extension
-            self._logger.warning(
-                "an extension did not stop in time and is abandoned", extension=extension.kind.info.name
-            )
-            del self._lives[life.number]
-            self._end_requests(life)
-            extension.life = None
-        self._end_stop()
-
     # -- requests of extensions --------------------------------------------------------------------------------------
 
     def _life_of(self, life: int) -> Life | None:
         extension = self._lives.get(life)
-        return None if extension is None else extension.life
+        return None if extension is None or extension.life is None or extension.life.is_cut_off else extension.life
+
+    def _connected_lives(self) -> list[Life]:
+        return [life for life in map(self._life_of, self._lives) if life is not None]
 
     def _take(
         self,
@@ -361,7 +461,7 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
 
     def _acknowledge(self, message: Ack) -> None:
         extension = self._lives.get(message.life)
-        if extension is None or extension.life is None:
+        if extension is None or extension.life is None or extension.life.is_cut_off:
             return
         life = extension.life
         if message.token < 0:
@@ -376,21 +476,30 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
 
     # -- requests of clients -----------------------------------------------------------------------------------------
 
-    def _ask(self, message: HttpRequestReceived | CallReceived) -> None:
+    def _ask(self, message: HttpRequestReceived | CallReceived | WriteReceived) -> None:
         extension = self._extensions[message.number]
-        life = extension.life
-        if life is None or not life.started:
-            refusal = "is not running"
+        life = extension.serving
+        if life is None:
+            if isinstance(message, WriteReceived) and len(extension.held) < ASKED_MAX:
+                extension.held[message.requester] = message
+                return
+            refusal = _absence(extension)
         elif life.incoming.ask(message):
             return
         else:
             refusal = "has too many pending requests"
         message.requester.respond(unavailable(f"the extension {extension.kind.info.name} {refusal}"))
 
+    def _withdraw(self, message: RequestWithdrawn) -> None:
+        extension = self._extensions[message.number]
+        extension.held.pop(message.requester, None)
+        if extension.life is not None:
+            extension.life.incoming.withdraw(message.requester)
+
     def _serve(self, message: StreamReceived) -> None:
         extension = self._extensions[message.number]
-        life, refusal = extension.life, "is not running"
-        if life is not None and life.started:
+        life, refusal = extension.serving, _absence(extension)
+        if life is not None:
             ticket = life.incoming.open(message)
             if ticket is not None:
                 self._serving[message.requester] = life.incoming, ticket
@@ -399,25 +508,18 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
         message.requester.send(unavailable(f"the extension {extension.kind.info.name} {refusal}"))
 
     def _audit(self, call: AuditEvent) -> None:
-        for extension in self._extensions:
-            if extension.kind.observes:
+        for extension in self._extensions.values():
+            if extension.kind.observes and not extension.is_removed:
                 extension.audit.add(call)
         if not self._flushing:
             self._flushing = True
             self.actor_ref.tell(_Flush())
 
     def _statuses(self) -> list[dict[str, object]]:
-        return [extension_status(extension) for extension in self._extensions]
+        return [extension_status(extension) for extension in self._configured()]
 
-    def _samples(self) -> list[Sample]:
-        samples: list[Sample] = []
-        for extension in self._extensions:
-            name, life = extension.kind.info.name, extension.life
-            samples += [
-                Sample("actcd_extension_state", 1, (name, extension.state)),
-                Sample("actcd_extension_restarts_total", extension.restarts, (name,)),
-                Sample("actcd_extension_mailbox_depth", 0 if life is None else life.dispatcher.depth, (name,)),
-                Sample("actcd_extension_calls_lost_total", extension.audit.lost_in_all, (name,)),
-                *(life.samples if life is not None else ()),
-            ]
-        return samples
+
+def _absence(extension: Extension) -> str:
+    if extension.state != "standby":
+        return "is not running"
+    return "runs only on the leader" if extension.kind.leader_only else "does not run on a learner"

@@ -14,8 +14,10 @@ from actcd.core.auth.rules import NO_RULES
 from actcd.services.http.access_control import host_in, is_cross_site
 
 if TYPE_CHECKING:
+    import socket
     from collections.abc import Mapping, Sequence
 
+    from actcd.actors.extensions.lives import ExtensionSpec
     from actcd.actors.runtime.actor_report import ActorReport
     from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.auth.rules import AuthInfo, AuthRules
@@ -132,7 +134,7 @@ class RpcRequest(NamedTuple):
 
 
 class StreamOpened(NamedTuple):
-    """A client opens one of the extension's streams. Use ``node.say`` and ``node.finish``."""
+    """A client opens one of the extension's streams. Use ``node.send_to_client`` and ``node.finish``."""
 
     ticket: int
     method: str
@@ -185,15 +187,30 @@ class Outcome(NamedTuple):
     content: bytes | Status
 
 
+class WriteRequest(NamedTuple):
+    """A request that the extension's guards have to check: the field *tag* of an entry. The response is a Status."""
+
+    ticket: int
+    tag: bytes
+    body: bytes
+    caller: Caller
+
+
 class TrackedMessage(NamedTuple):
     """Carries a message from the member to an extension, whose thread sends an Ack when it has handled the message."""
 
-    message: ExtensionMessage | Outcome
+    message: ExtensionMessage | Outcome | WriteRequest
     token: int = 0
     size_bytes: int = 0
 
 
 # -- to the ExtensionSupervisor ------------------------------------------------------------------------------------
+
+
+class Configure(NamedTuple):
+    """Run these extensions, by their numbers: start new ones, restart changed ones, and stop all others."""
+
+    kinds: Mapping[int, ExtensionSpec]
 
 
 class StartExtensions(NamedTuple):
@@ -207,9 +224,18 @@ class StopExtensions(NamedTuple):
 
 
 class SetListener(NamedTuple):
-    """The calls and streams of extensions go to *listener*, which has no socket."""
+    """From the listener that serves the calls of extensions: it is ready, or the member's state has changed."""
 
     listener: Address[FromExtensions]
+    is_learner: bool = False
+    has_auth: bool = False
+
+
+class Connect(NamedTuple):
+    """An extension's client opens a connection. The receiver owns *socket*, which is one end of a pair."""
+
+    life: int
+    socket: socket.socket
 
 
 class MakeCall(NamedTuple):
@@ -295,17 +321,32 @@ class ExtensionStarted(NamedTuple):
     life: int
 
 
-class ExtensionEnded(NamedTuple):
-    """The extension's thread has ended. *error* is set if it crashed."""
+class ExtensionCrashed(NamedTuple):
+    """An exception ends this life; its teardown follows. Only texts, because formatting runs the extension's code."""
 
     life: int
-    error: BaseException | None
+    kind: str
+    error: str
+    stacktrace: str
+
+
+class ExtensionEnded(NamedTuple):
+    """The extension's thread has ended."""
+
+    life: int
 
 
 class RestartExtension(NamedTuple):
-    """The back-off of the extension *number* is over."""
+    """The back-off of the extension *number*, after its crash number *restarts*, is over."""
 
     number: int
+    restarts: int
+
+
+class StillStopping(NamedTuple):
+    """The time for the end of this life is over."""
+
+    life: int
 
 
 class StillStarting(NamedTuple):
@@ -362,6 +403,21 @@ class CallReceived(NamedTuple):
     identity: AuthInfo
 
 
+class WriteReceived(NamedTuple):
+    """A listener has received a write below a prefix that the extension *number* guards."""
+
+    number: int
+    requester: Requester
+    request: WriteRequest
+
+
+class RequestWithdrawn(NamedTuple):
+    """The listener no longer waits for the response of the extension *number*."""
+
+    number: int
+    requester: Requester
+
+
 class StreamReceived(NamedTuple):
     """A client has opened a stream of the extension *number* at a listener."""
 
@@ -401,6 +457,20 @@ class PublishMetrics(NamedTuple):
     samples: Sequence[Sample]
 
 
+class RegistryRead(NamedTuple):
+    """The metrics in an extension's registry, as of the scrape *number* or later."""
+
+    life: int
+    number: int
+    samples: Sequence[Sample]
+
+
+class ScrapeTimeout(NamedTuple):
+    """The scrape *number* waits no longer for registries."""
+
+    number: int
+
+
 class CallEnded(NamedTuple):
     """A client's call has ended."""
 
@@ -423,6 +493,14 @@ SupervisorMessage = (
     StartExtensions
     | StopExtensions
     | SetListener
+    | Configure
+    | Connect
+    | ExtensionCrashed
+    | StillStopping
+    | WriteReceived
+    | RequestWithdrawn
+    | RegistryRead
+    | ScrapeTimeout
     | MakeCall
     | OpenStream
     | GatherMetrics
@@ -481,6 +559,8 @@ class LifeBegan(NamedTuple):
 
     life: int
     extension: Address[TrackedMessage]
+    metadata: Mapping[str, str]
+    """For each of them."""
 
 
 class LifeEnded(NamedTuple):
@@ -495,6 +575,7 @@ ListenerMessage = (
     | PauseClient
     | LifeBegan
     | LifeEnded
+    | Connect
     | MakeCall
     | OpenStream
     | SendToStream

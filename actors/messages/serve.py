@@ -11,13 +11,14 @@ from actcd.actors.messages.usage import ListenerUpdate
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from actcd.actors.runtime.address import AnyDelivery
+    from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.auth.rules import AuthRules
     from actcd.core.auth.tokens import TokenEvent
     from actcd.core.errors import EtcdError
     from actcd.core.mvcc.view import View
     from actcd.core.mvcc.watch.frames import Frame
     from actcd.core.types import Index, RequestId, Term
+    from actcd.services.extension_routes import ExtensionRoutes
 
 
 class Completed(NamedTuple):
@@ -129,6 +130,13 @@ class FromExtensions(NamedTuple):
     """A ListenerMessage of extension.py, which only a member with extensions loads."""
 
 
+class SetExtensions(NamedTuple):
+    """The member's extensions are configured, or have changed."""
+
+    supervisor: Address[Any]
+    additions: ExtensionRoutes
+
+
 class Drain(NamedTuple):
     """Stop accepting connections, wait up to *timeout_s* for pending calls, fail the rest, then send *after*."""
 
@@ -160,6 +168,7 @@ ServeMessage = (
     | PeerActivityUpdate
     | Tick
     | FromExtensions
+    | SetExtensions
     | StartServing
     | Drain
     | ListenerUpdate

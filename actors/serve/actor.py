@@ -29,6 +29,7 @@ from actcd.actors.messages.serve import (
     Published,
     ReadIndexResult,
     ServeMessage,
+    SetExtensions,
     StartServing,
     TokensUsed,
     WatchFrames,
@@ -81,12 +82,12 @@ from actcd.services.server import EtcdServer
 from actcd.services.snapshot_exports import SnapshotExports
 
 if TYPE_CHECKING:
+    import socket
     from collections.abc import Callable, Sequence
 
     import structlog
 
     from actcd.actors.extensions.backend import SupervisorBackend
-    from actcd.actors.runtime.address import Address
     from actcd.actors.serve.options import ActorRefs, ServerOptions, Workers
     from actcd.core.apply.header import ResponseHeaders
     from actcd.core.auth.rules import AuthInfo, AuthRules
@@ -134,11 +135,10 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         clock: Clock,
         logger: structlog.stdlib.BoundLogger,
         additions: ExtensionRoutes = NO_ADDITIONS,
-        make_backend: Callable[[Address[FromExtensions]], SupervisorBackend] | None = None,
         trace: StartSpan | None = None,
         thread_s: Callable[[], float] = lambda: 0.0,
     ) -> None:
-        """*additions* are routes of extensions, whose supervisor *make_backend* connects to. *trace* starts spans.
+        """*additions* wrap the routes; SetExtensions fills them. *trace* starts spans.
 
         *thread_s* returns the processor time of the calling thread.
         """
@@ -150,11 +150,10 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         self._ids = request_ids
         self._make_engine = make_engine
         self._clock = clock
-        self._extensions = None if make_backend is None else make_backend(me)
-        if self._extensions is not None:
-            additions = additions._replace(carrier=self._extensions)
+        self._extensions: SupervisorBackend | None = None
         self._additions = additions
         self._trace = trace
+        self._logger = logger
 
         # The member's state for the services, as last reported by ApplyActor and RaftActor.
         self.term = Term(0)
@@ -176,7 +175,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
 
         # Requests of the services, and the clients that wait for them.
         self._replies = PendingReplies(me, refs.apply)
-        self._slow = SlowRequests(logger, clock.wall_s, options.slow_request_s, additions.note_slow)
+        self._slow = SlowRequests(logger, clock.wall_s, options.slow_request_s, self._note_slow)
         self.admission = Admission(self, self._now_s, logger, thread_s)
         self.reads = ServerReads(
             refs.raft,
@@ -244,7 +243,8 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
     def setup(self) -> None:
         """Create the engine, and subscribe to the views, the leader and the other state of the member."""
         self._loop = asyncio.get_running_loop()
-        self._routes = routes = self._intercepted(client_routes(self, self._health))
+        self._own_routes = client_routes(self, self._health)
+        self._routes = routes = self._intercepted(self._own_routes)
         http = self._options.http
         self._pages = ClientHttp(self, routes, http, self._additions)
         grpc = routes if http.serves in {ListenerRole.ALL, ListenerRole.GRPC} else Routes({}, {})
@@ -271,6 +271,31 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         if self._times is not None:
             routes = self._times.timed(routes)
         return self._additions.observe_refusals(self, self._long_running.followed(routes))
+
+    def _set_extensions(self, message: SetExtensions) -> None:
+        if self._extensions is None:
+            from actcd.actors.extensions import backend, write_guards  # only needed with extensions
+
+            self._extensions = backend.SupervisorBackend(message.supervisor, self.actor_ref, self._adopt)
+            self.writes.guards = write_guards.WriteGuards(self, self._extensions, self._logger)
+        additions = self._additions.updated(message.additions, self._extensions, self._clock)
+        self._additions = self.queries.additions = additions
+        self.writes.set_extensions(additions)
+        self._routes.become(self._intercepted(self._own_routes))
+        self._pages.set_routes(self._routes, additions)
+        self._engine.forget_routes()
+        self._report_to_supervisor()
+
+    def _report_to_supervisor(self) -> None:
+        # The members arrive after the first view and the rules of auth, so this listener can serve calls then.
+        if self._extensions is not None and self._additions.is_inside and self._leadership.voters:
+            self._extensions.report(is_learner=self.is_learner, has_auth=self.auth.enabled)
+
+    def _adopt(self, connected: socket.socket) -> None:
+        self._tasks.run(self._engine.adopt(connected))
+
+    def _note_slow(self, request: SlowRequest) -> None:
+        self._additions.note_slow(request)
 
     @override
     def handle(self, message: ServeMessage) -> None:
@@ -301,6 +326,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
                 self._engine.flush()
             case AuthUpdate():
                 self._authenticator.follow(message)
+                self._report_to_supervisor()
             case TokensUsed():
                 self.tokens.prolong(message.used_s)
             case Collect():
@@ -313,6 +339,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
                 self._notice_lag(message)
             case MembershipUpdate():
                 self._follow_cluster(message)
+                self._report_to_supervisor()
             case PeerActivityUpdate():
                 self._leadership.connected_since_s = message.since_s
             case Tick():
@@ -320,6 +347,8 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
             case FromExtensions():
                 assert self._extensions is not None
                 self._extensions.take(message.content, self._routes)
+            case SetExtensions():
+                self._set_extensions(message)
             case SpaceUpdate() | LimitsUpdate() | TakeLoad() | WatchWork():
                 self._usage.handle(message)
             case StartServing():
@@ -446,6 +475,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
             *self.exports.samples(),
             *self.admission.events.samples(),
             *self._proposals.samples(),
+            *(() if self.writes.guards is None else self.writes.guards.samples()),
             Sample(
                 "etcd_mvcc_db_open_read_transactions", len(self.exports) + self._dispatcher.scheduler.counts[READING]
             ),

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from actcd.actors.messages.disk_space import ObserveDiskSpace
     from actcd.actors.messages.lease import LeaseMessage
     from actcd.actors.messages.membership import MembershipMessage
-    from actcd.actors.messages.metrics import Gather
+    from actcd.actors.messages.metrics import MetricsMessage
     from actcd.actors.messages.peer_transport import ObserveActivity
     from actcd.actors.messages.raft import RaftMessage
     from actcd.actors.messages.usage import UsageMessage
@@ -34,7 +34,7 @@ class ActorRefs(NamedTuple):
     membership: Address[MembershipMessage]
     peers: Address[ObserveActivity]
     space: Address[ObserveDiskSpace]
-    metrics: Address[Gather]
+    metrics: Address[MetricsMessage]
     usage: Address[UsageMessage]
 
 

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from actcd.actors.messages.serve import ServeMessage
     from actcd.actors.runtime.address import Address
     from actcd.core.errors import EtcdError
-    from actcd.core.types import RequestId
+    from actcd.core.types import RequestId, Term
     from actcd.net.rpc import Status
     from actcd.services.interceptors.request_duration import RequestDurations, Waited
     from actcd.services.interceptors.slow_requests import SlowRequests
@@ -90,6 +90,11 @@ class ProposalQueue:
             self._held_bytes += len(data)
         self._waiting[request_id] = waited
         self._next.append((request_id, data))
+
+    def propose_as_leader(self, request_id: RequestId, waited: Waited, term: Term) -> None:
+        """Send a proposal that raft rejects unless this member leads *term*. It is never forwarded or repeated."""
+        self._waiting[request_id] = waited
+        self._raft.tell(Propose([(request_id, waited[3])], self._proposer, term))
 
     def flush(self) -> None:
         """Send the batch to raft. Without a leader, it waits for one."""

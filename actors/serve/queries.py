@@ -61,7 +61,7 @@ class ServerQueries:
         self._replies = replies
         self._profiler = profiler
         self._writes = writes
-        self._additions = additions
+        self.additions = additions
         self._schedule_flush = schedule_flush
         self._renewals: list[tuple[int, LeaseId]] = []
 
@@ -124,7 +124,7 @@ class ServerQueries:
         self._replies.query_raft(self._refs.raft, RaftStatus(), then)
 
     def describe_extensions(self, then: Callable[[Sequence[Mapping[str, object]]], None]) -> None:
-        self._additions.describe(then)
+        self.additions.describe(then)
 
     def gather(self, then: Callable[[Sequence[Sample]], None]) -> None:
         self._refs.metrics.tell(Gather(self._replies.expect(then), self._listener))

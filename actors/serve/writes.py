@@ -11,18 +11,21 @@ from actcd.actors.messages.serve import DiskSpaceUpdate
 from actcd.core.alarms.disk_space import BOUNDLESS_BYTES
 from actcd.core.alarms.quota import GrowthBudget
 from actcd.core.apply.cost import deletion_cost
+from actcd.core.apply.guarded import touches
 from actcd.core.auth.rules import ANONYMOUS, AuthInfo
 from actcd.core.errors import MemberBehind, NoSpace, RequestTooLarge, TooManyRequests, UserEmpty
-from actcd.core.types import LeaseId, MemberId, RequestId
+from actcd.core.types import LeaseId, MemberId, RequestId, Term
 from actcd.core.wire import tags
 from actcd.core.wire.varint import field
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.proto.rpc_pb2 import AlarmRequest, AlarmType
+from actcd.services.extension_routes import LED_TERM, ExtensionRoutes
 from actcd.services.interceptors.auth import refuse
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from actcd.actors.extensions.write_guards import WriteGuards
     from actcd.actors.messages.raft import RaftMessage
     from actcd.actors.messages.serve import ServeMessage
     from actcd.actors.runtime.address import Address
@@ -77,6 +80,10 @@ class ServerWrites:
         self._budget = GrowthBudget(options.quota)
         self._disk = DiskSpaceUpdate(BOUNDLESS_BYTES, BOUNDLESS_BYTES)
         self._unapplied_count = 0
+        self.guards: WriteGuards | None = None
+        self._guarded: tuple[bytes, ...] = ()
+        """The prefixes of all guards."""
+        self._is_inside = False
         self._alarm_proposed = False
         """Whether the alarm was proposed since the last tick. etcd proposes it for every rejected write."""
 
@@ -124,15 +131,18 @@ class ServerWrites:
         if as_caller and self._authenticator.rules.enabled:
             self._authenticator.identify(call, partial(self._propose_as, call, tag, body), partial(refuse, call))
             return
-        if self._prefix_limits.is_active and not self._within_limits(call, tag, body, ANONYMOUS):
-            return
-        request_id, header = self._ids.make_with_header()
-        self._enqueue(call, tag, request_id, field(tag, body) + header)
+        self._guard(call, tag, body, None)
 
     def make_lease_id(self) -> LeaseId:
         return LeaseId(self._lease_ids.getrandbits(63) or 1)  # random, because leases outlive their members' processes
 
     # -- for the listener --------------------------------------------------------------------------------------------
+
+    def set_extensions(self, additions: ExtensionRoutes) -> None:
+        assert self.guards is not None
+        self.guards.guards = additions.guards
+        self._guarded = additions.guarded_prefixes()
+        self._is_inside = additions.is_inside
 
     def set_backlog(self, unapplied_count: int) -> None:
         """Set the number of committed entries that are not applied yet."""
@@ -185,9 +195,23 @@ class ServerWrites:
             # The request would be rejected when it is applied, but anonymous clients must not fill the log.
             self._reads.read(call, lambda _view: self._reject_anonymous(call, tag, body))
             return
-        if self._prefix_limits.is_active and not self._within_limits(call, tag, body, identity):
+        self._guard(call, tag, body, identity)
+
+    def _guard(self, call: Call, tag: bytes, body: bytes, identity: AuthInfo | None) -> None:
+        """Let the guards check a request that concerns them. *identity* is None for an entry without a user."""
+        if self.guards is not None and len(self._guarded) > 0 and touches(tag, body, self._guarded):
+            then = partial(self._propose_checked, call, tag, body, identity)
+            self.guards.check(call, tag, body, identity or ANONYMOUS, self._is_inside, then)
+        else:
+            self._propose_checked(call, tag, body, identity)
+
+    def _propose_checked(self, call: Call, tag: bytes, body: bytes, identity: AuthInfo | None) -> None:
+        if self._prefix_limits.is_active and not self._within_limits(call, tag, body, identity or ANONYMOUS):
             return
-        request_id, header = self._ids.make_with_identity(identity.user, identity.revision)
+        if identity is None:
+            request_id, header = self._ids.make_with_header()
+        else:
+            request_id, header = self._ids.make_with_identity(identity.user, identity.revision)
         self._enqueue(call, tag, request_id, field(tag, body) + header)
 
     def _within_limits(self, call: Call, tag: bytes, body: bytes, identity: AuthInfo) -> bool:
@@ -209,4 +233,8 @@ class ServerWrites:
             refuse(call, TooManyRequests())
         else:
             self._budget.spend(size_bytes)
-            self._proposals.add(request_id, (call, self._schedule_flush(), tag, data))
+            waited = (call, self._schedule_flush(), tag, data)
+            if self._is_inside and LED_TERM in call.metadata:
+                self._proposals.propose_as_leader(request_id, waited, Term(int(call.metadata[LED_TERM][0])))
+            else:
+                self._proposals.add(request_id, waited)

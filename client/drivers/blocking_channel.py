@@ -404,6 +404,9 @@ class _Poller:
 
 
 def _connect(endpoint: Endpoint, timeout_s: float, proxies: Proxies) -> socket.socket:
+    if endpoint.dial is not None:
+        plug: socket.socket = endpoint.dial()
+        return plug
     if endpoint.port is not None:
         plug = connect_through(proxies, endpoint.host, endpoint.port, timeout_s)
         plug.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

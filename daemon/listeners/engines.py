@@ -133,6 +133,10 @@ class GrpcioEngine(Engine):
         await self._listener.start(self._address)
 
     @override
+    def forget_routes(self) -> None:
+        pass  # each call is looked up
+
+    @override
     def flush(self) -> None:
         pass  # grpcio flushes its output itself
 
@@ -166,6 +170,11 @@ class NativeEngine(Engine):
         return False
 
     @override
+    def forget_routes(self) -> None:
+        for listener, _ in self._listeners:
+            listener.forget_routes()
+
+    @override
     def flush(self) -> None:
         for listener, _ in self._listeners:
             listener.flush()
@@ -181,18 +190,32 @@ class NativeEngine(Engine):
         await asyncio.gather(*(listener.close() for listener, _ in self._listeners))
 
 
-class InProcessEngine(Engine):
-    """The Engine of the listener that extensions call.  It has no socket: calls arrive as messages."""
+class InsideEngine(Engine):
+    """The Engine of the listener that extensions call.  It has no port: their clients bring pairs of sockets."""
 
-    delivering = False
+    def __init__(self, listener: NativeListener) -> None:
+        self._listener = listener
+
+    @property
+    @override
+    def delivering(self) -> bool:
+        return self._listener.delivering
 
     @override
     async def start(self) -> None:
-        pass
+        pass  # the first connection starts the listener
+
+    @override
+    async def adopt(self, connected: socket.socket) -> None:
+        await self._listener.adopt(connected)
+
+    @override
+    def forget_routes(self) -> None:
+        self._listener.forget_routes()
 
     @override
     def flush(self) -> None:
-        pass  # responses are messages, and already sent
+        self._listener.flush()
 
     @override
     async def drain(self, timeout_s: float) -> None:
@@ -200,7 +223,20 @@ class InProcessEngine(Engine):
 
     @override
     async def close(self) -> None:
-        pass
+        await self._listener.close()
+
+
+def make_inside_engine(
+    config: Config,
+    routes: Routes,
+    _http: HttpHandler,
+    on_batch_end: Callable[[], None],
+    fatal: FatalHook,
+    logger: structlog.stdlib.BoundLogger,
+) -> Engine:
+    limits = Limits(client_limits(config).receive_message_bytes_max, keepalive_min_time_s=0, keepalive_interval_s=0)
+    crashed = partial(fatal, "ServeActor")
+    return InsideEngine(NativeListener(routes, None, limits, logger, fatal=crashed, on_batch_end=on_batch_end))
 
 
 def client_limits(config: Config, serves: ListenerRole = ListenerRole.ALL) -> Limits:

@@ -117,7 +117,17 @@ MESSAGES: Final = {
     "member-behind": "this member is behind its cluster, and sends its clients away",
     "disk-stalled": "the disk does not respond",
     "extension-abandoned": "an extension did not stop in time and is abandoned",
+    "extension-attempt-failed": ("an extension's work has failed and will be repeated"),
+    "extension-changes-compacted": (
+        "changes were compacted before an extension had followed them; it reloads the prefix"
+    ),
     "extension-crashed": "an extension crashed",
+    "extension-guard-failed": ("a guard could not check a write"),
+    "extension-guard-reported": ("a guard would refuse a write"),
+    "extension-handler-failed": ("a handler of an extension raised an exception"),
+    "extension-open-routes": (
+        "an extension serves clients without a login; require-login in its entry closes its routes"
+    ),
     "extension-renamed": "an extension was renamed",
     "extension-restarting": "an extension will be restarted",
     "extension-slow-start": "an extension has not started yet",

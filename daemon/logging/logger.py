@@ -75,7 +75,7 @@ _LEVEL_OF_NUMBER = (
     (logging.WARNING, "warn"),
     (logging.INFO, "info"),
 )
-_NOT_CALLERS = ("structlog", "logging", __name__)
+_NOT_CALLERS = ("structlog", "logging", "actcd.actors.extensions.log", __name__)
 
 
 class LogStream(Protocol):
@@ -206,7 +206,9 @@ class _Shape:
             "caller": event.pop("_caller", None) or _caller(),
             "msg": without_secrets(str(event.pop("event", ""))),
         }
-        if line["level"] not in {"debug", "info"} or line["msg"] in EVENTS:
+        if "_event" in event:
+            line["event"] = _text(str(event.pop("_event")))
+        elif line["level"] not in {"debug", "info"} or line["msg"] in EVENTS:
             line["event"] = EVENTS.get(line["msg"], LIBRARY)
         failure = event.pop("exc_info", None)
         event.pop("stack_info", None)

@@ -31,7 +31,7 @@ from actcd.daemon.seats.lobby import lobby
 from actcd.daemon.seats.new_ids import random_id
 from actcd.daemon.server import REFUSALS, StartError, launch, named_files
 from actcd.daemon.wiring.environment import SeatEnv
-from actcd.daemon.wiring.extension_loader import find_extensions
+from actcd.daemon.wiring.extension_loader import Extension, find_extensions
 from actcd.override import override
 from actcd.release import COMMIT, VERSION
 
@@ -123,9 +123,15 @@ class SeatProcess:
         self._injector = injector
         self._launched = launched
         self._folder = SeatFolder(config.member.data_dir, config.member.wal_dir)
-        self._extensions = find_extensions(config.own.extensions)
+        self._found = find_extensions(config.own.extensions)
         self._process_id = random_id()
         self._reload: Callable[[], None] = lambda: None
+
+    @property
+    def _extensions(self) -> list[Extension]:
+        """Those of the current configuration, which may have been reloaded."""
+        self._found = find_extensions(self._config.own.extensions, self._found)
+        return self._found
 
     def reload(self) -> None:
         """Read the configuration file again now. Can be called in signal handlers."""

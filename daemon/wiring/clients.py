@@ -14,9 +14,8 @@ from actcd.config.auth import BCRYPT_COST_DEFAULT, is_bcrypt_cost
 from actcd.config.feature_gates import is_on
 from actcd.core.alarms.quota import Quota
 from actcd.core.version import RELEASES
-from actcd.daemon.listeners.engines import InProcessEngine, http_options, make_client_engine
+from actcd.daemon.listeners.engines import http_options, make_client_engine, make_inside_engine
 from actcd.daemon.wiring.token_provider import new_token_provider
-from actcd.services.extension_routes import NO_ADDITIONS, ExtensionRoutes
 from actcd.services.http.access_control import ListenerRole
 from actcd.services.server import ApiLimits
 from actcd.services.tokens.passwords import Passwords
@@ -24,7 +23,6 @@ from actcd.services.tokens.passwords import Passwords
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from actcd.actors.messages.extension import SupervisorMessage
     from actcd.actors.messages.serve import ServeMessage
     from actcd.actors.runtime.address import Address
     from actcd.config.urls import Url
@@ -39,13 +37,9 @@ HASHERS_MAX = 4
 
 
 def spawn_listeners(
-    wiring: Wiring,
-    storage: StorageActors,
-    refs: ActorRefs,
-    extensions: Address[SupervisorMessage] | None,
-    additions: ExtensionRoutes,
-) -> tuple[list[Address[ServeMessage]], list[Address[ServeMessage]]]:
-    """Return the listeners for clients, which also serve *additions*, and the one for *extensions*."""
+    wiring: Wiring, storage: StorageActors, refs: ActorRefs
+) -> tuple[list[Address[ServeMessage]], Callable[[], Address[ServeMessage]]]:
+    """Return the listeners for clients, and a function that spawns the one for extensions."""
     config, env, member, logger = wiring.config, wiring.env, wiring.config.member, wiring.env.log_of("serve")
     hashers = [wiring.worker() for _ in range(min(os.cpu_count() or 1, HASHERS_MAX))]
     workers = Workers(wiring.worker(), storage.exporter, wiring.worker(), hashers)
@@ -57,17 +51,10 @@ def spawn_listeners(
         logger,
     )
 
-    make_backend = None
-    if extensions is not None:
-        from actcd.actors.extensions.backend import SupervisorBackend  # only needed with extensions
-
-        make_backend = partial(SupervisorBackend, extensions)
-
     def spawn(
         role: ListenerRole,
         make_engine: Callable[..., Engine],
         tokens: TokenProvider,
-        additions: ExtensionRoutes = NO_ADDITIONS,
         trace: StartSpan | None = None,
         urls: Sequence[Url] = (),
     ) -> Address[ServeMessage]:
@@ -97,8 +84,6 @@ def spawn_listeners(
             clock=env.clock,
             thread_s=time.thread_time,
             logger=logger,
-            additions=additions,
-            make_backend=make_backend,
             trace=trace,
         )
 
@@ -107,16 +92,10 @@ def spawn_listeners(
             listener.serves,
             partial(make_client_engine, config, listener, fatal=env.host.crashed, logger=logger),
             new_token_provider(config.auth, env.clock, env.random, logger),
-            additions,
             env.trace,
             listener.urls,
         )
         for listener in env.listeners.clients
     ]
-    if extensions is None:
-        return clients, []
-    from actcd.actors.messages.extension import SetListener  # only needed with extensions
-
-    inside = spawn(ListenerRole.GRPC, lambda *_: InProcessEngine(), InternalTokenProvider(), additions.for_extensions())
-    extensions.tell(SetListener(inside))
-    return clients, [inside]
+    inside = partial(make_inside_engine, config, fatal=env.host.crashed, logger=logger)
+    return clients, partial(spawn, ListenerRole.GRPC, inside, InternalTokenProvider())

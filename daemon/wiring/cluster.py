@@ -112,7 +112,7 @@ def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
         config.member.snapshot_catchup_entries,
         env.random.getrandbits(FIRST_READ_BITS),  # responses from before a restart must not match
         env.log_of("raft"),
-        env.clock,
+        clock=env.clock,
         tick_s=config.member.heartbeat_interval_ms / 1000.0,
         held_s_max=wiring.request_timeout_s,
         cluster_id=booted.metadata.cluster_id,

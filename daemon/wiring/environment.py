@@ -122,6 +122,7 @@ class Spawner:
         self._shares_loop = shares_loop
         self._ticker = ticker
         self._spawned: list[tuple[Address[Any], frozenset[type]]] = []
+        self._connected_count = 0
 
     def spawn(
         self, make: Callable[Concatenate[Dispatcher, P], NodeActor[M]], *args: P.args, **kwargs: P.kwargs
@@ -160,8 +161,9 @@ class Spawner:
         )
 
     def connect(self, metrics: Address[RegisterCollector]) -> None:
-        """Connect the actors spawned so far to ticks and requests for metrics, if they handle such messages."""
-        for address, taken in self._spawned:
+        """Connect the actors spawned since the last call to ticks and requests for metrics, if they handle these."""
+        new, self._connected_count = self._spawned[self._connected_count :], len(self._spawned)
+        for address, taken in new:
             if Tick in taken:
                 self._ticker.listen(address)
             if Collect in taken:

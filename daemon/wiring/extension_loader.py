@@ -7,14 +7,17 @@ from __future__ import annotations
 
 import importlib
 import inspect
+from itertools import chain, count
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from actcd.config.extensions import GuardPolicy
 from actcd.services.extension_routes import method_fault, page_fault
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Container, Sequence
 
-    from actcd.actors.extensions.api import ExtensionActor
+    from actcd.actors.extensions.actor import ExtensionActor
+    from actcd.actors.extensions.declarations import Declared
     from actcd.config.extensions import ExtensionEntry
 
 
@@ -31,20 +34,29 @@ class Extension(NamedTuple):
     """Name in the configuration."""
     make: type[ExtensionActor]
     options: Any
+    declared: Declared
+    entry: ExtensionEntry
 
 
 EARLIER_NAMES: Final = {"extensions.audit": "actcd.extensions.audit", "extensions.backup": "actcd.extensions.backup"}
 """Former names of modules, which older configurations contain."""
 
 
-def find_extensions(entries: Sequence[ExtensionEntry]) -> list[Extension]:
-    """Return the extensions of *entries*, in their order.  Raises ExtensionLoadError with all errors."""
+def find_extensions(entries: Sequence[ExtensionEntry], running: Sequence[Extension] = ()) -> list[Extension]:
+    """Return the extensions of *entries*, in their order.  Raises ExtensionLoadError with all errors.
+
+    Those of *running* whose entries are unchanged are returned as they are, with their names.
+    """
+    kept: dict[int, Extension] = {}
+    for each in running:
+        if same := [number for number, entry in enumerate(entries, 1) if entry == each.entry and number not in kept]:
+            kept[same[0]] = each
     found: list[Extension] = []
     faults: list[str] = []
     taken: dict[str, str] = {}
     for number, entry in enumerate(entries, 1):
         try:
-            extension = _found(entry, [each.make for each in found])
+            extension = kept.get(number) or _found(entry, {each.name for each in (*found, *kept.values())})
             _claim(extension, taken)
         except ExtensionLoadError as refused:
             faults.append(f"extension {number} ({entry.actor}): {refused}")
@@ -55,13 +67,15 @@ def find_extensions(entries: Sequence[ExtensionEntry]) -> list[Extension]:
     return found
 
 
-def _found(entry: ExtensionEntry, before: Sequence[type[ExtensionActor]]) -> Extension:
-    from actcd.actors.extensions.api import ExtensionActor  # only needed with extensions
-    from actcd.actors.extensions.options import OptionsError, read_options  # only needed with extensions
+def _found(entry: ExtensionEntry, taken_names: Container[str]) -> Extension:
+    from actcd.actors.extensions.actor import ExtensionActor  # these are only needed with extensions
+    from actcd.actors.extensions.declarations import DeclarationError, read_declarations
+    from actcd.actors.extensions.options import OptionsError, read_options
 
     module_name, _, class_name = entry.actor.partition(":")
     module_name = EARLIER_NAMES.get(module_name, module_name)
     try:
+        importlib.invalidate_caches()  # the module may be newer than the process
         module = importlib.import_module(module_name)
     except BaseException as error:  # a foreign module may raise anything
         raise ExtensionLoadError(f"cannot import {module_name}: {type(error).__name__}: {error}") from error
@@ -74,29 +88,25 @@ def _found(entry: ExtensionEntry, before: Sequence[type[ExtensionActor]]) -> Ext
         )
     try:
         options = read_options(make.Options, entry.options)
-    except OptionsError as refused:
+        declared = read_declarations(make, options)
+    except (OptionsError, DeclarationError) as refused:
         raise ExtensionLoadError(str(refused)) from refused
-    count = sum(1 for each in before if each.__name__ == make.__name__)
-    name = f"{make.__name__}-{count + 1}" if count else make.__name__
-    return Extension(name, entry.actor, make, options)
+    except BaseException as error:  # both run foreign code
+        raise ExtensionLoadError(f"{type(error).__name__}: {error}") from error
+    if entry.guard != GuardPolicy() and not declared.guards:
+        raise ExtensionLoadError(f"the key guard has no effect, because {class_name} guards nothing")
+    names = chain([make.__name__], (f"{make.__name__}-{number}" for number in count(2)))
+    return Extension(
+        next(name for name in names if name not in taken_names), entry.actor, make, options, declared, entry
+    )
 
 
 def _claim(extension: Extension, taken: dict[str, str]) -> None:
     """Add the paths of *extension* to *taken*.  Raises ExtensionLoadError if another extension has one of them."""
-    make = extension.make
-    faults: list[str] = []
-    for path in _texts("pages", make.pages):
-        faults += [fault for fault in (page_fault(path),) if fault]
-    for path in (*_texts("methods", make.methods), *_texts("streams", make.streams)):
-        faults += [fault for fault in (method_fault(path),) if fault]
-    claimed = [*make.pages, *make.methods, *make.streams]
+    declared, claimed = extension.declared, extension.declared.paths
+    checked = (*map(page_fault, declared.pages), *map(method_fault, (*declared.methods, *declared.streams)))
+    faults = [fault for fault in checked if fault]
     faults += [f"{path} is answered by the extension {taken[path]}" for path in claimed if path in taken]
     if faults:
         raise ExtensionLoadError("; ".join(faults))
     taken.update(dict.fromkeys(claimed, extension.name))
-
-
-def _texts(what: str, values: Iterable[object]) -> list[str]:
-    if isinstance(values, str) or not all(isinstance(value, str) for value in values):
-        raise ExtensionLoadError(f"its {what} must be a list of paths")
-    return [str(value) for value in values]

@@ -1,4 +1,4 @@
-"""The supervisor of extensions, and their additions to the client listeners."""
+"""The supervisor of extensions, their own listener, and their additions to the client listeners."""
 
 from __future__ import annotations
 
@@ -8,59 +8,94 @@ from actcd.actors.extensions.api import ExtensionInfo
 from actcd.actors.extensions.dispatcher import ExtensionDispatcher
 from actcd.actors.extensions.lives import ExtensionSpec
 from actcd.actors.extensions.supervisor import ExtensionSupervisor
-from actcd.services.extension_routes import ExtensionRoutes
+from actcd.actors.messages.extension import Configure, StartExtensions
+from actcd.actors.messages.serve import SetExtensions
+from actcd.services.extension_routes import ExtensionRoutes, Guard
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
     from actcd.actors.messages.extension import SupervisorMessage
-    from actcd.actors.messages.metrics import MetricsMessage
-    from actcd.actors.messages.raft import RaftMessage
+    from actcd.actors.messages.serve import ServeMessage
     from actcd.actors.runtime.address import Address
+    from actcd.actors.serve.options import ActorRefs
     from actcd.daemon.wiring.environment import Wiring
     from actcd.daemon.wiring.extension_loader import Extension
 
 
-def spawn_extensions(
-    wiring: Wiring,
-    raft: Address[RaftMessage],
-    metrics: Address[MetricsMessage],
-    extensions: Sequence[Extension],
-) -> tuple[Address[SupervisorMessage], ExtensionRoutes]:
-    """Spawn the supervisor, which starts *extensions* on request.  Return it, and their additions to each listener."""
-    env = wiring.env
-    kinds = [
-        ExtensionSpec(
+class ExtensionActors:
+    """The actors that only a member with extensions has."""
+
+    def __init__(
+        self,
+        wiring: Wiring,
+        refs: ActorRefs,
+        clients: Sequence[Address[ServeMessage]],
+        spawn_inside: Callable[[], Address[ServeMessage]],
+    ) -> None:
+        env = wiring.env
+        self._wiring = wiring
+        self._clients = clients
+        self._numbers: dict[str, int] = {}
+        """By name. An extension keeps its number when its entry changes, so that requests in flight find it."""
+        self.supervisor: Address[SupervisorMessage] = wiring.spawn(
+            ExtensionSupervisor,
+            raft=refs.raft,
+            metrics=refs.metrics,
+            report=env.report,
+            clock=env.clock,
+            later=env.ticker.after,
+            launch=ExtensionDispatcher.launch,
+            logger=env.log_of("extensions"),
+        )
+        self.inside = spawn_inside()
+        """The listener that extensions call."""
+        wiring.connect(refs.metrics)
+
+    def configure(self, extensions: Sequence[Extension]) -> None:
+        """Run *extensions* in place of the earlier ones."""
+        numbered = [(self._numbers.setdefault(each.name, len(self._numbers)), each) for each in extensions]
+        self.supervisor.tell(Configure({number: self._spec(each) for number, each in numbered}))
+        additions = ExtensionRoutes(
+            methods={path: number for number, each in numbered for path in each.declared.methods},
+            streams={path: number for number, each in numbered for path in each.declared.streams},
+            pages={path: number for number, each in numbered for path in each.declared.pages},
+            observes=any(each.make.observes_calls for each in extensions),
+            closed=frozenset(
+                path
+                for each in extensions
+                for path in (each.declared.paths if each.entry.requires_login else each.declared.closed)
+            ),
+            guards=tuple(
+                Guard(number, each.name, tuple(prefix for prefix, _ in each.declared.guards), *each.entry.guard)
+                for number, each in numbered
+                if each.declared.guards
+            ),
+        )
+        for listener in self._clients:
+            listener.tell(SetExtensions(self.supervisor, additions))
+        self.inside.tell(SetExtensions(self.supervisor, additions.for_extensions()))
+
+    def start(self) -> None:
+        self.supervisor.tell(StartExtensions())
+
+    def _spec(self, extension: Extension) -> ExtensionSpec:
+        wiring, env, make = self._wiring, self._wiring.env, extension.make
+        return ExtensionSpec(
             ExtensionInfo(
-                name=each.name,
-                options=each.options,
+                name=extension.name,
+                options=extension.options,
                 member_id=wiring.member_id,
                 member_name=wiring.config.member.name,
-                logger=env.log.bind(extension=each.name),
+                logger=env.log.bind(extension=extension.name),
                 clock=env.clock,
                 later=env.ticker.after,
             ),
-            make=each.make,
-            actor=each.actor,
-            observes=each.make.observes_calls,
+            make=make,
+            actor=extension.actor,
+            observes=bool(make.observes_calls),
+            declared=extension.declared,
+            leader_only=make.leader_only is True,
+            runs_on_learners=bool(make.runs_on_learners),
+            open_routes=() if extension.entry.requires_login else extension.declared.undecided,
         )
-        for each in extensions
-    ]
-    supervisor = wiring.spawn(
-        ExtensionSupervisor,
-        kinds=kinds,
-        raft=raft,
-        metrics=metrics,
-        report=env.report,
-        clock=env.clock,
-        later=env.ticker.after,
-        launch=ExtensionDispatcher.launch,
-        logger=env.log_of("extensions"),
-    )
-    return supervisor, ExtensionRoutes(
-        clock=env.clock,
-        methods={path: number for number, each in enumerate(extensions) for path in each.make.methods},
-        streams={path: number for number, each in enumerate(extensions) for path in each.make.streams},
-        pages={path: number for number, each in enumerate(extensions) for path in each.make.pages},
-        observes=any(each.make.observes_calls for each in extensions),
-    )

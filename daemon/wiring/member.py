@@ -12,13 +12,12 @@ from actcd.actors.usage.actor import UsageActor
 from actcd.daemon.wiring.clients import spawn_listeners
 from actcd.daemon.wiring.cluster import spawn_cluster, spawn_initial_root, spawn_maintenance, spawn_seat
 from actcd.daemon.wiring.environment import Environment, Wiring
+from actcd.daemon.wiring.extension_host import ExtensionHost
 from actcd.daemon.wiring.storage import spawn_storage
-from actcd.services.extension_routes import NO_ADDITIONS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from actcd.actors.messages.extension import StartExtensions, StopExtensions, SupervisorMessage
     from actcd.actors.messages.membership import MembershipMessage
     from actcd.actors.messages.peer_transport import PeerTransportMessage
     from actcd.actors.messages.serve import ServeMessage
@@ -35,8 +34,6 @@ class MemberActors(NamedTuple):
     """A member whose actors run, but which does not serve clients yet."""
 
     clients: Sequence[Address[ServeMessage]]
-    inside: Sequence[Address[ServeMessage]]
-    """The listener that extensions call, if there are any."""
     peers: Address[PeerTransportMessage]
     membership: Address[MembershipMessage]
     published: Future[None]
@@ -47,8 +44,7 @@ class MemberActors(NamedTuple):
     """Resolved once its data was compared with the others'.  Raises CorruptionError if it differs."""
     secured: Future[None]
     """Resolved once authentication is on; from the start without `initial-root-password-file`."""
-    extensions: Address[StartExtensions | StopExtensions] | None
-    """Supervisor of the extensions; None without any."""
+    extensions: ExtensionHost
     watch: Address[WatchMessage]
     cancel_store_jobs: Callable[[], None]
     """Ends the store's wait for space to reopen LevelDB, which blocks the actors.  Any thread may call it."""
@@ -74,14 +70,9 @@ def assemble(
         return [*env.samples(), *(sample for each in env.certificates() for sample in each.samples())]
 
     metrics = wiring.spawn(MetricsActor, own=own_samples, clock=env.clock)
-    supervisor: Address[SupervisorMessage] | None = None
-    additions = NO_ADDITIONS
-    if extensions:
-        from actcd.daemon.wiring.extensions import spawn_extensions  # only needed with extensions
-
-        supervisor, additions = spawn_extensions(wiring, cluster.raft, metrics, extensions)
+    hosted = ExtensionHost(wiring)
     if env.seat is not None:
-        spawn_seat(wiring, storage, cluster, space, supervisor, env.seat)
+        spawn_seat(wiring, storage, cluster, space, hosted, env.seat)
     usage = wiring.spawn(
         UsageActor,
         limits=config.own.limits,
@@ -103,19 +94,21 @@ def assemble(
         metrics=metrics,
         usage=usage,
     )
-    clients, inside = spawn_listeners(wiring, storage, refs, supervisor, additions)
+    clients, spawn_inside = spawn_listeners(wiring, storage, refs)
+    hosted.attach(refs, clients, spawn_inside, extensions)
     wiring.connect(metrics)
-    reloader = wiring.follow(env.config_file, env.log_of("reload"), [env.seat.process] if env.seat else [])
+    reloader = wiring.follow(
+        env.config_file, env.log_of("reload"), [hosted, env.seat.process] if env.seat else [hosted]
+    )
     return MemberActors(
         clients,
-        inside,
         cluster.peers,
         cluster.membership,
         published,
         stranded,
         may_serve,
         secured,
-        supervisor,
+        hosted,
         cluster.watch,
         booted.applier.store.backend.cancel_jobs,
         reloader,

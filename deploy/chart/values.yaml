@@ -7,7 +7,7 @@ imagePullSecrets: []
 replicas: 3
 
 # Settings of actcd.sample.yaml, merged over the chart's. A change restarts the pods one at a time, except for limits,
-# log-level, members-min, found-cluster and rebuild-damaged, which running members follow.
+# extensions, log-level, members-min, found-cluster and rebuild-damaged, which running members follow.
 config: {}
 #  found-cluster: never
 #  auto-compaction-retention: 1h   # the default for new volumes; "0" keeps all history

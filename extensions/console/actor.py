@@ -97,7 +97,8 @@ class ConsoleActor(ExtensionActor):
     """
 
     Options = ConsoleOptions
-    pages = ("/console", "/console/")
+    pages = public_routes = ("/console", "/console/")  # access.py asks for the login
+    runs_on_learners = True
 
     def setup(self) -> None:
         """Load the files of the pages, and start the history."""

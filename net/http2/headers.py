@@ -200,9 +200,12 @@ class HeaderBlockCache(Generic[T]):
     def table_changed(self) -> None:
         """Empty the cache if any of its blocks refers to the dynamic table."""
         if self._any_relative:
-            self._any_relative = False
-            self.whole.clear()
-            self._around.clear()
+            self.clear()
+
+    def clear(self) -> None:
+        self._any_relative = False
+        self.whole.clear()
+        self._around.clear()
 
     def remember(self, block: bytes, decoded: Decoded, meaning: T) -> None:
         """Cache what a block means that did not change the table.  A `grpc-timeout` value is left out of the key."""

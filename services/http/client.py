@@ -39,12 +39,15 @@ class ClientHttp:
         self, node: EtcdServer, routes: Routes, options: HttpOptions, additions: ExtensionRoutes = NO_ADDITIONS
     ) -> None:
         self._node = node
-        self._additions = additions
         self._options = options
-        self._gateway = Gateway(node, routes, options.message_bytes_max) if options.gateway else None
+        self.set_routes(routes, additions)
         self._pages = StatusHandler(
             node, options.profiles, options.lines, for_metrics=options.serves is ListenerRole.METRICS
         )
+
+    def set_routes(self, routes: Routes, additions: ExtensionRoutes) -> None:
+        self._additions = additions
+        self._gateway = Gateway(self._node, routes, self._options.message_bytes_max) if self._options.gateway else None
 
     def samples(self) -> list[Sample]:
         """Return the metrics of the health and metrics pages."""

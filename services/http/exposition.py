@@ -13,18 +13,16 @@ from itertools import accumulate
 from typing import TYPE_CHECKING
 
 from prometheus_client import CollectorRegistry, ProcessCollector
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily, Metric
 from prometheus_client.exposition import generate_latest
 from prometheus_client.registry import Collector
 from prometheus_client.utils import floatToGoString
 
 from actcd.core.metrics import Distribution, Sample
-from actcd.services.http.metric_families import FAMILIES
+from actcd.services.http.metric_families import FAMILIES, OwnSample
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
-
-    from prometheus_client.core import Metric
 
     from actcd.services.http.metric_families import Family
 
@@ -46,13 +44,24 @@ class _SampleCollector(Collector):
 
     def __init__(self, samples: Iterable[Sample]) -> None:
         self._by_family: dict[str, list[Sample]] = {}
+        self._own: dict[str, Metric] = {}
         for sample in samples:
-            self._by_family.setdefault(sample.family, []).append(sample)
+            if isinstance(sample, OwnSample):
+                self._add_own(sample)
+            else:
+                self._by_family.setdefault(sample.family, []).append(sample)
+
+    def _add_own(self, sample: OwnSample) -> None:
+        kind, text, labels = sample.definition
+        family = self._own.setdefault(sample.group, Metric(sample.group, text, kind))
+        assert not isinstance(sample.value, Distribution), sample
+        family.add_sample(sample.family, dict(zip(labels, sample.labels, strict=True)), sample.value)
 
     def collect(self) -> Iterator[Metric]:
-        """Yield the families that have samples, sorted by name."""
+        """Yield the families that have samples, sorted by name, then those of extensions."""
         for name in sorted(self._by_family):
             yield metric(name, FAMILIES[name], self._by_family[name])
+        yield from self._own.values()
 
 
 def exposition(samples: Sequence[Sample], *, zipped: bool) -> bytes:
@@ -100,7 +109,7 @@ def added(one: float | Distribution, other: float | Distribution) -> float | Dis
     """Return the sum of two values, as each listener has its own counters."""
     if isinstance(one, Distribution):
         assert isinstance(other, Distribution), other
-        return one.plus(other)
+        return one.plus(other) if one.bounds == other.bounds else one  # an extension may publish other bounds
     assert not isinstance(other, Distribution), other
     return one + other
 

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from actcd.core.metrics import Sample
+
 
 class Family(NamedTuple):
     """One metric family."""
@@ -16,6 +18,18 @@ class Family(NamedTuple):
     """gauge, counter or histogram."""
     text: str
     labels: tuple[str, ...] = ()
+
+
+class OwnSample(Sample):
+    """A sample of a family that an extension defines.  Its `family` is its whole name, such as ``x_bucket``."""
+
+    group: str
+    """The name of the family, without a suffix."""
+    definition: Family
+
+    def of(self, group: str, definition: Family) -> OwnSample:
+        self.group, self.definition = group, definition
+        return self
 
 
 FAMILIES: dict[str, Family] = {
@@ -66,6 +80,9 @@ FAMILIES: dict[str, Family] = {
     ),
     "actcd_extension_calls_lost_total": Family(
         "counter", "Calls that were not reported to an extension because it was too slow.", ("extension",)
+    ),
+    "actcd_extension_guarded_writes_total": Family(
+        "counter", "Requests that a guard has accepted, refused, reported, or failed to check.", ("extension", "result")
     ),
     "actcd_extension_mailbox_depth": Family("gauge", "Messages in an extension's mailbox.", ("extension",)),
     "actcd_extension_restarts_total": Family("counter", "Restarts of an extension after a crash.", ("extension",)),

@@ -26,6 +26,7 @@ from actcd.actors.messages.extension import (
     Caller,
     CallResult,
     ClientStreamClosed,
+    Configure,
     Metrics,
     ObservedCalls,
     PageRequest,
@@ -131,6 +132,9 @@ class Page:
     def done(self) -> bool:
         return bool(self.answer)
 
+    def follow(self, _on_drained: Any, on_closed: Any) -> None:
+        self.leave = on_closed
+
     def reply(self, *answer: Any) -> None:
         self.answer = answer
 
@@ -140,7 +144,7 @@ class Listener(NodeActor[Any]):
 
     def __init__(self, dispatcher: Any, supervisor: Any, routes: Routes) -> None:
         super().__init__(dispatcher)
-        self.backend = SupervisorBackend(supervisor, self.actor_ref)
+        self.backend = SupervisorBackend(supervisor, self.actor_ref, lambda connected: connected.close())
         self._routes = routes
 
     def handle(self, message: Any) -> None:
@@ -150,7 +154,7 @@ class Listener(NodeActor[Any]):
 class House:
     """An ExtensionSupervisor with extensions whose threads the test runs."""
 
-    def __init__(self, count: int = 1) -> None:
+    def __init__(self, count: int = 1, *, is_learner: bool = False) -> None:
         self.dispatcher = TestDispatcher()
         self.journal: list[str] = []
         self.scripts = [Script(self.journal) for _ in range(count)]
@@ -181,7 +185,6 @@ class House:
         ]
         self.gate = self.dispatcher.spawn(
             ExtensionSupervisor,
-            kinds=kinds,
             raft=self.raft,
             metrics=self.metrics,
             report=lambda: (REPORT,),
@@ -198,7 +201,7 @@ class House:
         )
         listener = self.dispatcher.spawn(Listener, self.gate.actor_ref, routes)
         self.backend = listener.backend
-        self.tell(SetListener(listener.actor_ref), StartExtensions())
+        self.tell(Configure(dict(enumerate(kinds))), SetListener(listener.actor_ref, is_learner), StartExtensions())
         self.run()
 
     def open(self, stream: Stream) -> Streaming:
@@ -659,3 +662,30 @@ def test_metrics_show_the_state_of_extensions() -> None:
         ("actcd_extension_mailbox_depth", "probe0"): 0,
         ("actcd_extension_calls_lost_total", "probe0"): 0,
     }
+
+
+def test_an_extension_waits_for_the_promotion_of_its_learner() -> None:
+    house = House(is_learner=True)
+    assert (house.state()["state"], house.scripts[0].lives) == ("standby", [])
+    house.backend.report(is_learner=False, has_auth=False)
+    house.run()
+    assert house.state()["state"] == "running"
+
+
+def test_requests_whose_clients_have_left_do_not_count() -> None:
+    house = House()
+    request = HttpRequest("GET", "/x", "", {}, b"", "192.0.2.1:1", secure=False, common_name=None)
+    for _ in range(ASKED_MAX + 1):
+        house.backend.ask_page(0, request, ANONYMOUS, page := Page(), rules=NO_RULES, is_local=False)
+        house.run()
+        page.leave()
+    assert len(house.probe().of(PageRequest)) == ASKED_MAX + 1
+
+
+def test_a_removed_extension_is_not_restarted_after_its_back_off() -> None:
+    house = House()
+    house.crash(RuntimeError("end"))
+    house.tell(Configure({}))
+    house.dispatcher.later.advance(BACK_OFF_MAX_S)
+    house.run()
+    assert (len(house.scripts[0].lives), house.journal) == (1, ["probe0 teardown"])

@@ -68,6 +68,7 @@ MAY_IMPORT = {
 """Permitted imports between layers. An import in the other direction would tie a decision to a thread or a socket."""
 
 EXCEPTIONS = {
+    ("actors/extensions", "client"): "extensions use their member through the ordinary client",
     ("core/apply", "proto"): "applying turns entries, which are protobuf messages, into commands",
     ("net/rafthttp", "core"): "its streams carry raft's messages, which are the core's types",
     ("net/rafthttp", "proto"): "on the wire these are raftpb",

@@ -70,5 +70,5 @@ The checksum of the settings that need a restart. The list must not start a roll
 which wait until the old ones have the new list.
 */}}
 {{- define "actcd.restartChecksum" -}}
-{{- omit (include "actcd.config" . | fromYaml) "members" "members-min" "found-cluster" "rebuild-damaged" "limits" "log-level" | toYaml | sha256sum -}}
+{{- omit (include "actcd.config" . | fromYaml) "members" "members-min" "found-cluster" "rebuild-damaged" "limits" "extensions" "log-level" | toYaml | sha256sum -}}
 {{- end }}

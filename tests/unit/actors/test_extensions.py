@@ -79,10 +79,22 @@ class Careless(Plain):
     pages: ClassVar = "/careless"
 
 
+class Awaiting(Plain):
+    async def handle(self, message: Any) -> None:
+        """Never run."""
+
+
+@dataclass
+class Nested:
+    names: list[str]
+    sizes: dict[str, float] | None = None
+    inner: Nested | None = None
+
+
 @pytest.fixture(autouse=True)
 def _package(monkeypatch: pytest.MonkeyPatch) -> None:
     module = ModuleType(MODULE)
-    for each in (Plain, Choosy, Greedy, Careless):
+    for each in (Plain, Choosy, Greedy, Careless, Awaiting):
         setattr(module, each.__name__, each)
     module.number = 7
     module.Other = dict
@@ -105,6 +117,22 @@ def test_entries_become_extensions() -> None:
     assert found[1].options == Choosy.Options(path="p", names=("a", "b"), ratio=1.0)
 
 
+def test_an_unchanged_entry_keeps_its_extension_and_name() -> None:
+    closed = entry("Plain")._replace(requires_login=True)
+    running = find_extensions([entry("Plain"), closed])
+    (kept,) = find_extensions([closed], running)
+    assert kept is running[1]
+
+
+def test_options_can_be_lists_mappings_optional_and_nested() -> None:
+    given = {"names": ["a"], "sizes": None, "inner": {"names": [], "sizes": {"b": 1}}}
+    assert read_options(Nested, given) == Nested(["a"], None, Nested([], {"b": 1.0}))
+    with pytest.raises(
+        OptionsError, match="in the option inner: the option sizes must be an object of numbers or null"
+    ):
+        read_options(Nested, {"names": [], "inner": {"names": [], "sizes": {"b": "large"}}})
+
+
 def test_names_of_earlier_versions_are_found() -> None:
     """After an upgrade, old configurations must still start."""
     (found,) = find_extensions([ExtensionEntry("extensions.audit:AuditActor", {"path": "audit.log"})])
@@ -119,6 +147,10 @@ def test_names_of_earlier_versions_are_found() -> None:
         (f"{MODULE}:number", f"{MODULE} has no class number"),
         (f"{MODULE}:Other", "Other is not an extension: it must inherit from actcd.extension.ExtensionActor"),
         (f"{MODULE}:Careless", "its pages must be a list of paths"),
+        (
+            f"{MODULE}:Awaiting",
+            "handle must be a plain def, without async or yield: it has a thread of its own, and may block",
+        ),
         (f"{MODULE}:Choosy", "the option path is missing"),
     ],
 )
@@ -175,11 +207,17 @@ def test_options_are_checked_against_what_is_declared(given: dict[str, object], 
     ("value", "text"),
     [
         ({}, "expected a list of {actor, options}"),
+        ([{"actor": "a:B", "guard": {"timeout": 2}}], "entry 1: timeout must be a duration such as 500ms"),
+        ([{"actor": "a:B", "guard": {"on-failure": "deny"}}], "entry 1: on-failure must be refuse or allow"),
+        ([{"actor": "a:B", "require-login": "no"}], "entry 1: require-login must be true or false"),
         (["x"], "entry 1: expected an object with actor and options, found 'x'"),
         ([{"actor": "a.b"}], "entry 1: actor must look like package.module:Class, not 'a.b'"),
         ([{"options": {}}], "entry 1: actor must look like package.module:Class, not None"),
         ([{"actor": "a:B", "options": []}], "entry 1: options must hold keys and values, not []"),
-        ([{"actor": "a:B", "option": {}}, 7], "entry 1: unknown key option: there are actor and options; entry 2: "),
+        (
+            [{"actor": "a:B", "option": {}}, 7],
+            "entry 1: unknown key option: there are actor, options, guard and require-login; entry 2: ",
+        ),
     ],
 )
 def test_an_invalid_list_of_extensions_is_rejected(value: object, text: str) -> None:

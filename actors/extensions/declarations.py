@@ -1,0 +1,162 @@
+"""The decorators by which methods become routes and guards, and the reading of a class's declarations.
+
+They are read before the extension starts, so that routes are closed and prefixes guarded while it does not run.
+"""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Iterable
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
+
+from actcd.actors.extensions.checks import check_blocking
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from google.protobuf.message import Message
+
+    from actcd.actors.extensions.actor import ExtensionActor
+
+F = TypeVar("F", bound=Callable[..., Any])
+Prefixes = str | bytes | Iterable[str | bytes]
+
+MARKS: Final = "_actcd_declarations"
+RPC: Final = "rpc"
+STREAM: Final = "stream"
+HTTP_METHODS: Final = ("GET", "POST", "PUT", "PATCH", "DELETE")
+
+
+class DeclarationError(Exception):
+    """The class cannot run as an extension."""
+
+
+class Route(NamedTuple):
+    path: str
+    verb: str
+    """One of HTTP_METHODS, RPC or STREAM."""
+    is_public: bool
+    request: type[Message] | None = None
+    handler: str = ""
+
+
+class Declared(NamedTuple):
+    """The routes and guards of one configured extension."""
+
+    pages: tuple[str, ...] = ()
+    methods: tuple[str, ...] = ()
+    streams: tuple[str, ...] = ()
+    routes: Mapping[tuple[str, str], Route] = {}
+    """Those with a decorated method, by path and verb."""
+    guards: tuple[tuple[bytes, str], ...] = ()
+    """Each prefix, with the name of its method."""
+    undecided: tuple[str, ...] = ()
+    """Paths in the class's lists that are not declared public, but are open."""
+
+    @property
+    def paths(self) -> tuple[str, ...]:
+        return (*self.pages, *self.methods, *self.streams)
+
+    @property
+    def closed(self) -> set[str]:
+        """The paths that need a login for every verb."""
+        return {path for path, _ in self.routes} - {route.path for route in self.routes.values() if route.is_public}
+
+
+def page(path: str, *, method: str = "GET", public: bool = False) -> Callable[[F], F]:
+    """Serve *path* over HTTP; with a final slash, also the paths below it. It needs a login unless it is *public*.
+
+    The decorated method takes a Request, and returns text, bytes, data for JSON, a Response, or None for 204.
+    """
+    if str(method).upper() not in HTTP_METHODS:
+        raise ValueError(f"the method of a page is one of {', '.join(HTTP_METHODS)}, not {method!r}")
+    return _route(Route(path, method.upper(), public))
+
+
+def rpc(path: str, request: type[Message] | None = None, *, public: bool = False) -> Callable[[F], F]:
+    """Serve a unary gRPC method, such as ``/shop.Orders/Cancel``. It needs a login unless it is *public*.
+
+    The decorated method takes a Request, whose `message` has the type *request*, and returns a message or bytes.
+    """
+    return _route(Route(path, RPC, public, request))
+
+
+def stream(path: str, *, public: bool = False) -> Callable[[F], F]:
+    """Serve a streaming gRPC method. It needs a login unless it is *public*.
+
+    The decorated method takes a stream's StreamOpened and each of its messages: that StreamOpened, RequestMessage,
+    RequestsEnded and ClientStreamClosed. It responds by `node.send_to_client` and `node.finish`.
+    """
+    return _route(Route(path, STREAM, public))
+
+
+def guard(prefixes: Prefixes | Callable[[Any], Prefixes]) -> Callable[[F], F]:
+    """Check writes below a prefix, below several, or below those that a function finds in the extension's options.
+
+    The decorated method takes a Write, and raises Refused to refuse the whole request.
+    """
+    if callable(prefixes) and inspect.isfunction(prefixes) and "self" in inspect.signature(prefixes).parameters:
+        raise TypeError('a guard needs its prefix: @guard("/config/"), or @guard(lambda options: options.prefix)')
+    return _mark(prefixes if callable(prefixes) else lambda _options: prefixes)
+
+
+def _route(route: Route) -> Callable[[F], F]:
+    if type(route.path) is not str or type(route.is_public) is not bool:
+        raise TypeError('a route needs its path, as in @page("/hits"), and public is True or False')
+    return _mark(route)
+
+
+def _mark(declaration: object) -> Callable[[F], F]:
+    def decorate(method: F) -> F:
+        setattr(method, MARKS, (*getattr(method, MARKS, ()), declaration))
+        return method
+
+    return decorate
+
+
+def read_declarations(make: type[ExtensionActor], options: object) -> Declared:
+    """Return what *make* declares with these *options*. Raises DeclarationError."""
+    pages, methods, streams = (_paths(make, name) for name in ("pages", "methods", "streams"))
+    listed = (*pages, *methods, *streams)
+    # A method that overrides a decorated one keeps its declarations, unless it has its own.
+    marked = {
+        name: vars(method)[MARKS]
+        for base in reversed(make.__mro__)
+        for name, method in vars(base).items()
+        if callable(method) and MARKS in getattr(method, "__dict__", ())
+    }
+    routes: dict[tuple[str, str], Route] = {}
+    guards: list[tuple[bytes, str]] = []
+    for name in ("setup", "handle", "teardown", *marked):
+        try:
+            check_blocking(getattr(make, name))
+        except TypeError as error:
+            raise DeclarationError(str(error)) from None
+    for name, mark in ((name, mark) for name, marks in marked.items() for mark in marks):
+        if name in {"setup", "handle", "teardown", "node"}:
+            raise DeclarationError(f"a route or guard needs another name than {name}")
+        if not isinstance(mark, Route):
+            guards += [(prefix, name) for prefix in _prefixes(mark(options))]
+        elif mark.path in listed or (mark.path, mark.verb) in routes:
+            raise DeclarationError(f"{mark.path} is declared twice")
+        else:
+            routes[mark.path, mark.verb] = mark._replace(handler=name)
+            {RPC: methods, STREAM: streams}.get(mark.verb, pages).append(mark.path)
+    if guards and make.leader_only:
+        raise DeclarationError("a guard cannot be leader_only, because each member checks the writes that it receives")
+    undecided = tuple(path for path in listed if path not in _paths(make, "public_routes"))
+    return Declared(tuple(dict.fromkeys(pages)), tuple(methods), tuple(streams), routes, tuple(guards), undecided)
+
+
+def _paths(make: type, name: str) -> list[str]:
+    values = getattr(make, name)
+    if isinstance(values, str) or not isinstance(values, Iterable) or not all(isinstance(each, str) for each in values):
+        raise DeclarationError(f"its {name} must be a list of paths")
+    return list(values)
+
+
+def _prefixes(given: Any) -> list[bytes]:
+    prefixes = [given] if isinstance(given, str | bytes) or not isinstance(given, Iterable) else list(given)
+    if not all(isinstance(each, str | bytes) for each in prefixes):
+        raise DeclarationError(f"the prefixes of a guard must be texts, not {given!r}")
+    return [each.encode("utf-8", "surrogateescape") if isinstance(each, str) else bytes(each) for each in prefixes]

@@ -1,0 +1,61 @@
+"""The timers of one life of an extension, and work that is repeated after a failure."""
+
+from __future__ import annotations
+
+from heapq import heappop, heappush
+from math import inf
+from threading import Lock
+from typing import TYPE_CHECKING, NamedTuple
+
+from actcd.client.errors import EtcdError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from actcd.actors.extensions.api import ExtensionInfo, NodeApi
+    from actcd.actors.runtime.address import AnyDelivery
+
+
+class Job(NamedTuple):
+    """From an extension to itself: its dispatcher calls *run*."""
+
+    run: Callable[[], None]
+
+
+class Timers:
+    """Keeps the times of the pending timers, at each of which a test's skipped time stops. Thread-safe."""
+
+    def __init__(self, info: ExtensionInfo) -> None:
+        self._info = info
+        self._lock = Lock()
+        self._due_s: list[float] = []
+
+    def start(self, delay_s: float, delivery: AnyDelivery) -> None:
+        if not 0 <= delay_s < inf:
+            raise ValueError(f"a delay must be a number of seconds, not {delay_s!r}")
+        self._info.later(float(delay_s), delivery)
+        with self._lock:
+            heappush(self._due_s, self._drop_past() + float(delay_s))
+
+    def next_in_s(self) -> float:
+        """Return the time until the next timer; infinity without one."""
+        with self._lock:
+            now_s = self._drop_past()
+            return self._due_s[0] - now_s if self._due_s else inf
+
+    def _drop_past(self) -> float:
+        now_s = self._info.clock.monotonic_s()
+        while self._due_s and self._due_s[0] <= now_s:
+            heappop(self._due_s)
+        return now_s
+
+
+def attempt(node: NodeApi, work: Callable[[], object], wait_s: float) -> bool:
+    """Call *work*. Return False after an error of the store or of another system; the caller waits *wait_s* then."""
+    try:
+        work()
+    except (OSError, EtcdError) as error:
+        if not node.stopping.is_set():
+            node.logger.warning("an extension's work has failed and will be repeated", error=error, wait_s=wait_s)
+        return False
+    return True

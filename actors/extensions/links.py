@@ -1,0 +1,72 @@
+"""The connections between one life of an extension and its member.
+
+They are pairs of sockets, which no other process can reach. So the ordinary Client works unchanged, with its watches
+and leases, and its requests are checked like those of any client.
+"""
+
+from __future__ import annotations
+
+import socket
+from functools import cached_property, partial
+from typing import TYPE_CHECKING
+
+from actcd.actors.extensions.inprocess import PEER, token_of
+from actcd.actors.messages.extension import Connect
+from actcd.client.errors import Closed
+from actcd.override import override
+from actcd.services.extension_routes import LED_TERM
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from actcd.actors.messages.extension import Caller, SupervisorMessage
+    from actcd.actors.runtime.address import Address
+    from actcd.client import Client
+
+
+class _MemberEnd(socket.socket):
+    """Gives the member the address of the client for which the extension acts."""
+
+    peer = PEER
+
+    @override
+    def getpeername(self) -> str:
+        return self.peer
+
+
+class Links:
+    """Creates the clients of one life."""
+
+    def __init__(self, life: int, supervisor: Address[SupervisorMessage], metadata: Mapping[str, str]) -> None:
+        self.is_cut_off = False
+        """Set by the supervisor when it ends the connections."""
+        self.is_bound_to_term = LED_TERM in metadata
+        self._life = life
+        self._supervisor = supervisor
+        self._metadata = metadata
+
+    @cached_property
+    def client(self) -> Client:
+        """The client with root's permissions."""
+        return self.connect(None)
+
+    def connect(self, caller: Caller | None) -> Client:
+        """Return a new client with the permissions of *caller*."""
+        from actcd.actors.extensions.member_client import MemberClient  # slow to import
+
+        return MemberClient(
+            partial(self._dial, PEER if caller is None else caller.peer), token_of(caller), self._metadata
+        )
+
+    def close(self) -> None:
+        if "client" in vars(self):
+            self.client.close()
+
+    def _dial(self, peer: str) -> socket.socket:
+        if self.is_cut_off:
+            raise Closed("the extension's term has ended" if self.is_bound_to_term else "the extension has stopped")
+        ours, other = socket.socketpair()
+        members = _MemberEnd(fileno=other.detach())
+        members.peer = peer
+        self._supervisor.tell(Connect(self._life, members))
+        return ours

@@ -1,0 +1,45 @@
+"""The log of an extension."""
+
+from __future__ import annotations
+
+import traceback
+from typing import TYPE_CHECKING, Any, Final
+
+if TYPE_CHECKING:
+    import structlog
+
+LEVELS: Final = frozenset(("debug", "info", "warning", "warn", "error", "exception", "critical", "fatal"))
+
+
+class ExtensionLogger:
+    """A logger that accepts the field ``event`` beside a message. structlog uses that name for the message itself."""
+
+    def __init__(self, logger: structlog.stdlib.BoundLogger) -> None:
+        self._wrapped = logger
+
+    def bind(self, **fields: object) -> ExtensionLogger:
+        return ExtensionLogger(self._wrapped.bind(**fields))
+
+    def __getattr__(self, name: str) -> Any:
+        found = getattr(self._wrapped, name)
+
+        def write(*message: object, **fields: object) -> None:
+            if message and "event" in fields:
+                fields["_event"] = fields.pop("event")
+            found(*message, **fields)
+
+        return write if name in LEVELS else found
+
+
+def describe(error: BaseException) -> tuple[str, str]:
+    """Return *error* in one line, and its stack trace, even if its own methods fail."""
+    try:
+        return repr(error), "".join(traceback.format_exception(error))
+    except BaseException:  # noqa: BLE001 - foreign code may raise anything
+        return type(error).__name__, "".join(traceback.format_tb(error.__traceback__))
+
+
+def log_failure(logger: structlog.stdlib.BoundLogger, handler: str, error: BaseException) -> None:
+    """Log an exception that the extension survives."""
+    text, stacktrace = describe(error)
+    logger.error("a handler of an extension raised an exception", handler=handler, error=text, stacktrace=stacktrace)

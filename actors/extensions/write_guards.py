@@ -1,0 +1,131 @@
+"""Holds a listener's writes below guarded prefixes until their guards have decided, and applies the guards' policies.
+
+Apply never asks a guard, because members without it, and etcds, must get the same results.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING, Final
+
+from actcd.actors.messages.extension import Caller, WriteRequest
+from actcd.core.apply.auth import check_delete, check_put, check_txn
+from actcd.core.apply.guarded import touches
+from actcd.core.errors import EtcdError
+from actcd.core.metrics import Sample
+from actcd.core.wire import tags
+from actcd.net.rpc import OK, Code, Status
+from actcd.proto.rpc_pb2 import DeleteRangeRequest, PutRequest, TxnRequest
+from actcd.services.extension_routes import AUTHOR
+from actcd.services.interceptors.auth import refuse
+from actcd.services.rpc.kv import no_lease
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    import structlog
+
+    from actcd.actors.extensions.backend import SupervisorBackend
+    from actcd.core.auth.rules import AuthInfo, AuthRules
+    from actcd.net.rpc import Call
+    from actcd.services.extension_routes import Guard
+    from actcd.services.server import EtcdServer
+
+FAILURES: Final = frozenset((Code.UNAVAILABLE, Code.INTERNAL))
+"""The codes of a guard that has not decided."""
+
+
+class WriteGuards:
+    """Belongs to the listener's thread."""
+
+    def __init__(self, node: EtcdServer, backend: SupervisorBackend, logger: structlog.stdlib.BoundLogger) -> None:
+        self.guards: Sequence[Guard] = ()
+        self._node = node
+        self._backend = backend
+        self._logger = logger
+        self._counts: Counter[tuple[str, str]] = Counter()
+        self._logged_s: dict[tuple[str, str], int] = {}
+        """Both by extension and result."""
+
+    def check(
+        self, call: Call, tag: bytes, body: bytes, identity: AuthInfo, is_inside: bool, then: Callable[[], None]
+    ) -> None:
+        """Call *then* if the write may be proposed, or else reject *call*. *is_inside*: an extension has made it."""
+        # An extension that waits for its own write cannot check it.
+        author = call.metadata.get(AUTHOR, ()) if is_inside else ()
+        guards = [each for each in self.guards if str(each.number) not in author and touches(tag, body, each.prefixes)]
+        request = WriteRequest(0, tag, body, Caller(call.peer, identity))
+
+        def ask_if_permitted(_view: object) -> None:
+            if (denial := _denial(self._node.auth, request)) is None:
+                self._ask(call, request, guards, then)
+            else:
+                refuse(call, denial)
+
+        # Users without the permission neither occupy a guard, nor see its messages.
+        if _denial(self._node.auth, request) is None:
+            self._ask(call, request, guards, then)
+        else:  # another member may just have granted it
+            self._node.reads.read(call, ask_if_permitted)
+
+    def samples(self) -> list[Sample]:
+        return [Sample("actcd_extension_guarded_writes_total", count, key) for key, count in self._counts.items()]
+
+    def _ask(self, call: Call, request: WriteRequest, guards: Sequence[Guard], then: Callable[[], None]) -> None:
+        if not guards:
+            then()
+            return
+        guard = guards[0]
+
+        def decide(verdict: Status) -> None:
+            cancel_timer()
+            refusal = self._refusal(guard, verdict, request.caller)
+            if refusal is not None:
+                call.fail(refusal)
+            else:
+                self._ask(call, request, guards[1:], then)
+
+        def give_up() -> None:
+            self._backend.withdraw(guard.number, requester)
+            decide(Status(Code.UNAVAILABLE, f"no answer within {guard.timeout_s:g} s"))
+
+        _, cancel_timer = self._node.call_later(guard.timeout_s, give_up)
+        requester = self._backend.ask_guard(guard.number, request, decide)
+
+    def _refusal(self, guard: Guard, verdict: Status, caller: Caller) -> Status | None:
+        """Count and log *verdict*. Return the status for the client; None if the write goes on."""
+        if verdict == OK:
+            self._counts[guard.name, "accepted"] += 1
+            return None
+        has_failed = verdict.code in FAILURES
+        passes = guard.report_only or (has_failed and guard.allows_on_failure)
+        key = guard.name, "failed" if has_failed else "reported" if passes else "refused"
+        self._counts[key] += 1
+        if self._logged_s.get(key) != (now_s := self._node.wall_s()):
+            self._logged_s[key] = now_s
+            logger = self._logger.bind(extension=guard.name, user=caller.identity.user, remote=caller.peer)
+            if has_failed:
+                logger.warning("a guard could not check a write", error=verdict.message, allowed=passes)
+            elif passes:
+                logger.warning("a guard would refuse a write", reason=verdict.message)
+        if passes:
+            return None
+        if has_failed:  # not UNAVAILABLE, after which clients cannot know that nothing was written
+            return Status(Code.FAILED_PRECONDITION, f"{guard.name} could not check the write: {verdict.message}")
+        return Status(verdict.code, f"{guard.name} refuses {verdict.message}")
+
+
+def _denial(rules: AuthRules, request: WriteRequest) -> EtcdError | None:
+    if not rules.enabled:
+        return None
+    identity = request.caller.identity
+    try:
+        if request.tag == tags.ENTRY_PUT:
+            check_put(rules, identity, PutRequest.FromString(request.body), no_lease)
+        elif request.tag == tags.ENTRY_TXN:
+            check_txn(rules, identity, TxnRequest.FromString(request.body), no_lease)
+        else:
+            check_delete(rules, identity, DeleteRangeRequest.FromString(request.body))
+    except EtcdError as error:
+        return error
+    return None
