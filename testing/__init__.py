@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from actcd.testing.cluster import Cluster
+    from actcd.testing.extensions import ExtensionError
     from actcd.testing.fault import Fault, UnsupportedError
     from actcd.testing.node import Node
     from actcd.testing.process_node import ProcessNode
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
 __all__ = [
     "Change",
     "Cluster",
+    "ExtensionError",
     "Fault",
     "History",
     "Node",
@@ -30,6 +32,7 @@ __all__ = [
 _MODULES = {
     "Change": "store",
     "Cluster": "cluster",
+    "ExtensionError": "extensions",
     "Fault": "fault",
     "History": "record",
     "Node": "node",

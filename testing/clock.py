@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address
     from actcd.actors.runtime.loop_dispatcher import LoopDispatcher
     from actcd.daemon.process.ticker import Ticker
+    from actcd.testing.extensions import Lives
     from actcd.testing.node import Node
 
 STEPS_MIN: Final = 50
@@ -48,6 +49,9 @@ ROUNDS_MAX: Final = 20
 TURNS: Final = 3
 """Turns of a loop between a message in a socket and the writes that it causes."""
 
+ROUNDING_S: Final = 1e-6
+"""A step ends this long after the next timer of an extension, which may then set another one."""
+
 TIMEOUT_S: Final = 60.0
 """In real seconds.  Only a crashed node takes this long for a step."""
 
@@ -60,6 +64,7 @@ class Running(NamedTuple):
     syncer: Address[Work]
     """The worker that syncs the log if syncs take long."""
     leases: Address[LeaseMessage]
+    extensions: Lives
 
 
 class SharedClock(Clock):
@@ -106,12 +111,14 @@ class SharedClock(Clock):
         step_s_max = STEP_S_MAX if keep_leases or len(running) > 1 else inf
         duration_s += EXPIRY_CHECK_S + tick_s
         passed_s = 0.0
+        self._settle(running)
         while passed_s < duration_s:
             if keep_leases:
                 for each in running:
                     _Renewal(each.leases).begin()
                 self._settle(running)
             step_s = min(max(tick_s, min(passed_s / STEPS_MIN, step_s_max)), duration_s - passed_s)
+            step_s = min([step_s, *(each.extensions.next_timer_in_s() + ROUNDING_S for each in running)])
             passed_s += step_s
             self._ahead_s += step_s
             _wait_for(running, lambda node, then: node.ticker.after(0.0, Delivery(then, None)))  # this tick comes first
@@ -122,6 +129,8 @@ class SharedClock(Clock):
         handled = -1
         for _ in range(ROUNDS_MAX):
             before = handled
+            for each in running:
+                each.extensions.settle()
             _turn([*self._between, *(each.dispatcher.loop for each in running)])
             handled = sum(load.message_count for each in running for load, _ in each.dispatcher.loads())
             if handled == before:

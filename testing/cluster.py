@@ -11,6 +11,7 @@ import threading
 import time
 from collections import Counter
 from contextlib import ExitStack
+from functools import partial
 from itertools import chain
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Final, Self
@@ -26,7 +27,7 @@ from actcd.testing.record import History
 from actcd.testing.seed import read_data
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Mapping
+    from collections.abc import Callable, Collection, Mapping, Sequence
     from pathlib import Path
 
     from actcd.testing.seed import Data
@@ -43,6 +44,7 @@ class Cluster(ManagedServer):
         size: int = 3,
         *,
         settings: Mapping[str, object] | None = None,
+        extensions: Sequence[Mapping[str, object]] = (),
         data: Data = MappingProxyType({}),
         snapshot: str | Path | None = None,
         make_node: Callable[..., Node] = Node,
@@ -62,6 +64,8 @@ class Cluster(ManagedServer):
         self._all.callback(self._loop.close)
         self._all.callback(runner.join)
         self._all.callback(self._loop.call_soon_threadsafe, self._loop.stop)
+        if extensions:
+            make_node = partial(make_node, extensions=extensions)
         self.nodes = [
             make_node(name=f"node{number}", settings=settings, snapshot=snapshot) for number in range(1, size + 1)
         ]
@@ -96,6 +100,7 @@ class Cluster(ManagedServer):
                 node.launch()
             for node in self.nodes:
                 node.wait_until_ready(timeout_s)
+                node.wait_for_extensions(timeout_s)
             self._ids = {node: f"{node.member_id:x}" for node in self.nodes}
             data, self._data = self._data, {}
             self.nodes[0].put(data)
@@ -126,6 +131,7 @@ class Cluster(ManagedServer):
                 for node in part & follows.keys():
                     followers = [other for other in part & follows.keys() if follows[other] == self._ids[node]]
                     if len(followers) > len(self.nodes) // 2:
+                        node.wait_for_extensions()
                         return node
             time.sleep(POLL_S)
         raise TimeoutError(f"no node has led a majority for {LEADER_TIMEOUT_S} s")
@@ -187,6 +193,7 @@ class Cluster(ManagedServer):
         for node in self.nodes:
             node.wait_until_ready()
             node.heal()
+            node.wait_for_extensions()
         assert self.leader
 
     def wipe(self) -> None:

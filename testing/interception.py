@@ -12,6 +12,7 @@ from random import Random
 from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, TypeVar
 
 from actcd.actors.apply.actor import ApplyActor
+from actcd.actors.extensions.supervisor import ExtensionSupervisor
 from actcd.actors.lease.actor import LeaseActor
 from actcd.actors.messages.apply import ObserveChanges
 from actcd.actors.messages.common import Barrier
@@ -23,9 +24,11 @@ from actcd.actors.wal import WalActor
 from actcd.core.raft.messages import MessageType
 from actcd.daemon.failpoints.injection import FailpointActorSystem, FailpointInjector, InterceptingRef
 from actcd.daemon.failpoints.registry import Failpoints
+from actcd.daemon.process.system import SYSTEM_CLOCK
 from actcd.net.rpc import ClosedStreamHandler
 from actcd.override import override
-from actcd.services.extension_routes import ExtensionRoutes
+from actcd.services.extension_routes import NO_ADDITIONS, ExtensionRoutes
+from actcd.testing.extensions import Lives
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -67,11 +70,12 @@ class Interception(FailpointInjector):
         """The worker that syncs the log; None before it exists."""
         self.leases: Address[LeaseMessage] | None = None
         """The actor with the expiry times of leases; None before it exists."""
+        self.extensions = Lives()
         self._random = Random()
 
     @override
     def host(self, host: ActorSystem) -> ActorSystem:
-        self.routes = None
+        self.routes, self.extensions = None, Lives()
         return _ActorSystem(super().host(host), self)
 
     def paths_of(self, method: str) -> list[str]:
@@ -155,17 +159,23 @@ class _ActorSystem(FailpointActorSystem):
         """Spawn an actor, wrapped if the interception has to see its calls or messages."""
         given: dict[str, Any] = kwargs
         if make is ServeActor:
-            given["additions"] = _refusable(given["additions"], self._around)
+            given["additions"] = _refusable(NO_ADDITIONS, self._around)
         elif make is WalActor:
             self._around.syncer = given["syncer"]
         elif make is LeaseActor:
             given["pause_s"] = inf  # skipped time would look like a pause, and end no lease
+        elif make is RaftActor:
+            given["clock"] = SYSTEM_CLOCK  # skipped time would look like late ticks, and the leader would hand over
+        elif make is ExtensionSupervisor:
+            given["launch"] = self._around.extensions.launch
         spawned = super().spawn(dispatcher, make, *args, **kwargs)
         actor: Any = spawned
         if make is ApplyActor:
             actor.tell(ObserveChanges(self._around))
         elif make is LeaseActor:
             self._around.leases = actor
+        elif make is ExtensionSupervisor:
+            self._around.extensions.supervisor = actor
         if make is not RaftActor:
             return spawned
         lossy: Any = InterceptingRef(spawned, self._around.lossy)

@@ -8,6 +8,8 @@ from collections import deque
 from itertools import groupby
 from typing import TYPE_CHECKING, Final
 
+from actcd.testing.extensions import is_failure
+
 if TYPE_CHECKING:
     from collections.abc import Iterable
     from pathlib import Path
@@ -28,12 +30,16 @@ class LogTail:
     def __init__(self) -> None:
         self.count = 0
         """Number of lines written so far."""
+        self.extension_failures: list[bytes] = []
+        """The lines about exceptions of extensions."""
         self._lines: deque[bytes] = deque(maxlen=LINES_MAX)
 
     def write(self, line: bytes, /) -> None:
         """Add one line, a JSON object."""
         self._lines.append(line)
         self.count += 1
+        if is_failure(line):
+            self.extension_failures.append(line)
 
     def flush(self) -> None:
         """Do nothing: lines are not buffered."""
@@ -62,6 +68,10 @@ class LogFile:
     def since(self, count: int) -> list[str]:
         """Return the lines after the first *count* in readable form."""
         return _readable(self._lines()[count:])
+
+    @property
+    def extension_failures(self) -> list[bytes]:
+        return list(filter(is_failure, self._lines()))
 
     def _lines(self) -> list[bytes]:
         return self.path.read_bytes().splitlines() if self.path.exists() else []

@@ -6,6 +6,7 @@ Every fault lasts until it is undone: by the end of its ``with`` block, by its u
 from __future__ import annotations
 
 import shutil
+import time
 from contextlib import ExitStack
 from pathlib import Path
 from threading import Event
@@ -24,6 +25,7 @@ from actcd.daemon.server import FutureRef, unresolved
 from actcd.daemon.wiring.environment import CORE
 from actcd.net.rpc import Code, Status
 from actcd.testing.clock import Running, SharedClock, read_duration_s
+from actcd.testing.extensions import NOT_STARTED, failure_of
 from actcd.testing.fault import Fault
 from actcd.testing.interception import Interception
 from actcd.testing.log_tail import LogFile, LogTail
@@ -33,6 +35,7 @@ from actcd.testing.store import USER_AGENT, Store
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
+    from types import TracebackType
 
     import structlog
 
@@ -66,6 +69,8 @@ ROOT: Final = "root:secret"
 DIAL_TIMEOUT_S: Final = 10.0
 CALL_TIMEOUT_S: Final = 20.0
 """Long enough for a machine that runs many tests in parallel."""
+
+POLL_S: Final = 0.01
 
 LOG_TO_MEMORY: Final = "default"
 """Value of log-outputs that sends the log to the report.  Tests can set another one."""
@@ -115,6 +120,7 @@ class Node(embed.Node):
         self.clock = SharedClock([self])
         self._resume: Callable[[], None] | None = None
         self._is_full = False
+        self._reported_count = 0
         self._auth_revision = 0
         self._own_client: Client | None = None
         self._store = Store(
@@ -158,6 +164,7 @@ class Node(embed.Node):
         with ExitStack() as begun:
             begun.callback(self.stop)
             super().start(timeout_s)
+            self.wait_for_extensions(timeout_s)
             if not self._auth_revision:
                 if self.user and not self._store.auth_status().enabled:
                     self._store.require_users()
@@ -166,6 +173,39 @@ class Node(embed.Node):
             self.put(data)
             begun.pop_all()
         return self
+
+    def wait_for_extensions(self, timeout_s: float = embed.READY_TIMEOUT_S) -> None:
+        """Wait until the extensions that should run here have finished their setup.  Raises TimeoutError."""
+        deadline_s = time.monotonic() + timeout_s
+        while self._settings.get("extensions") and set(self._extension_states()) & set(NOT_STARTED):
+            if time.monotonic() > deadline_s:
+                raise TimeoutError(f"an extension of the node {self.name} has not started within {timeout_s} s")
+            time.sleep(POLL_S)
+
+    def check_extensions(self) -> None:
+        """Raise ExtensionError if an extension has failed since the last check.
+
+        The end of a test checks this, and so does the end of the node's ``with`` block.
+        """
+        if not self._settings.get("extensions"):
+            return
+        if self.running is not None:
+            self.running.extensions.states()  # the supervisor logs the crashes in its mailbox first
+        failures = self.log.extension_failures[self._reported_count :]
+        self._reported_count += len(failures)
+        if failures:
+            raise failure_of(self.name, failures[0])
+
+    def _extension_states(self) -> list[str]:
+        return self._interception.extensions.states()
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        try:
+            self.check_extensions()
+        finally:
+            super().__exit__(kind, error, trace)
 
     def stop(self) -> None:
         """Stop it gracefully; no effect if it does not run.  Raises NodeError if it has crashed."""
@@ -230,10 +270,13 @@ class Node(embed.Node):
     def wipe(self) -> None:
         """Undo all faults, and remove keys, leases, history, users and roles.
 
-        Revisions continue from the current one.
+        Revisions continue from the current one.  A node with extensions is renewed instead, so that they start anew.
         """
         self._recording.close()
         self.heal()
+        if self._settings.get("extensions"):
+            self.renew()
+            return
         try:
             users_changed = self._store.wipe() != self._auth_revision
         except CallError:  # a test has replaced the users
@@ -359,7 +402,7 @@ class Node(embed.Node):
         around = self._interception
         assert around.syncer is not None, "it has no log"
         assert around.leases is not None, "it has no leases"
-        return Running(self._host.loop(CORE), self._running.ticker, around.syncer, around.leases)
+        return Running(self._host.loop(CORE), self._running.ticker, around.syncer, around.leases, around.extensions)
 
     def heal(self) -> None:
         """Undo all faults: restart it if it was killed, resume it, and accept all calls."""

@@ -7,15 +7,20 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import signal
+import ssl
 import subprocess
+import sys
 import time
 from pathlib import Path
 from tempfile import mkstemp
 from typing import TYPE_CHECKING, Any, Final, NoReturn
+from urllib.request import HTTPSHandler, ProxyHandler, build_opener
 
 from actcd.cli.client.errors import CallError
 from actcd.daemon.embed import READY_TIMEOUT_S, STOP_TIMEOUT_S, StartError
+from actcd.testing.extensions import STATE
 from actcd.testing.fault import Fault, UnsupportedError
 from actcd.testing.log_tail import LogFile
 from actcd.testing.node import Node
@@ -37,6 +42,8 @@ class ProcessNode(Node):
         """Create it without starting it.  *program* is the command before ``--config-file``."""
         if options.get("snapshot") and Path(program[-1]).name != "actcd":
             raise UnsupportedError(f"{program[0]} cannot start with a snapshot: restore it, and pass its data_dir")
+        if options.get("extensions") and Path(program[-1]).name != "actcd":
+            raise UnsupportedError(f"{program[0]} has no extensions")
         super().__init__(data_dir, **options)
         self._program = program
         self._process: subprocess.Popen[bytes] | None = None
@@ -53,6 +60,8 @@ class ProcessNode(Node):
         """Start the process without waiting until it serves."""
         self.restore()
         environment = {name: value for name, value in os.environ.items() if not name.startswith(ETCDS_OWN)}
+        if self._settings.get("extensions"):  # their modules may be beside the tests
+            environment["PYTHONPATH"] = os.pathsep.join(filter(None, [environment.get("PYTHONPATH"), *sys.path]))
         config = self._log.path.with_suffix(".json")
         config.write_text(json.dumps(self.settings()))  # JSON is valid YAML
         with self._log.path.open("ab") as log:
@@ -99,6 +108,11 @@ class ProcessNode(Node):
         os.waitpid(self._process.pid, os.WUNTRACED)  # its threads may continue for a moment
         self._resume = lambda: self._signal(signal.SIGCONT)
         return Fault(self.resume)
+
+    def _extension_states(self) -> list[str]:
+        trust = HTTPSHandler(context=ssl.create_default_context(cafile=self.cacert))
+        with build_opener(ProxyHandler({}), trust).open(f"{self.url}/metrics", timeout=READY_TIMEOUT_S) as page:
+            return re.findall(rf'^{STATE}{{.*state="(.*?)"', page.read().decode(), re.MULTILINE)
 
     def _inside(self, what: str) -> NoReturn:
         raise UnsupportedError(f"only nodes in the test process support {what}: see --etcd-process and --etcd-binary")

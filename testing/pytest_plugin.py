@@ -20,10 +20,11 @@ if TYPE_CHECKING:
     from actcd.testing.report import Watched
 
 MARK = (
-    "etcd(members=3, settings={}, data={}, snapshot=None, tls=False, auth=False): options of the fixtures etcd, "
-    "etcd_node and etcd_cluster; settings are those of the configuration file, data and snapshot the initial contents"
+    "etcd(members=3, settings={}, extensions=[], data={}, snapshot=None, tls=False, auth=False): options of the "
+    "fixtures etcd, etcd_node and etcd_cluster; settings and extensions are those of the configuration file, data and "
+    "snapshot the initial contents"
 )
-OPTIONS = frozenset(("members", "settings", "data", "snapshot", "tls", "auth"))
+OPTIONS = frozenset(("members", "settings", "extensions", "data", "snapshot", "tls", "auth"))
 
 WATCHED = pytest.StashKey[list["Watched"]]()
 """The nodes of a test, for its report."""
@@ -50,9 +51,11 @@ def pytest_runtest_setup() -> Generator[None]:
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_call() -> Generator[None]:
-    """Skip a test that uses an operation which its node does not support."""
-    with _skipping():
+def pytest_runtest_call(item: pytest.Item) -> Generator[None]:
+    """Skip a test that uses an operation which its node does not support.  Fail one whose extension has failed."""
+    with ExitStack() as checks, _skipping():
+        for watched in item.stash.get(WATCHED, ()):
+            checks.callback(watched.node.check_extensions)
         yield
 
 
@@ -104,7 +107,7 @@ def etcd_shared(request: pytest.FixtureRequest, _etcd_nodes: SharedNodes, monkey
     """Provide an etcd that all tests of this process share.  It is empty at the start of each test."""
     from actcd.testing.seed import read_data
 
-    options = _options(request, "settings", "data", "tls", "auth")
+    options = _options(request, "settings", "extensions", "data", "tls", "auth")
     data = options.pop("data", {})
     kind = repr(sorted(options.items()))
     node = _etcd_nodes.by_options.get(kind)
@@ -122,7 +125,7 @@ def etcd_shared(request: pytest.FixtureRequest, _etcd_nodes: SharedNodes, monkey
 @pytest.fixture
 def etcd_node(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Iterator[Node]:
     """Provide an etcd for this test alone, whose revisions begin with 1."""
-    with _make_node(request)(**_options(request, "settings", "data", "snapshot", "tls", "auth")) as node:
+    with _make_node(request)(**_options(request, "settings", "extensions", "data", "snapshot", "tls", "auth")) as node:
         _watch(request, monkeypatch, [node])
         yield node
 
@@ -132,7 +135,7 @@ def etcd_cluster(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
     """Provide a cluster for this test alone, of three members or as many as its mark says."""
     from actcd.testing.cluster import Cluster
 
-    options = _options(request, "members", "settings", "data", "snapshot")
+    options = _options(request, "members", "settings", "extensions", "data", "snapshot")
     with Cluster(options.pop("members", 3), make_node=_make_node(request), **options) as cluster:
         _watch(request, monkeypatch, cluster.nodes)
         yield cluster
