@@ -5,7 +5,7 @@ ARG PYTHON=3.13
 FROM docker.io/library/python:${PYTHON}-slim AS build
 RUN apt-get update && apt-get install --yes --no-install-recommends gcc libc6-dev
 COPY . /src
-RUN python -m venv /opt/actcd && /opt/actcd/bin/pip install --no-cache-dir --constraint /src/constraints.txt '/src[archive]'
+RUN python -m venv /opt/actcd && /opt/actcd/bin/pip install --no-cache-dir --constraint /src/constraints.txt '/src[archive,schemas]'
 
 FROM docker.io/library/python:${PYTHON}-slim
 # The base image has no bytecode, and the user cannot write any: each start and health check would compile the library.
