@@ -13,6 +13,7 @@ from tools.bench import (
     floods,
     gateway,
     go_client,
+    guards,
     history,
     old_revisions,
     random_load,
@@ -58,6 +59,7 @@ def main() -> None:
         python_clients(),
         *floods.rows(),
         archive.archive(),
+        *guards.rows(),
     ]
     chosen = [row for row in known if re.search(options.rows, row.name)] if options.rows or options.all else short
     if not chosen:
