@@ -12,7 +12,7 @@ COMPILE_BEHIND = $(BIN)/python -m tools.compiled background
 # Earlier versions put compiled modules next to their sources, where Python prefers them even if they are outdated.
 REMOVE_OLD = find $(addprefix actcd/,actors/ core/ net/ services/ storage/ wal/) -name '*.so' -delete
 
-.PHONY: run cluster pure compiled test test-busy test-archive test-client test-console test-deploy test-extended test-lives test-programs test-pythons test-threads test-torchrun check docs lint types fast proto lock reference interop examples bench bench-faults bench-page profile fuzz fuzz-decoders fuzz-wire sim sim-seats sim-service nemesis clean
+.PHONY: run cluster pure compiled test test-busy test-archive test-client test-console test-deploy test-extended test-lives test-programs test-pythons test-threads test-torchrun check docs lint types fast proto lock reference interop examples bench bench-faults bench-page profile fuzz fuzz-decoders fuzz-wire sim sim-seats sim-service nemesis nemesis-extensions clean
 
 # ACTCD_PURE skips compiling during the installation; "make run" and "make test" compile later (tools/compiled.py).
 $(VENV)/run.stamp: pyproject.toml constraints.txt
@@ -254,6 +254,9 @@ sim-seats: $(VENV)/dev.stamp
 MINUTES ?= 10
 nemesis: $(VENV)/dev.stamp
 	$(BIN)/python -m tests.nemesis --minutes $(MINUTES) $(if $(SEED),--seed $(SEED)) $(if $(PROGRAMS),--programs $(PROGRAMS))
+
+nemesis-extensions: $(VENV)/dev.stamp
+	ACTCD_NEMESIS_MINUTES=$(MINUTES) ACTCD_NEMESIS_SEED=$(SEED) $(BIN)/pytest -q -s -o faulthandler_timeout=0 tests/e2e/extensions/test_under_faults.py
 
 clean:
 	rm -rf $(VENV) default.etcd node1.etcd node2.etcd node3.etcd

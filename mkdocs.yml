@@ -68,6 +68,8 @@ nav:
           - Maintain: maintenance.md
           - Know what happens in a failure: failures.md
           - Secure: securing.md
+          - Check values with schemas: schemas.md
+          - Send webhooks: webhooks.md
           - Add proxies: proxies.md
       - Observe:
           - Monitor: monitoring.md
@@ -90,6 +92,7 @@ nav:
       - Settings: reference/settings.md
       - Commands: reference/commands.md
       - Metrics: reference/metrics.md
+      - How extensions run: extensions.md
       - Glossary: glossary.md
       - Compatibility: compatibility.md
       - Log events: log-events.md

@@ -31,32 +31,33 @@ def named(document: str, name: str) -> str:
     return next(block for block in blocks(document, "python") if block.startswith(f"# {name}\n"))
 
 
+TUTORIAL = "adding-an-extension.md"
+
+
+def test_the_documents_show_the_tested_examples_of_extensions() -> None:
+    for document, name in (("../README.md", "counter.py"), (TUTORIAL, "counter.py"), (TUTORIAL, "janitor.py")):
+        assert named(document, name) == f"# {name}\n" + (ROOT / "examples" / "extensions" / name).read_text()
+
+
 def test_the_tutorial_of_extensions_works(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The module, the configuration and the commands of the tutorial work in a real process, also after a restart."""
-    (tmp_path / "hits.py").write_text(named("adding-an-extension.md", "hits.py"))
-    settings: dict[str, Any] = yaml.safe_load(blocks("adding-an-extension.md", "yaml")[0])
-    commands = blocks("adding-an-extension.md", "sh")[0].splitlines()
+    """Its modules, configuration and commands work in a real process, and print what it shows."""
+    for name in ("counter.py", "janitor.py", "announcer.py"):
+        (tmp_path / name).write_text(named(TUTORIAL, name))
+    settings: dict[str, Any] = yaml.safe_load("".join(blocks(TUTORIAL, "yaml")) + "- actor: announcer:Announcer")
+    settings |= {"initial-root-password-file": str(tmp_path / "root-password"), "log-level": "info", "bcrypt-cost": 4}
+    session = blocks(TUTORIAL, "console")[0].splitlines()
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    subprocess.run(["sh", "-c", blocks(TUTORIAL, "sh")[0].splitlines()[0]], cwd=tmp_path, check=True)
     with running(Server(actcd(), tmp_path / "server", settings)) as server:
-
-        def run(command: str) -> str:
-            words = command.replace("127.0.0.1:2379", server.endpoint).split()
-            if words[0] == "actcd":
-                words = [sys.executable, "-m", "actcd", f"--endpoints={server.endpoint}", *words[1:]]
-            else:
-                words = [words[0], "-s", *words[1:]]
-            return subprocess.run(words, capture_output=True, text=True, check=True, timeout=20.0).stdout
-
-        curl = next(command for command in commands if command.startswith("curl"))
-        wait_for(lambda: run(curl) == "0\n", 10.0, "the extension runs")
-        for command in commands:
-            run(command)
-        wait_for(lambda: run(curl) == "2\n", 10.0, "both puts are counted")
-        wait_for(lambda: run("actcd get hits --print-value-only").startswith("2 "), 10.0, "the count is stored")
-        server.kill()
-        server.start()
-        run("actcd put user/cid 3")
-        wait_for(lambda: run(curl) == "3\n", 10.0, "the count goes on where it was")
+        script = [
+            f'exec 2>&1; actcd() {{ "{sys.executable}" -m actcd --endpoints 127.0.0.1:2379 "$@"; }}',
+            blocks(TUTORIAL, "sh")[1],
+            *(f'echo "$({command[2:]} 2>&1)"' for command in session[::2]),
+        ]
+        commands = "\n".join(script).replace("127.0.0.1:2379", server.endpoint)
+        printed = subprocess.check_output(["sh", "-c", commands], text=True, timeout=200.0)
+        assert printed.splitlines()[4:] == session[1::2]
+        wait_for(lambda: "a counter has changed" in server.log_path.read_text(), 20.0, "the change is announced")
 
 
 def test_the_fixture_for_test_suites_works(tmp_path: Path) -> None:

@@ -1,0 +1,41 @@
+"""Copies a prefix to another etcd, and keeps the copy current."""
+
+from dataclasses import dataclass
+
+from actcd.client import Client, Delete, Key, Put
+from actcd.extension import ExtensionActor
+
+BATCH = 100  # etcd accepts 128 operations and 1.5 MiB in a transaction: lower this for large values
+
+
+class Mirror(ExtensionActor):
+    leader_only = True
+
+    @dataclass(frozen=True)
+    class Options:
+        prefix: str
+        to: list[str]
+        fence: str  # a key of the target, outside the prefix; delete it after a restore of the source
+
+    def setup(self):
+        self.options = self.node.options
+        self.target = Client(self.options.to)
+        self.node.follow(self.options.prefix, self.copy, cursor=",".join(self.options.to))
+
+    def teardown(self):
+        self.target.close()
+
+    def copy(self, changes):
+        # A request can arrive late, as from a former leader. The target ignores it if it has seen a later position.
+        position = f"{self.node.term:020}/{changes.revision:020}"
+        writes = [Delete(event.key) if event.is_delete else Put(event.key, event.value) for event in changes.events]
+        if changes.is_reload:
+            self.write(position, [])  # no late request may add a key after the next line
+            copied = {item.key for item in self.target.range(prefix=self.options.prefix, keys_only=True)}
+            writes += [Delete(key) for key in copied - {event.key for event in changes.events}]
+        for start in range(0, len(writes), BATCH):
+            self.write(position, writes[start : start + BATCH])
+
+    def write(self, position, writes):
+        fence = self.options.fence
+        self.target.txn(when=[Key(fence).value > position], otherwise=[Put(fence, position), *writes])

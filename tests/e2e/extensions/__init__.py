@@ -1,0 +1,1 @@
+"""The interface of extensions, in real members."""

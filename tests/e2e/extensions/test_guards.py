@@ -1,0 +1,128 @@
+"""Guards see each write below their prefixes, by every route, and follow the policy of their entry."""
+
+import json
+from base64 import b64encode
+from dataclasses import dataclass
+
+import pytest
+
+from actcd.client import Client, Delete, InvalidRequest, PermissionDenied, Put, Txn
+from actcd.extension import Refused, guard
+from actcd.testing import ExtensionError, Node
+from tests.e2e.extensions.helpers import Puppet, ask, entry, logged
+
+pytestmark = pytest.mark.e2e
+
+
+class Strict(Puppet):
+    @dataclass
+    class Options:
+        prefix: str
+
+    @guard(lambda options: options.prefix)
+    def check(self, write):
+        self.last = write
+        if write.value == b"bad" or write.covers("g/kept"):
+            raise Refused("not that")
+        return write.value != b"mistake"
+
+
+class Hasty(Strict): ...
+
+
+class Lenient(Strict): ...
+
+
+class Reporting(Strict): ...
+
+
+@pytest.fixture(scope="module")
+def node():
+    extensions = [
+        entry(Reporting, options={"prefix": "g"}, guard={"report-only": True, "timeout": "60s"}),
+        entry(Strict, options={"prefix": "g/"}, guard={"timeout": "60s"}),
+        entry(Hasty, options={"prefix": "h/"}, guard={"timeout": "50ms"}),
+        entry(Lenient, options={"prefix": "l/"}, guard={"timeout": "50ms", "on-failure": "allow"}),
+    ]
+    with Node(extensions=extensions) as node:
+        yield node
+
+
+@pytest.mark.parametrize(
+    "write",
+    [
+        lambda client: client.put("g/a", "bad"),
+        lambda client: client.put("g/" + "long" * 5000, "bad", previous=True),
+        lambda client: client.delete("g/kept"),
+        lambda client: client.delete("a", end="g/l"),
+        lambda client: client.delete(prefix=""),
+        lambda client: client.txn(then=[Put("other", "x"), Put("g/a", "bad")]),
+        lambda client: client.txn(then=[Put("g/a", "good")], otherwise=[Txn(otherwise=[Delete(prefix="g")])]),
+    ],
+)
+def test_a_refused_request_changes_nothing(node, write):
+    revision = node.revision
+    with Client(node.endpoint, headers={"actcd-extension": "1"}) as outsider:
+        for client in (outsider, Hasty.at(node).client):
+            with pytest.raises(InvalidRequest, match=r"Strict refuses g/.*: not that"):
+                write(client)
+    assert node.revision == revision
+
+
+def test_the_gateway_and_elections_are_guarded(node):
+    name, value, lease = b64encode(b"g/e").decode(), b64encode(b"bad").decode(), node.client.grant_lease(600)
+    for path, fields in {"kv/put": {"key": name}, "election/campaign": {"name": name, "lease": lease}}.items():
+        assert "Strict refuses" in ask(node, f"/v3/{path}", "POST", json.dumps({**fields, "value": value}))[1]
+    assert node.dump("g/e") == {}
+
+
+def test_a_guard_sees_its_part_of_a_range(node):
+    node.client.put("g/z", "good")
+    assert node.client.delete("g/y", end="g1") == 1
+    assert Strict.at(node).last[:4] == ("g/y", b"", True, "g0")
+
+
+def test_an_extension_is_not_checked_by_its_own_guard(node):
+    strict = Strict.at(node)
+    assert strict.run(lambda: strict.client.put("g/own", "bad"))
+
+
+def test_a_blocked_guard_follows_its_policy_and_delays_no_other_key(node):
+    with Hasty.at(node).blocked(), Lenient.at(node).blocked(), Strict.at(node).blocked():
+        with pytest.raises(InvalidRequest, match="Hasty could not check the write: no answer within"):
+            node.client.put("h/a", "good")
+        assert node.client.put("l/a", "bad") < node.client.put("other", "g/")
+        assert Hasty.at(node).actor_inbox.empty()
+    assert node.dump("h/") == {}
+
+
+def test_a_guard_that_returns_false_has_failed(node):
+    with pytest.raises(InvalidRequest, match="Strict could not check the write"):
+        node.client.put("g/a", "mistake")
+    with pytest.raises(ExtensionError, match="refuses by raising Refused"):
+        node.check_extensions()
+
+
+def test_a_write_waits_for_a_guard_that_restarts(node):
+    crashed = Strict.at(node)
+    crashed.actor_ref.tell(lambda: 1 / 0)
+    assert crashed.ended.wait(60)
+    with pytest.raises(ExtensionError):
+        node.check_extensions()
+    with pytest.raises(InvalidRequest, match="not that"):
+        node.client.put("g/a", "bad")
+
+
+def test_report_only_logs_and_counts(node):
+    assert node.client.put("gx", "bad")
+    assert logged(node, "extension-guard-reported")
+    assert 'actcd_extension_guarded_writes_total{extension="Reporting",result="reported"}' in ask(node, "/metrics")[1]
+
+
+def test_permissions_are_checked_first():
+    class_entry = entry(Strict, options={"prefix": "g/"}, guard={"timeout": "60s"})
+    with Node(name="secured", extensions=[class_entry], auth=True, data={"g/a": "good"}) as node:
+        node.client.admin.add_user("guest", "password")
+        with Client(node.endpoint, user="guest:password") as guest, pytest.raises(PermissionDenied):
+            guest.put("g/a", "bad")
+        assert Strict.at(node).last.user == "root"

@@ -1,0 +1,116 @@
+"""A schema, a webhook and the mirror of examples/ under the nemesis: `make nemesis-extensions`."""
+
+import json
+import os
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
+from itertools import count
+from random import Random
+from threading import Event
+
+import pytest
+
+from actcd.client import Client, Delete, EtcdError, Key, Put
+from tests.e2e.cluster import Cluster
+from tests.e2e.extensions.helpers import WAIT_S, receiving
+from tests.e2e.harness import Server, actcd, on_threads, running, wait_for
+from tests.nemesis.clients import Workload
+from tests.nemesis.faults import Nemesis
+from tests.nemesis.run import SETTINGS
+
+pytestmark = [pytest.mark.e2e, pytest.mark.extended]
+
+SECONDS = 60 * float(os.environ.get("ACTCD_NEMESIS_MINUTES", "1"))
+SEED = int(os.environ.get("ACTCD_NEMESIS_SEED") or 1)
+PREFIX, LAST = "/shop/", "/shop/last"
+THINK_S = 0.1
+
+
+def write(member, ended):
+    """Write right and wrong values at *member*. Return the acknowledged revisions, and the number of refusals."""
+    random, revisions, refused_count = Random(f"{SEED} {member.name}"), set(), 0
+    with Client(member.endpoint, timeout=2) as client:
+        for number in count():
+            if ended.wait(THINK_S):
+                break
+            key, other = (f"{PREFIX}{each}" for each in random.sample(range(100), 2))
+            value = json.dumps(random.choice([number, number, "wrong"]))
+            try:
+                if random.random() < 0.5:
+                    revisions.add(client.put(key, value))
+                else:
+                    done = client.txn(
+                        when=[Key(other).is_missing], then=[Put(other, 0)], otherwise=[Delete(other), Put(key, value)]
+                    )
+                    revisions.add(done.revision)
+            except EtcdError as error:
+                refused_count += "SchemaActor refuses" in str(error)
+    return revisions, refused_count
+
+
+def record(watch):
+    """Return the changes by revision, in the webhook's format, up to the key LAST."""
+    seen = {}
+    for event in watch:
+        change = {"type": "delete"} if event.is_delete else {"type": "put", "value": event.text}
+        seen.setdefault(event.revision, []).append({**change, "key": event.key})
+        if event.key == LAST:
+            break
+    return seen
+
+
+def contents(client):
+    return {item.key: item.value for item in client.range(prefix=PREFIX)}
+
+
+@pytest.mark.timeout(2 * SECONDS + 300)
+def test_no_change_is_missed_and_no_refused_value_is_seen(tmp_path):
+    with ExitStack() as stack:
+        receiver = stack.enter_context(receiving(tmp_path, PREFIX))
+        random, ended = Random(SEED), Event()
+        receiver.status = lambda: 500 if random.random() < 0.02 else 200
+        target = stack.enter_context(running(Server(actcd(), tmp_path / "target")))
+        extensions = [
+            {
+                "actor": "actcd.extensions.schemas:SchemaActor",
+                "options": {"prefix": PREFIX, "schema": {"type": "integer"}},
+            },
+            {
+                "actor": "examples.extensions.mirror:Mirror",
+                "options": {"prefix": PREFIX, "to": [target.endpoint], "fence": "/fence"},
+            },
+            receiver.entry,
+        ]
+        programs = [actcd(), on_threads(), actcd()]
+        cluster = stack.enter_context(closing(Cluster(tmp_path, programs, {**SETTINGS, "extensions": extensions})))
+        cluster.found(3)
+        assert all(map(cluster.member_id, cluster.members))
+        threads = stack.enter_context(ThreadPoolExecutor(6))
+        stack.callback(ended.set)
+        copy, *clients = (
+            stack.enter_context(Client(each.endpoint, timeout=WAIT_S)) for each in (target, *cluster.members)
+        )
+        wait_for(lambda: clients[0].count(prefix="/actcd/cursors/") == 2, WAIT_S, "both follow the prefix")
+        watchers = [threads.submit(record, client.watch(prefix=PREFIX)) for client in clients]
+        writers = [threads.submit(write, member, ended) for member in cluster.members]
+        nemesis = Nemesis(cluster, None, Workload(SEED, cluster.members, THINK_S), print)
+        nemesis.run(SECONDS)
+        ended.set()
+        revisions, refusals = zip(*(writer.result() for writer in writers), strict=True)
+        cluster.wait_until_equal(WAIT_S + SECONDS)
+        last = clients[0].put(LAST, 0)
+
+        truth, *others = (watcher.result(WAIT_S) for watcher in watchers)
+        assert others == [truth, truth]
+        assert truth.keys() >= set().union(*revisions)
+        assert min(len(truth), sum(refusals)) > 20, "a run without traffic shows nothing"
+        assert "wrong" not in json.dumps(truth)
+        wait_for(lambda: any(each["data"]["revision"] == last for each in receiver.accepted), WAIT_S, "the last hook")
+        first_arrivals = {each["id"]: each["data"] for each in receiver.accepted if each["type"] == "keys.changed"}
+        assert [(each["revision"], each["changes"]) for each in first_arrivals.values()] == list(truth.items())
+        wait_for(lambda: contents(copy) == contents(clients[0]), WAIT_S, "the mirror equals its source")
+        assert not any("extension-crashed" in member.log_path.read_text() for member in cluster.members)
+        print(
+            f"{nemesis.faults_count} faults, {len(truth)} revisions, {len(receiver.accepted)} hooks,",
+            f"{sum(refusals)} refusals",
+        )
