@@ -105,7 +105,7 @@ class ExtensionBackend(Protocol):
 class ExtensionRoutes(NamedTuple):
     """The additions of this member's extensions.  By default, there are none."""
 
-    carrier: ExtensionBackend | None = None
+    backend: ExtensionBackend | None = None
     clock: Clock | None = None
     methods: Mapping[str, int] = {}
     """Numbers of the extensions by the full paths of their unary gRPC methods."""
@@ -122,34 +122,34 @@ class ExtensionRoutes(NamedTuple):
     is_inside: bool = False
     """Whether the listener is the one that extensions call."""
 
-    def updated(self, newer: ExtensionRoutes, carrier: ExtensionBackend, clock: Clock) -> ExtensionRoutes:
+    def updated(self, newer: ExtensionRoutes, backend: ExtensionBackend, clock: Clock) -> ExtensionRoutes:
         """Return *newer* for one listener, as an instance of this class."""
-        return type(self)(*newer._replace(carrier=carrier, clock=clock))
+        return type(self)(*newer._replace(backend=backend, clock=clock))
 
     def guarded_prefixes(self) -> tuple[bytes, ...]:
         return tuple(prefix for guard in self.guards for prefix in guard.prefixes)
 
     def routes(self, node: EtcdServer, routes: Routes) -> Routes:
         """Return *routes* with those of the extensions, observed if any extension wants that."""
-        if self.carrier is None:
+        if self.backend is None:
             return routes
-        added = {path: self._method(node, self.carrier, path) for path in self.methods}
-        opened = {path: self._stream(node, self.carrier, path) for path in self.streams}
+        added = {path: self._method(node, self.backend, path) for path in self.methods}
+        opened = {path: self._stream(node, self.backend, path) for path in self.streams}
         routes = Routes({**routes.unary, **added}, {**routes.streams, **opened}, routes.tallies)
         if not self.observes:
             return routes
         assert self.clock is not None, "observing calls needs a clock"
-        return AuditInterceptor(node, self.clock, self.carrier.saw).observed(routes)
+        return AuditInterceptor(node, self.clock, self.backend.saw).observed(routes)
 
     def observe_refusals(self, node: EtcdServer, routes: Routes) -> Routes:
         """Return *routes* such that calls without a valid method are observed, too.
 
         Apply it after all other wrappers.
         """
-        if not self.observes or self.carrier is None:
+        if not self.observes or self.backend is None:
             return routes
         assert self.clock is not None, "observing calls needs a clock"
-        return replace(routes, on_refused=AuditInterceptor(node, self.clock, self.carrier.saw).refused)
+        return replace(routes, on_refused=AuditInterceptor(node, self.clock, self.backend.saw).refused)
 
     def page(self, node: EtcdServer, path: str, *, is_local: bool = False) -> HttpHandler | None:
         """Return the handler of *path* if it belongs to an extension.
@@ -162,13 +162,13 @@ class ExtensionRoutes(NamedTuple):
         while number is None and len(path) > 1:
             path = path.rstrip("/").rpartition("/")[0] + "/"
             number = self.pages.get(path)
-        if number is None or self.carrier is None:
+        if number is None or self.backend is None:
             return None
-        carrier, found = self.carrier, number
+        backend, found = self.backend, number
 
         def handle(request: HttpRequest, responder: HttpResponder) -> None:
             def then(identity: AuthInfo) -> None:
-                carrier.ask_page(found, request, identity, responder, rules=node.auth, is_local=is_local)
+                backend.ask_page(found, request, identity, responder, rules=node.auth, is_local=is_local)
 
             _admit(node, _Visit(request), path in self.closed, then, partial(refuse, responder))
 
@@ -176,26 +176,26 @@ class ExtensionRoutes(NamedTuple):
 
     def for_extensions(self) -> ExtensionRoutes:
         """Return the additions for the listener that extensions call: only guards and the observation of calls."""
-        return ExtensionRoutes(self.carrier, self.clock, observes=self.observes, guards=self.guards, is_inside=True)
+        return ExtensionRoutes(self.backend, self.clock, observes=self.observes, guards=self.guards, is_inside=True)
 
     def note_slow(self, request: SlowRequest) -> None:
         """Report a slow request to the extensions."""
-        if self.carrier is not None:
-            self.carrier.note_slow(request)
+        if self.backend is not None:
+            self.backend.note_slow(request)
 
     def describe(self, then: Callable[[States], None]) -> None:
         """Call *then* with the states of the extensions."""
-        if self.carrier is None:
+        if self.backend is None:
             then(())
         else:
-            self.carrier.describe(then)
+            self.backend.describe(then)
 
-    def _stream(self, node: EtcdServer, carrier: ExtensionBackend, path: str) -> StreamMethod:
-        return lambda stream: _Carried(node, carrier, self.streams[path], stream, path in self.closed)
+    def _stream(self, node: EtcdServer, backend: ExtensionBackend, path: str) -> StreamMethod:
+        return lambda stream: _Carried(node, backend, self.streams[path], stream, path in self.closed)
 
-    def _method(self, node: EtcdServer, carrier: ExtensionBackend, path: str) -> UnaryMethod:
+    def _method(self, node: EtcdServer, backend: ExtensionBackend, path: str) -> UnaryMethod:
         def method(call: Call, payload: bytes) -> None:
-            ask = partial(carrier.ask_method, self.methods[path], call, payload)
+            ask = partial(backend.ask_method, self.methods[path], call, payload)
             _admit(node, call, path in self.closed, ask, call.fail)
 
         return method
@@ -229,9 +229,9 @@ class _Carried(StreamHandler):
     """Forwards a stream to an extension, after the caller has been identified."""
 
     def __init__(
-        self, node: EtcdServer, carrier: ExtensionBackend, number: int, stream: Stream, is_closed: bool
+        self, node: EtcdServer, backend: ExtensionBackend, number: int, stream: Stream, is_closed: bool
     ) -> None:
-        self._carrier = carrier
+        self._backend = backend
         self._number = number
         self._stream = stream
         self._early: list[bytes | None] = []
@@ -256,21 +256,21 @@ class _Carried(StreamHandler):
     def on_closed(self, status: Status) -> None:
         self._closed = True
         if self._opened:
-            self._carrier.client_left(self._stream, status)
+            self._backend.client_left(self._stream, status)
 
     def _open(self, identity: AuthInfo) -> None:
         if self._closed:
             return
         self._opened = True
-        self._carrier.open_stream(self._number, self._stream, identity)
+        self._backend.open_stream(self._number, self._stream, identity)
         self._stream.resume_reading()
         for message in self._early:
-            self._carrier.client_said(self._stream, message)
+            self._backend.client_said(self._stream, message)
         self._early.clear()
 
     def _say(self, message: bytes | None) -> None:
         if self._opened:
-            self._carrier.client_said(self._stream, message)
+            self._backend.client_said(self._stream, message)
         else:
             self._early.append(message)
 

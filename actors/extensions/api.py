@@ -334,7 +334,7 @@ class NodeApi:
 
         The events of a *batched* Watch accumulate for up to 50 ms, which costs a busy member much less.
         """
-        return self._open(checked(method, str), _said, caller, batched=bool(batched))
+        return self._open(checked(method, str), _stream_event, caller, batched=bool(batched))
 
     def send(self, token: int, message: bytes, *, last: bool = False) -> None:
         """Send a message on a stream. *last*: no more will follow. Messages on a stream that has ended are dropped."""
@@ -493,5 +493,5 @@ def _watched(token: int, outcome: bytes | Status) -> WatchUpdate | StreamEnded:
     return WatchUpdate(token, response)
 
 
-def _said(token: int, outcome: bytes | Status) -> StreamMessage | StreamEnded:
+def _stream_event(token: int, outcome: bytes | Status) -> StreamMessage | StreamEnded:
     return StreamEnded(token, outcome) if isinstance(outcome, Status) else StreamMessage(token, outcome)

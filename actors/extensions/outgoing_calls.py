@@ -29,7 +29,7 @@ class OutgoingCalls:
         self._extension = extension
         self._calls: dict[int, InProcessCall] = {}
         self._streams: dict[int, InProcessStream] = {}
-        """Both by the extension's tokens."""
+        """Pending calls and open streams are keyed by the token that the extension has given each."""
 
     def call(self, message: MakeCall, routes: Routes) -> None:
         """Make a unary call. The extension receives its response or its error status."""
