@@ -67,7 +67,7 @@ def levels(first, pattern):
         (levels("{x: y}", "{<<: [%s]}"), "excessive aliasing"),
         ("a: &a " + "x" * 50_000 + "\nname: [" + "*a," * 30 + "]", "excessive aliasing"),
         ("name: &a [*a]", "contains itself"),
-        ("name: " + "[" * 200_000, "exceeded max depth"),
+        ("name: " + "[" * 200_000, "exceeded max"),  # a new libyaml has a limit of depth, too
     ],
     ids=["lists", "merges", "texts", "cycle", "depth"],
 )
