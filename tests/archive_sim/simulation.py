@@ -397,6 +397,7 @@ class Simulation:
         self.say("recovery")
         self.end_others()
         self.bucket.delay_chance, self._is_busy = 0.0, True
+        self.scheduler.run(20)  # a writer may only now see the last activity of the others
         if any(not each.has_user or "drill" in each.status().error for each in self.writers) or not any(
             BASE in each for each in self.bucket.objects
         ):  # these errors ask the operator for a restart
