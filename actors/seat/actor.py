@@ -17,7 +17,7 @@ from actcd.core.seats.backup import archive_states
 from actcd.core.seats.leader_step import CompareHashes, leader_step
 from actcd.core.seats.listed import Policy
 from actcd.core.seats.memory import Memory
-from actcd.core.seats.own_step import Wait, own_step
+from actcd.core.seats.own_step import Begin, Wait, own_step
 from actcd.core.seats.report import State
 from actcd.core.seats.status import status
 from actcd.core.seats.survey import Survey, places
@@ -185,6 +185,9 @@ class SeatActor(NodeActor[SeatMessage]):
             self._own = self._own._replace(note="")
         step = own_step(own, survey, memory.earlier, self._policy)
         if step is not None and not isinstance(step, Wait):
+            if isinstance(step, Begin) and step.is_founder:  # which takes long with restore-on-start
+                waiting = f"{own.name}, which founds the cluster, and first reads its archive if it has one"
+                self._own = self._own._replace(waiting=waiting)
             self._process.tell(Decided(step, own))
             return
         change = leader_step(own, survey, memory, self._connected, self._policy) if own.is_leader else step
