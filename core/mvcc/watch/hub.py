@@ -41,6 +41,10 @@ REVISIONS_PER_MESSAGE_MAX = 1000
 JOINED_BYTES_MAX: Final = 1 << 20
 """Size of the bodies that one call joins into single pieces, which are faster to send to many watchers."""
 
+REPLAY_JOINED_BYTES_MAX: Final = 2048
+"""Size of such a piece for each of its watchers, if they catch up. Each position gets a copy, which a stalled stream
+keeps in memory, so larger bodies share their events instead."""
+
 RANGE_IS_EMPTY = "mvcc: watcher range is empty"
 DUPLICATE_ID = "mvcc: duplicate watch ID provided on the WatchStream"
 
@@ -396,7 +400,8 @@ class WatchHub:
         for together in split_into_messages(revisions):
             header = self._header(together[-1].revision)
             for watchers, body in watcher_batches(ranges, together, among):
-                if len(watchers) > 1 and joined_bytes < JOINED_BYTES_MAX and not watchers[0].fragment:
+                is_cheap = among is None or body.size_bytes <= REPLAY_JOINED_BYTES_MAX * len(watchers)
+                if len(watchers) > 1 and is_cheap and joined_bytes < JOINED_BYTES_MAX and not watchers[0].fragment:
                     joined_bytes += body.size_bytes
                     body.pieces = [b"".join(body.pieces)]
                 for watcher in watchers:

@@ -776,3 +776,15 @@ def test_a_compaction_cancels_only_the_busy_watcher_of_a_blocked_stream():
     watching.store.compact_revision = watching.store.revision
     responses = read(watching.hub.drained(ONE) + caught_up(watching)) + watching.put(b"quiet")
     assert [(each.watch_id, each.canceled) for each in responses] == [(1, False), (0, True), (2, False)]
+
+
+def test_watchers_that_catch_up_from_different_positions_share_their_events() -> None:
+    watching = Watching()
+    for _ in range(30):
+        watching.put(b"k", bytes(3000))
+    for revision in range(2, 22):
+        for stream in (ONE, TWO):
+            watching.create(WatchCreate(b"k", b"", revision), stream)
+    frames = watching.hub.catch_up(watching.history(), watchers_max=512)
+    assert len(frames) == 40
+    assert sum({id(piece): len(piece) for frame in frames for piece in frame.body}.values()) < 30 * 3100
