@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from itertools import takewhile
 
-from actcd.core.mvcc.view import covers
-from actcd.core.mvcc.watch.event import Event, EventType, ManyEvents, RevisionEvents
+from actcd.core.mvcc.watch.event import Event, EventType, RevisionEvents
+from actcd.core.mvcc.watch.history import ListedEvents
 from actcd.proto import kv_pb2, rpc_pb2
 
 
@@ -19,20 +19,9 @@ def response_of(frame) -> rpc_pb2.WatchResponse:
     return rpc_pb2.WatchResponse.FromString(frame.head + b"".join(frame.body))
 
 
-class SinglePieces(ManyEvents):
-    def __init__(self, events):
-        self._events = events
-
-    def batches(self, watchers=None):
-        return ([event] for event in self._events)
-
-    def may_concern(self, key, range_end):
-        return any(covers(key, range_end, event.key) for event in self._events)
-
-
 def packed(revised: RevisionEvents) -> RevisionEvents:
-    """Return a revision in the form of a large one, with one event in each piece."""
-    return revised._replace(events=SinglePieces(revised.events))
+    """Return a revision in the form of a large one, with one event in each batch."""
+    return revised._replace(events=ListedEvents(revised.events))
 
 
 @dataclass(frozen=True)

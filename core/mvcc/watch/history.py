@@ -17,6 +17,7 @@ from actcd.core.mvcc.key_encoding import (
 )
 from actcd.core.mvcc.record import POINTER_TAG, encode_deleted, key_of, succession
 from actcd.core.mvcc.record_parts import is_tombstone
+from actcd.core.mvcc.view import covers
 from actcd.core.mvcc.watch import event as limits
 from actcd.core.mvcc.watch.event import Event, EventType, ManyEvents, RevisionEvents
 from actcd.core.tuples import make_tuple
@@ -117,6 +118,22 @@ class StoredEvents(ManyEvents):
                     reader.begin()
                 reader.add(batch, self._main, revision_at(parts[at], 0)[1], parts[at], parts[at + 1])
         yield batch
+
+
+class ListedEvents(ManyEvents):
+    """Events in memory, one in each batch. It is for fakes of the store, which cannot subclass a compiled class."""
+
+    def __init__(self, events: list[Event]) -> None:
+        self._events = events
+
+    @override
+    def may_concern(self, key: bytes, range_end: bytes) -> bool:
+        return any(covers(key, range_end, each.key) for each in self._events)
+
+    @override
+    def batches(self, watchers: WatcherGroup | None = None) -> Iterator[list[Event]]:
+        for each in self._events:
+            yield [each]
 
 
 class _EventReader:
