@@ -7,7 +7,7 @@ older records in LevelDB, too.
 from __future__ import annotations
 
 from heapq import merge
-from itertools import chain, islice
+from itertools import chain
 from typing import TYPE_CHECKING, Any, Final
 
 from actcd.core.mvcc.key_encoding import DEAD, RECORDS, after
@@ -29,6 +29,7 @@ if TYPE_CHECKING:
 
 RECORDS_PREFIX: Final = RECORDS[0]
 _ROWS_AT_A_TIME: Final = 256
+_KEYS_BYTES_AT_A_TIME: Final = 256 << 10
 
 
 class LevelDbReader:
@@ -216,11 +217,8 @@ class LevelDbSnapshot:
             yield from self._scan_back(start, stop)
             return
         while start < stop:
-            some = self._rows_between(start, stop)
+            some, start = self._rows_between(start, stop)
             yield from some
-            if len(some) < _ROWS_AT_A_TIME:
-                return
-            start = some[-1][0] + b"\x00"
 
     def _scan_back(self, start: bytes, stop: bytes) -> Iterator[tuple[bytes, bytes]]:
         while start < stop:
@@ -230,20 +228,27 @@ class LevelDbSnapshot:
             yield found
             stop = found[0]
 
-    def _rows_between(self, start: bytes, stop: bytes) -> list[tuple[bytes, bytes]]:
-        """Return the first rows of a range. It reads only one beyond *stop*, because many deleted ones may follow."""
+    def _rows_between(self, start: bytes, stop: bytes) -> tuple[list[tuple[bytes, bytes]], bytes]:
+        """Return the first rows of a range, and where its rest starts.
+
+        It reads only one beyond *stop*, because many deleted ones may follow.
+        """
         some: list[Any] = []
         with self._gate, self._moving:
             first = self._first_from(start)
             if first is None or first[0] >= stop:
-                return some
+                return some, stop
             some.append(first)
-            for item in islice(self._cursor.rows, _ROWS_AT_A_TIME - 1):
+            keys_bytes = len(first[0])
+            for item in self._cursor.rows:
                 key: bytes = item[0]
                 if key >= stop:
                     break
                 some.append(item)
-        return some
+                keys_bytes += len(key)
+                if len(some) >= _ROWS_AT_A_TIME or keys_bytes >= _KEYS_BYTES_AT_A_TIME:
+                    return some, key + b"\x00"
+        return some, stop
 
     def _row_before(self, stop: bytes) -> tuple[bytes, bytes] | None:
         with self._gate, self._moving:

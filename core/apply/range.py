@@ -153,7 +153,7 @@ def _keys_only(found: RangeReader, limit: int, meter: Meter) -> Iterator[bytes]:
     for names in found.names(limit):
         cache = found.view.reader.key_records(found.revision) or {}
         cached = [cache.get(name, b"") for name in names]
-        meter.spend(len(names) // _CACHED_PER_ROW)
+        meter.spend(len(names) // _CACHED_PER_ROW, size_of(cached))
         unread = [names[at] for at in range(len(names)) if not cached[at]]
         if unread:
             fresh: dict[bytes, bytes] = {}

@@ -7,15 +7,14 @@ yield, and the caller pauses between two lists.
 
 from __future__ import annotations
 
-from itertools import islice
 from typing import TYPE_CHECKING
 
 from actcd.core import steps
 from actcd.core.mvcc.index.past_keys import keys_at
 from actcd.core.mvcc.index.sorted_keys import SortedKeys
 from actcd.core.mvcc.key_encoding import CURRENT, FROM_KEY, bounds
-from actcd.core.mvcc.record import revision_of_row
-from actcd.core.steps import next_rows, size_of
+from actcd.core.mvcc.record import key_of, revision_of_row, untagged
+from actcd.core.steps import next_pairs, next_rows, size_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -52,17 +51,23 @@ class RangeReader:
             return
         # The count ends the scan, which would otherwise continue through deleted keys after the last live one.
         scan = self.view.reader.scan_values(*bounds(CURRENT, self._key, self._range_end))
-        while left and (rows := next_rows(scan, left)):
+        key = self._key
+        while left and (rows := next_rows(scan, _step_count(self._keys, key, left))):
             left -= len(rows)
-            yield from self._resolved(rows)
+            for records in self._resolved(rows):
+                if left:
+                    key = key_of(untagged(records[-1])) + b"\x00"
+                yield records
 
     def names(self, limit: int = 0) -> Iterator[list[bytes]]:
         """Yield the keys in order, at most *limit* unless that is 0."""
         left, key = min(limit or self.count, self.count), self._key
-        keys = self._keys if left <= steps.ROWS_PER_STEP else self._keys.copy()
+        keys = self._keys
         while left:
-            names = keys.first(key, min(left, steps.ROWS_PER_STEP))
+            names = keys.first(key, _step_count(keys, key, left))
             left, key = left - len(names), names[-1] + b"\x00"
+            if left and keys is self._keys:  # writes may change the live index during the pause
+                keys = keys.copy()
             yield names
 
     def records_of(self, names: list[bytes]) -> Iterator[list[bytes]]:
@@ -70,7 +75,7 @@ class RangeReader:
         reader = self.view.reader
         scanned: dict[bytes, bytes] = {}
         if len(names) > LOOKED_UP_MAX:  # any number of newer keys may lie between them
-            scanned = dict(islice(reader.scan(CURRENT + names[0], CURRENT + names[-1] + b"\x00"), 2 * len(names)))
+            scanned = dict(next_pairs(reader.scan(CURRENT + names[0], CURRENT + names[-1] + b"\x00"), 2 * len(names)))
         rows: list[bytes] = []
         find: Find | None = None
         for name in names:
@@ -104,3 +109,8 @@ def read_range(view: View, key: bytes, range_end: bytes, revision: int, meter: M
         if view.row(key, revision) is not None:
             keys.add(key)
     return RangeReader(view, key, range_end, revision, keys, meter)
+
+
+def _step_count(keys: SortedKeys, start: bytes, left: int) -> int:
+    """Return how many of the *left* keys from *start* on one step reads."""
+    return left if left <= 1 else keys.count_within(start, min(left, steps.ROWS_PER_STEP), steps.BYTES_PER_STEP)

@@ -13,7 +13,6 @@ revision 1. Each transaction that changes a key adds one; its changes have sub r
 from __future__ import annotations
 
 from contextlib import suppress
-from itertools import islice
 from typing import TYPE_CHECKING, Final, Protocol
 
 from actcd.core.mvcc.index.key_index import KeyIndex
@@ -31,6 +30,7 @@ from actcd.core.mvcc.upkeep.compaction import Compaction
 from actcd.core.mvcc.view import View
 from actcd.core.mvcc.write_buffer import WriteBuffer
 from actcd.core.mvcc.write_txn import WriteTxn
+from actcd.core.steps import next_keys
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -159,8 +159,9 @@ class Store:
         """Add up to *limit* keys to the key index. Return True when it is complete."""
         frontier = self.key_index.frontier
         if frontier is not None:
-            keys = [at[1:] for at in islice(self.staging.scan_keys(CURRENT + frontier, after(CURRENT)), limit)]
-            self.key_index.extend(keys, last=len(keys) < limit)
+            scan = self.staging.scan_keys(CURRENT + frontier, after(CURRENT))
+            keys = [at[1:] for at in next_keys(scan, limit)]
+            self.key_index.extend(keys, last=len(keys) < limit and next(scan, None) is None)
         return self.key_index.frontier is None
 
     def begin_compaction(self, revision: int) -> None:

@@ -41,7 +41,6 @@ if TYPE_CHECKING:
 
 
 _NO_VERSION: Final = (None, b"")
-_SKIPPED: Final = (b"", b"")
 
 
 class View:
@@ -175,7 +174,7 @@ class View:
     def _replaced_at(self, key: bytes, range_end: bytes, revision: int) -> Iterator[tuple[bytes | None, bytes]]:
         """Yield each key that has a history at *revision*, with its latest row there; empty for a tombstone.
 
-        Other rows of the history yield _SKIPPED.
+        Other rows of the history yield their key with an empty row.
         """
         below = revision_suffix(revision + 1)
         newest = b""
@@ -185,7 +184,7 @@ class View:
                 yield unescape(newest[1:-REVISION_SIZE_BYTES]), row
                 newest = b""
             else:
-                yield _SKIPPED
+                yield unescape(at[1:-REVISION_SIZE_BYTES]), b""
             if at[-REVISION_SIZE_BYTES:] < below:
                 newest = at
                 row = b"" if mark == TOMBSTONE else POINTER_TAG + record_key_of_history(at)

@@ -17,7 +17,7 @@ from actcd.core.mvcc.key_encoding import (
     unescape,
 )
 from actcd.core.mvcc.record import POINTER_TAG, encode_key_only, revision_of_row
-from actcd.core.steps import next_rows
+from actcd.core.steps import next_pairs
 from actcd.core.usage.disk_usage import merged
 
 if TYPE_CHECKING:
@@ -36,7 +36,7 @@ def stored_versions(view: View, prefix: bytes) -> Iterator[list[Version]]:
 def _live(view: View, key: bytes, range_end: bytes) -> Iterator[list[Version]]:
     has_newer = view.reader.revision != view.revision
     scan = view.reader.scan(*bounds(CURRENT, key, range_end))
-    while rows := next_rows(scan):
+    while rows := next_pairs(scan):
         sizes = view.reader.kv_sizes([row for _, row in rows])
         yield [
             (at[1:], 0 if has_newer and revision_of_row(row)[0] > view.revision else sizes[number])
@@ -47,7 +47,7 @@ def _live(view: View, key: bytes, range_end: bytes) -> Iterator[list[Version]]:
 def _replaced(view: View, key: bytes, range_end: bytes) -> Iterator[list[Version]]:
     newer, logged = revision_suffix(view.revision + 1), revision_suffix(view.reader.log_start)
     scan = view.reader.scan(*history_bounds(key, range_end))
-    while rows := next_rows(scan):
+    while rows := next_pairs(scan):
         puts = [POINTER_TAG + record_key_of_history(at) for at, mark in rows if mark != TOMBSTONE]
         sizes = iter(view.reader.kv_sizes(puts))
         versions: list[Version] = []

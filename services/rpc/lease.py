@@ -16,7 +16,7 @@ from actcd.core.apply.cost import LEASE_COST_BYTES
 from actcd.core.auth.permissions import READ, WRITE
 from actcd.core.errors import EtcdError, LeaseTtlTooLarge
 from actcd.core.lease.lease_store import TTL_S_MAX
-from actcd.core.steps import next_rows
+from actcd.core.steps import next_keys
 from actcd.core.types import LeaseId
 from actcd.core.wire import tags
 from actcd.net.rpc import OK
@@ -144,7 +144,7 @@ class LeaseService:
 
 def _check_all(rules: AuthRules, identity: AuthInfo, keys: Iterable[bytes]) -> Steps[None]:
     remaining = iter(keys)
-    while some := next_rows(remaining):
+    while some := next_keys(remaining):
         rules.check_keys(identity, some, READ)
         yield
 

@@ -13,7 +13,7 @@ from actcd.core.mvcc.index.sorted_keys import SortedKeys
 from actcd.core.mvcc.key_encoding import CURRENT, FROM_KEY, bounds, record_start
 from actcd.core.mvcc.record import key_of, succession
 from actcd.core.mvcc.record_parts import is_tombstone
-from actcd.core.steps import next_rows, size_of
+from actcd.core.steps import next_pairs, size_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -108,9 +108,9 @@ def _scanned(view: View, key: bytes, range_end: bytes, revision: int, meter: Met
         versions = _unprefixed(view.reader.scan(*bounds(CURRENT, key, range_end)))
     else:
         versions = view.versions_at(key, range_end, revision)
-    while some := next_rows(versions):
+    while some := next_pairs(versions):
         keys.extend([name for name, row in some if row])
-        meter.spend(len(some))
+        meter.spend(len(some), size_of([name for name, _ in some]))
         if meter.ends_step():
             yield
     return keys

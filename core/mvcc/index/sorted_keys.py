@@ -112,6 +112,23 @@ class SortedKeys:
                 number, at = number + 1, 0
         return found
 
+    def count_within(self, start: bytes, count_max: int, size_bytes: int) -> int:
+        """Return about how many keys from *start* on have *size_bytes* together, from 1 to *count_max*."""
+        number = self._block_list_for(start)
+        at, place, _ = self._block_lists[number].find(start)
+        count = 0
+        while count < count_max and number < len(self._block_lists):
+            block_list = self._block_lists[number]
+            if (own_count := block_list.counts[at] - place) > 0:
+                key_bytes = len(key_at(block_list.blocks[at], place))  # the others differ by less than a slot
+                if own_count * key_bytes > size_bytes:
+                    return min(count + size_bytes // key_bytes + 1, count_max)
+                count, size_bytes = count + own_count, size_bytes - own_count * key_bytes
+            at, place = at + 1, 0
+            if at == len(block_list.blocks):
+                number, at = number + 1, 0
+        return count_max
+
     def first_from(self, start: bytes) -> bytes | None:
         """Return the first key from *start* on, or None."""
         number = self._block_list_for(start)

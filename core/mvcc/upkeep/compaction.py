@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 
 from actcd.core.errors import Compacted, FutureRevision
 from actcd.core.mvcc.key_encoding import (
+    DEAD,
     RECORDS,
     TOMBSTONE,
     Bucket,
@@ -27,7 +28,7 @@ from actcd.core.mvcc.key_encoding import (
     record_start,
 )
 from actcd.core.mvcc.record import key_of, succession
-from actcd.core.steps import Meter
+from actcd.core.steps import Meter, next_rows
 
 if TYPE_CHECKING:
     from actcd.core.mvcc.backend import Find, Reader
@@ -43,7 +44,16 @@ FINISHED = Bucket.META.prefix + b"finishedCompactRev"
 class Compaction:
     """The compact revision, and the state of the removal. Belongs to the store's thread."""
 
-    __slots__ = ("_cursor", "_finished", "_staging", "_targets", "removed_count", "revision", "scanned_count")
+    __slots__ = (
+        "_cursor",
+        "_finished",
+        "_is_resumed",
+        "_staging",
+        "_targets",
+        "removed_count",
+        "revision",
+        "scanned_count",
+    )
 
     def __init__(self, staging: WriteBuffer) -> None:
         """Read the marks, and continue a removal that was interrupted by a crash."""
@@ -55,6 +65,8 @@ class Compaction:
         self.revision = max(scheduled, self._finished)
         self._targets: deque[int] = deque([scheduled] if scheduled > self._finished else [])
         self._cursor = record_start(max(self._finished, 0))
+        self._is_resumed = self.running
+        """Whether records after the cursor may have been removed before the start."""
 
     @property
     def running(self) -> bool:
@@ -84,7 +96,9 @@ class Compaction:
         removed: dict[bytes, bytes | None] = {}
         superseded = _Superseded(staging.key_index.predecessors, staging.finder(), self._finished, target)
         meter = Meter()
-        for at, kv in staging.scan(self._cursor, record_start(target + 1)):
+        end = record_start(target + 1)
+        stop = self._after_removed(end) if self._is_resumed else end
+        for at, kv in staging.scan(self._cursor, stop):
             doomed = superseded.by(at, kv)
             if removed and len(removed) + len(doomed) > 2 * limit:  # there are two rows for each revision
                 break
@@ -96,12 +110,20 @@ class Compaction:
             if meter.ends_step():
                 break
         else:
-            self._finish(removed)
+            self._cursor = stop
+            if stop == end:
+                self._finish(removed)
         staging.change_all(removed.items())
         return not self._targets
 
+    def _after_removed(self, end: bytes) -> bytes:
+        """Return the end of a step's number of removed records, or *end*. A scan skips them without a pause."""
+        scan = self._staging.scan_keys(DEAD + self._cursor[1:], DEAD + end[1:])
+        marks = next_rows(scan)
+        return RECORDS + marks[-1][1:] + b"\x00" if next(scan, None) else end
+
     def _finish(self, removed: dict[bytes, bytes | None]) -> None:
-        self._finished = self._targets.popleft()
+        self._finished, self._is_resumed = self._targets.popleft(), False
         self._cursor = record_start(self._finished)
         self._staging.key_index.forget(self._finished)
         removed[FINISHED] = _mark(self._finished)

@@ -27,7 +27,7 @@ from actcd.core.mvcc.key_encoding import (
     unescape,
 )
 from actcd.core.mvcc.record import key_of, mod_revision_of, revision_of_row, succession
-from actcd.core.steps import Meter, next_rows
+from actcd.core.steps import Meter, next_keys
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -57,8 +57,8 @@ def check_integrity_steps(view: View) -> Steps[str]:
     for found in iter_keys(reader):
         if meter.ends_step():
             yield
-        if found is None:
-            meter.spend(1)
+        if isinstance(found, int):
+            meter.spend(1, found)
             continue
         key, row, newest, history_weight = found
         meter.spend(_ROWS_PER_KEY, len(key) if row is None else reader.records_bytes([row]))
@@ -86,7 +86,7 @@ def check_integrity_steps(view: View) -> Steps[str]:
     if difference:
         return "it does not serve all of its records"
     attached = reader.scan_keys(ATTACHED, after(ATTACHED))
-    while some := next_rows(attached):
+    while some := next_keys(attached):
         leased_count -= len(some)
         yield
     return "a lease has a key that is not attached to it" if leased_count else ""
@@ -106,15 +106,15 @@ class KeyRows(NamedTuple):
     history_weight: int = 0
 
 
-def iter_keys(reader: Reader) -> Iterator[KeyRows | None]:
-    """Yield each key that has a live row or a history, and None for each row of a history, where callers can pause."""
+def iter_keys(reader: Reader) -> Iterator[KeyRows | int]:
+    """Yield each key that has a live row or a history, and the size of each row of a history, so callers can pause."""
     live = reader.scan(CURRENT, after(CURRENT))
     at, row = next(live, (b"", b""))
     for history in _histories(reader):
-        while history is not None and at and at[1:] < history.key:
+        while not isinstance(history, int) and at and at[1:] < history.key:
             yield KeyRows(at[1:], row)
             at, row = next(live, (b"", b""))
-        if history is not None and at == CURRENT + history.key:
+        if not isinstance(history, int) and at == CURRENT + history.key:
             yield history._replace(row=row)
             at, row = next(live, (b"", b""))
         else:
@@ -124,13 +124,13 @@ def iter_keys(reader: Reader) -> Iterator[KeyRows | None]:
         at, row = next(live, (b"", b""))
 
 
-def _histories(reader: Reader) -> Iterator[KeyRows | None]:
+def _histories(reader: Reader) -> Iterator[KeyRows | int]:
     for prefix, rows in groupby(reader.scan(HISTORY, after(HISTORY)), lambda row: row[0][:-REVISION_SIZE_BYTES]):
         newest, history_weight = NO_CHANGE, 0
         for at, mark in rows:
             newest = (*history_revision(at), mark == TOMBSTONE)
             history_weight += weight(*newest)
-            yield None
+            yield len(at)
         yield KeyRows(unescape(prefix[1:]), None, newest, history_weight)
 
 

@@ -114,17 +114,17 @@ def from_live_rows(view: View, revision: int, last: int) -> Steps[KeptRevisions]
 def live_rows(view: View, revision: int, meter: Meter) -> Iterator[bytes]:
     """Return the rows of the keys that are live at *revision*, some of them repeatedly, and empty ones for pauses."""
     if revision == view.reader.revision:
-        return view.reader.scan_values(CURRENT, after(CURRENT))
+        return _metered(view.reader.scan(CURRENT, after(CURRENT)), meter)
     return _earlier_rows(view, revision, meter)
 
 
 def _earlier_rows(view: View, revision: int, meter: Meter) -> Iterator[bytes]:
     for count, _ in enumerate(view.reader.scan_keys(record_start(revision + 1), after(RECORDS))):
         if count >= LOOKUPS_MAX:
-            yield from _rows_at(view, revision)
+            yield from _metered(view.versions_at(b"", FROM_KEY, revision), meter)
             return
         yield b""
-    for row in view.reader.scan_values(CURRENT, after(CURRENT)):
+    for row in _metered(view.reader.scan(CURRENT, after(CURRENT)), meter):
         yield row if revision_of_row(row)[0] <= revision else b""
     for main, sub in _replaced_since(view, revision, meter):
         yield POINTER_TAG + record_key(main, sub) if main else b""
@@ -138,8 +138,10 @@ def _replaced_since(view: View, revision: int, meter: Meter) -> Iterator[tuple[i
         yield (0, 0) if change is None or change[2] else (change[0], change[1])
 
 
-def _rows_at(view: View, revision: int) -> Iterator[bytes]:
-    for _, row in view.versions_at(b"", FROM_KEY, revision):
+def _metered(pairs: Iterator[tuple[bytes, bytes]], meter: Meter) -> Iterator[bytes]:
+    """Yield the rows of *pairs*, and count the bytes of their keys."""
+    for key, row in pairs:
+        meter.spend(0, len(key))
         yield row
 
 

@@ -65,7 +65,10 @@ def remove_revived(backend: Backend) -> int:
 def _find_revived(backend: Reader) -> set[bytes]:
     revived: set[bytes] = set()
     difference = sum(weight(*record_revision(at)) for at in backend.scan_keys(RECORDS, after(RECORDS)))
-    for key, row, newest, history_weight in filter(None, iter_keys(backend)):
+    for found in iter_keys(backend):
+        if isinstance(found, int):
+            continue
+        key, row, newest, history_weight = found
         difference -= history_weight
         if row is None and not newest[2]:
             # The deletion of this key was compacted, and so was its whole history.

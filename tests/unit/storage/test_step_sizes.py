@@ -28,6 +28,7 @@ pytestmark = pytest.mark.skipif(bool(compiled_modules()), reason="methods of com
 COUNT, ROWS_MAX, BYTES_MAX = 1200, 400, 128 << 10
 KEYS = [b"k%04d" % number for number in range(COUNT)]
 LARGE = bytes(10_000)
+LARGE_KEY = b"x" * 10_000
 STORES = {
     "a hot key": [[(b"k", b"v")]] * COUNT,
     "a key that comes and goes": [[(b"k", b"v")], [(b"k", None)]] * (COUNT // 2),
@@ -35,6 +36,8 @@ STORES = {
     "deleted keys": [[(key, b"v") for key in KEYS], [(key, None) for key in KEYS]],
     "large values": [[(key, LARGE)] for key in KEYS[:50]],
     "a hot key with large values": [[(b"k", LARGE)]] * 50,
+    "large keys": [[(key + LARGE_KEY, b"v")] for key in KEYS[:40]] * 2,
+    "a large hot key": [[(b"k" + LARGE_KEY, b"v")]] * 50,
 }
 
 
@@ -44,6 +47,7 @@ class Reads:
         for name, value in {
             "core.steps.ROWS_PER_STEP": 16,
             "core.steps.BYTES_PER_STEP": 16 << 10,
+            "core.mvcc.range_reader.LOOKED_UP_MAX": 2,
             "core.mvcc.watch.event.EVENTS_AT_A_TIME": 16,
             "core.mvcc.watch.event.EVENT_BYTES_AT_A_TIME": 16 << 10,
             "storage.records.reader.READ_SIZE_BYTES_MAX": 2048,
@@ -72,6 +76,7 @@ class Reads:
         def counted(*arguments, **options):
             for row in scan(*arguments, **options):
                 self.rows_count += 1
+                self.size_bytes += len(row[0] if isinstance(row, tuple) else row)
                 yield row
 
         return counted
@@ -146,3 +151,17 @@ def test_every_step_is_short(tmp_path, monkeypatch, name):
             jobs = reading_jobs(store.view().pin())
             long += [(job, revision) for job, steps in jobs.items() if reads.has_long_step(steps)]
         assert long == []
+
+
+def test_a_resumed_compaction_skips_the_removed_records_in_steps(tmp_path, monkeypatch):
+    with closing(open_leveldb(tmp_path / "db", durable=False)) as backend:
+        store, reads = Store.open(backend), Reads(monkeypatch)
+        for changes in STORES["a hot key"]:
+            write(store, changes)
+        store.begin_compaction(store.revision)
+        while store.compaction.removed_count < COUNT - 100:
+            store.compaction_step(1000)
+        store.flush()
+        resumed = Store.open(backend)
+        assert not reads.has_long_step(lambda: iter(lambda: resumed.compaction_step(1000), True))
+        assert store.compaction.removed_count + resumed.compaction.removed_count == COUNT - 1
