@@ -34,9 +34,7 @@ def add_base(source: Source, objects: Objects, options: Options, wall_ms: Callab
             f"{objects.url} has no timeline of this store, which only a writer begins: {error}"
         ) from error
     check_encryption(objects, tip, recipients)
-    # If the store could not be compared with the timeline's end, it may have another history. Its base then gets a
-    # chain of its own, so that no restore applies the timeline's changes to it.
-    stamp = Stamp(tip.chain if tip.is_confirmed else wall_ms(), check_position(source, tip.known))
+    stamp = Stamp(tip.next_chain(wall_ms()), check_position(source, tip.known))
     maker = SegmentMaker(source, tip.line.number, options.folder, recipients)
     made = maker.base(tip.known, stamp, lambda: max(wall_ms(), tip.line.complete_ms))
     with made.file:

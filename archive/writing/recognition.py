@@ -57,6 +57,13 @@ class Tip(NamedTuple):
     is_confirmed: bool = False
     """Whether digests were compared. If the store has compacted those revisions, only its raft log vouches for it."""
 
+    def next_chain(self, now_ms: int) -> int:
+        """Return the chain of the store's next segments: a new one, unless they are known to continue this tip.
+
+        Two stores can begin to write an empty timeline at once, and their first changes have no earlier digests.
+        """
+        return self.chain if self.is_confirmed and self.known.revision else max(now_ms, self.chain + 1)
+
 
 def check_position(source: Source, known: Landmarks) -> Position:
     """Return the position of the store. Raises OtherHistory if it cannot follow the *known* one, and EtcdError."""

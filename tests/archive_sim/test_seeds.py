@@ -2,6 +2,7 @@
 
 import pytest
 
+from actcd.archive.format.catalog import Catalog
 from actcd.archive.timelines.origin import origin_path, read_origin
 from tests.archive_sim.bucket import Access
 from tests.archive_sim.simulation import Simulation
@@ -27,3 +28,16 @@ def test_the_writer_stores_an_expired_origin_again_in_its_next_round(is_pruned):
             objects.delete([path for path, _ in objects.list("0001/base")])
         simulation.scheduler.run(40)
         assert read_origin(objects, 1) == origin
+
+
+def test_two_writers_that_found_a_timeline_empty_write_segments_that_cannot_be_joined():
+    """A restored store and a drill can begin at once. Their first changes have no digests of earlier revisions."""
+    chains = set()
+    for delay_s in (0, 1):
+        simulation = Simulation(1)
+        simulation.scheduler.run(delay_s)
+        with simulation.started():
+            objects = Access(simulation.bucket)
+            first = Catalog.of(objects.list()).newest.changes[0]
+            chains.add(objects.segment(first.path, first.size_bytes).stamp.chain)
+    assert len(chains) == 2

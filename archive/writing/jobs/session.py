@@ -55,7 +55,7 @@ class Session:
         timeline = tip.line.timeline
         self.timeline = timeline.number
         self._position = start.position
-        self._chain = tip.chain if tip.is_confirmed else max(now.wall_ms, tip.chain + 1)
+        self._chain = tip.next_chain(now.wall_ms)
         has_base = tip.is_confirmed and 0 < tip.known.revision <= timeline.latest()
         last_ms = max((start.complete_ms, *(each.time_ms for each in timeline.entries))) or now.wall_ms
         self._recorder = Recorder(
