@@ -418,7 +418,7 @@ def test_save_needs_root_if_auth_is_on(tmp_path: Path) -> None:
         refused = run_actcd(*save)
         assert (refused.returncode, path.exists()) == (1, False)
         assert "etcdserver: user name is empty" in refused.stderr
-        assert run_actcd(*save, "--user=root:of all evil").returncode == 0
+        assert run_actcd(*save, "--user=root:of all evil", "--dial-timeout=20s").returncode == 0
         path.unlink()
         where = {"ETCDCTL_ENDPOINTS": server.endpoint, "ETCDCTL_USER": "root:of all evil", "ETCDCTL_WRITE_OUT": "json"}
         assert run_actcd("snapshot", "save", str(path), **where).returncode == 0

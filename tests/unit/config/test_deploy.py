@@ -46,11 +46,12 @@ def test_each_compose_service_has_a_seat():
 def test_the_schema_has_exactly_the_charts_values():
     def compare(values, schema):
         if values and schema.get("additionalProperties") is False:
-            assert values.keys() == schema["properties"].keys() - {"global"}
+            assert values.keys() == schema["properties"].keys()
             for key, value in values.items():
                 compare(value, schema["properties"][key])
 
-    compare(yaml.safe_load((CHART / "values.yaml").read_text()), SCHEMA)
+    from_a_parent_chart = {"global": None, "enabled": None}
+    compare(yaml.safe_load((CHART / "values.yaml").read_text()) | from_a_parent_chart, SCHEMA)
     assert SCHEMA["properties"]["replicas"]["enum"] == list(range(1, SEATS_MAX + 1, 2))
     assert SCHEMA["properties"]["config"]["properties"].keys() <= BY_NAME.keys()
 
