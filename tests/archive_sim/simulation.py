@@ -24,6 +24,7 @@ from actcd.archive.reading.copies import Copies
 from actcd.archive.reading.restoring import prepare
 from actcd.archive.reading.verify import verify
 from actcd.archive.timelines.lineage import lines_of
+from actcd.archive.timelines.origin import read_origin
 from actcd.archive.timelines.pruning import plan_pruning, prune
 from actcd.archive.timelines.retention import Policy
 from actcd.archive.writing.jobs import maintain
@@ -332,7 +333,8 @@ class Simulation:
             return
         point, stores = restored.point, self._sources(restored)
         begun = [each for each, began_s in self.bucket.began_s.items() if began_s < time_s - INEXACT_S]
-        is_known = f"{max(begun, default=0):04}/timeline.json" in self.bucket.objects
+        origin = read_origin(Access(self.bucket), max(begun, default=0))
+        is_known = origin is not None and not origin.is_guessed  # it may expire just before its writer ends
         assert point.timeline >= max(begun, default=0) or not is_known, f"{point} is of an abandoned timeline"
         assert any(point.revision <= each.revision_at(time_s + 1) for each in stores), f"{point} is after {time_s}"
         if not (point.complete_ms or point.unsure_until or self._was_paused(time_s)):
