@@ -408,8 +408,10 @@ class Peer:
             theirs = datetime.fromisoformat(json.loads(answer.body)["Now"]).timestamp()
         except (ValueError, KeyError, TypeError):
             return  # not a response to a probe
-        drift_s = self._links.wall_s() - theirs - (self.round_trip_s or 0.0) / 2
-        if abs(drift_s) > CLOCK_DRIFT_MAX_S:
+        # The peer may have read its clock at any moment of the round trip.
+        error_s = (self.round_trip_s or 0.0) / 2
+        drift_s = self._links.wall_s() - theirs - error_s
+        if abs(drift_s) > CLOCK_DRIFT_MAX_S + error_s:
             self._log_once("clock", f"clocks differ by {drift_s:.3f} s")
         else:
             self._logged.discard("clock")
