@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from functools import partial
 from itertools import count
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, assert_never
 
 from actcd.actors.extensions.inprocess import PEER
 from actcd.actors.extensions.outgoing_calls import OutgoingCalls
@@ -199,6 +199,8 @@ class SupervisorBackend(ExtensionBackend):
                 self._outgoing[message.life].close(message)
             case Ack():
                 self._outgoing[message.life].acknowledge(message.token, message.size_bytes)
+            case _:
+                assert_never(message)
 
 
 def _answer_page(responder: HttpResponder, outcome: PageResponse | Status) -> None:

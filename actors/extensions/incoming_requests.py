@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from itertools import count
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple, assert_never
 
 from actcd.actors.messages.extension import (
     CallReceived,
@@ -93,6 +93,8 @@ class IncomingRequests:
             case WriteReceived():
                 forwarded = message.request._replace(ticket=ticket)
                 asked = _Asked(message.requester, len(forwarded.body), Status)
+            case _:
+                assert_never(message)
         self._asked[ticket], self._ticket_of[message.requester] = asked, ticket
         self._asked_bytes += asked.size_bytes
         self._dispatcher.inbox.offer(ticket, TrackedMessage(forwarded))

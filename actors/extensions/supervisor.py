@@ -7,7 +7,7 @@ after a crash, it is logged and restarted with a back-off, and the number of pen
 from __future__ import annotations
 
 from collections import deque
-from typing import TYPE_CHECKING, Final, final
+from typing import TYPE_CHECKING, Final, assert_never, final
 
 from actcd.actors.extensions.api import NodeApi
 from actcd.actors.extensions.dispatcher import ExtensionDispatcher
@@ -259,6 +259,8 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
                 self._scrapes.begin(message, samples, self._connected_lives())
             case RegistryRead() | ScrapeTimeout():
                 self._scrapes.take(message)
+            case _:
+                assert_never(message)
 
     # -- lives -------------------------------------------------------------------------------------------------------
 

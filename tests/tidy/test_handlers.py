@@ -27,7 +27,7 @@ def silent_matches(tree):
 
 def test_each_match_on_messages_ends_with_assert_never_or_another_handler():
     paths = [path for layer in ("actors", "archive", "daemon", "proxy") for path in modules(layer)]
-    paths = [path for path in paths if "match message:" in path.read_text() and path.parent.name != "extensions"]
+    paths = [path for path in paths if "match message:" in path.read_text()]
     assert paths
     assert [f"{path.relative_to(ROOT)}:{line}" for path in paths for line in silent_matches(parsed(path))] == []
 
