@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 def read_json(text: str) -> object:
     if text.startswith("\ufeff"):
         raise ValueError("it begins with a byte order mark")
-    return json.loads(text, object_pairs_hook=_object, parse_constant=_no_number)
+    return json.loads(text, object_pairs_hook=_object, parse_float=_finite, parse_constant=_no_number)
 
 
 def read_yaml(text: str) -> object:
@@ -27,7 +27,8 @@ def read_yaml(text: str) -> object:
         root = loader.get_single_node()
         return None if root is None else _data(loader, root, set())
     except yaml.MarkedYAMLError as error:
-        raise ValueError(f"line {error.problem_mark.line + 1 if error.problem_mark else 1}: {error.problem}") from None
+        problem = ", ".join(filter(None, (error.context, error.problem)))
+        raise ValueError(f"line {error.problem_mark.line + 1 if error.problem_mark else 1}: {problem}") from None
     except (yaml.YAMLError, LookupError) as error:
         raise ValueError(str(error)) from None
 
@@ -53,6 +54,10 @@ def _object(pairs: Iterable[tuple[str, object]]) -> dict[str, object]:
             raise ValueError(f"the name {name!r} occurs twice")
         found[name] = value
     return found
+
+
+def _finite(text: str) -> float:
+    return value if math.isfinite(value := float(text)) else _no_number(text)
 
 
 def _no_number(text: str) -> NoReturn:

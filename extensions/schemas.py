@@ -50,6 +50,7 @@ class SchemaOptions:
             schema = (json.loads if schema.suffix.lower() == ".json" else yaml.safe_load)(schema.read_bytes())
         if not isinstance(schema, dict):
             raise ValueError("it is not an object")  # noqa: TRY004 - the file's content is wrong
+        _check_is_json(schema, "$")
         kind = validator_for(schema, Draft202012Validator)
         kind.check_schema(schema)
         root = Resource.from_contents(schema, DRAFT202012)
@@ -83,6 +84,20 @@ class SchemaActor(ExtensionActor):
             reason = error.message  # begins with the wrong value, which may be long
             cut = "..." if len(reason) > REASON_CHARACTERS_MAX else ""
             raise Refused(f"{error.json_path}: {cut}{reason[-REASON_CHARACTERS_MAX:]}")
+
+
+def _check_is_json(part: object, path: str) -> None:
+    """Refuse the names and values that only YAML has. No document matches them, so their rules would never apply."""
+    if isinstance(part, dict):
+        for name, inner in part.items():
+            if type(name) is not str:
+                raise ValueError(f"{path}: YAML reads a name as {name}: put names such as on, y and 404 in quotes")
+            _check_is_json(inner, f"{path}.{name}")
+    elif isinstance(part, list):
+        for position, inner in enumerate(part):
+            _check_is_json(inner, f"{path}[{position}]")
+    elif part is not None and not isinstance(part, str | int | float):
+        raise ValueError(f"{path}: YAML reads {part} as a {type(part).__name__}: put it in quotes")
 
 
 def _check_references(resource: Resource[Any], resolver: Any) -> None:

@@ -1,5 +1,6 @@
 """SchemaActor names the wrong field, and refuses schemas and values that it cannot check."""
 
+from datetime import date
 from types import SimpleNamespace
 
 import pytest
@@ -31,6 +32,7 @@ def check(write, **given):
         ("json", b'{"ports": ["' + b"x" * 5000 + b'"]}', "xx' is not of type 'integer'"),
         ("json", b'{"since": 1, "since": ""}', "occurs twice"),
         ("json", b"NaN", "not a number"),
+        ("json", b"[0.5, -1e999]", "-1e999 is not a number"),
         ("json", b"", "not valid JSON"),
         ("json", b"\xef\xbb\xbf{}", "byte order mark"),
         ("json", b"\xff", "not UTF-8"),
@@ -41,6 +43,7 @@ def check(write, **given):
         ("yaml", b"a: 1\n\tb: 2", "line 2"),
         ("yaml", b"a: !!bool perhaps", "not valid YAML"),
         ("yaml", b"a: \x00", "not valid YAML"),
+        ("yaml", b"a: 1\n---\nb: 2", "expected a single document"),
         ("yaml", b"- " * 2000, "nested too deeply"),
     ],
     ids=lambda value: repr(value)[:20],
@@ -66,6 +69,9 @@ def test_a_schema_can_be_a_file(tmp_path, name, encoding):
         ({"items": {"$ref": "other.json"}}, "other documents are not loaded"),
         ({"$ref": "#/$defs/absent"}, "does not contain"),
         ({"type": "text"}, "the schema is invalid"),
+        ({"properties": {True: {}}}, "properties: YAML reads a name as True"),
+        ({"allOf": [{"properties": {404: {}}}]}, "YAML reads a name as 404"),
+        ({"enum": [None, date(2026, 1, 5)]}, "2026-01-05 as a date"),
         ("absent.json", "No such file"),
     ],
 )
