@@ -289,7 +289,8 @@ class Caller:
         if self.closing.count:
             await channel.close()
             raise Closed("the client is closed")
-        report(f"connected to {endpoint}", is_failure=False)
+        if endpoint.dial is None:  # an extension connects to its member for each request
+            report(f"connected to {endpoint}", is_failure=False)
         if self.on_connect is not None:
             self.on_connect()
         return channel

@@ -154,3 +154,9 @@ def test_metrics_are_shown_while_the_extension_is_blocked(node):
 def test_a_log_line_has_its_own_event(node):
     Shop.at(node).node.logger.bind(item="tea").info("sold out", event="shop-sold-out")
     assert logged(node, "shop-sold-out")[0].endswith("sold out event=shop-sold-out extension=Shop item=tea")
+
+
+def test_the_client_of_a_request_logs_no_connection(node, caplog):
+    with caplog.at_level("INFO", "actcd.client"):
+        assert ask(node, "/read?key=own/a", token=node.token)[0] == 200
+    assert "connected to this member" not in caplog.text
