@@ -45,6 +45,9 @@ BUILT_IN_PATHS: Final = frozenset(
     ("/", "/v3", "/health", "/livez", "/readyz", "/version", "/metrics", "/raft", "/members", "/v3beta", "/v3alpha")
 )
 
+CURSORS: Final = "/actcd/cursors/"
+"""The positions of followers. These keys are never delivered, because storing one could cause the next change."""
+
 AUTHOR: Final = "actcd-extension"
 LED_TERM: Final = "actcd-led-term"
 """Metadata of an extension's calls: its number, and the term that it is bound to. Listeners for clients ignore both."""

@@ -122,8 +122,9 @@ def read_declarations(make: type[ExtensionActor], options: object) -> Declared:
     marked = {
         name: vars(method)[MARKS]
         for base in reversed(make.__mro__)
-        for name, method in vars(base).items()
-        if callable(method) and MARKS in getattr(method, "__dict__", ())
+        for name, member in vars(base).items()
+        for method in ((member.__func__, member) if isinstance(member, staticmethod | classmethod) else (member,))
+        if (callable(method) or isinstance(method, classmethod)) and MARKS in getattr(method, "__dict__", ())
     }
     routes: dict[tuple[str, str], Route] = {}
     guards: list[tuple[bytes, str]] = []
@@ -133,7 +134,7 @@ def read_declarations(make: type[ExtensionActor], options: object) -> Declared:
         except TypeError as error:
             raise DeclarationError(str(error)) from None
     for name, mark in ((name, mark) for name, marks in marked.items() for mark in marks):
-        if name in {"setup", "handle", "teardown", "node"}:
+        if name in {"setup", "handle", "teardown", "node", "on_start", "on_receive", "on_stop"}:
             raise DeclarationError(f"a route or guard needs another name than {name}")
         if not isinstance(mark, Route):
             guards += [(prefix, name) for prefix in _prefixes(mark(options))]

@@ -16,6 +16,7 @@ from actcd.actors.messages.extension import StreamEnded, WatchUpdate
 from actcd.client.errors import Compacted, Unavailable
 from actcd.client.items import Event, decode, encode, events_of, interval
 from actcd.proto.rpc_pb2 import RangeRequest, WatchProgressRequest, WatchRequest
+from actcd.services.extension_routes import CURSORS
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -23,8 +24,6 @@ if TYPE_CHECKING:
     from actcd.actors.extensions.api import NodeApi
     from actcd.proto.rpc_pb2 import WatchResponse
 
-CURSORS: Final = "/actcd/cursors/"
-"""These keys are never delivered. Otherwise, storing a cursor could cause the next change."""
 PAUSE_FIRST_S: Final = 0.25
 PAUSE_S_MAX: Final = 30.0
 STORE_AFTER_S: Final = 0.2

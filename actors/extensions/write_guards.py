@@ -16,7 +16,7 @@ from actcd.core.metrics import Sample
 from actcd.core.wire import tags
 from actcd.net.rpc import OK, Code, Status
 from actcd.proto.rpc_pb2 import DeleteRangeRequest, PutRequest, TxnRequest
-from actcd.services.extension_routes import AUTHOR
+from actcd.services.extension_routes import AUTHOR, CURSORS
 from actcd.services.interceptors.auth import refuse
 from actcd.services.rpc.kv import no_lease
 
@@ -51,6 +51,9 @@ class WriteGuards:
         self, call: Call, tag: bytes, body: bytes, identity: AuthInfo, is_inside: bool, then: Callable[[], None]
     ) -> None:
         """Call *then* if the write may be proposed, or else reject *call*. *is_inside*: an extension has made it."""
+        if is_inside and tag == tags.ENTRY_PUT and touches(tag, body, (CURSORS.encode(),)):
+            then()  # a guard of all keys must not keep followers from storing their positions
+            return
         # An extension that waits for its own write cannot check it.
         author = call.metadata.get(AUTHOR, ()) if is_inside else ()
         guards = [each for each in self.guards if str(each.number) not in author and touches(tag, body, each.prefixes)]

@@ -9,7 +9,8 @@ import pytest
 from actcd.client import Client, Delete, InvalidRequest, PermissionDenied, Put, Txn
 from actcd.extension import Refused, guard
 from actcd.testing import ExtensionError, Node
-from tests.e2e.extensions.helpers import Puppet, ask, entry, logged
+from tests.e2e.extensions.helpers import WAIT_S, Puppet, ask, entry, logged
+from tests.e2e.harness import wait_for
 
 pytestmark = pytest.mark.e2e
 
@@ -36,6 +37,23 @@ class Lenient(Strict): ...
 class Reporting(Strict): ...
 
 
+class Frozen(Puppet):
+    @staticmethod
+    @guard("/")
+    def static(_write):
+        raise Refused("frozen")
+
+    @classmethod
+    @guard("inner/")
+    def inner(cls, _write):
+        raise Refused("frozen")
+
+    @guard("outer/")
+    @classmethod
+    def outer(cls, _write):
+        raise Refused("frozen")
+
+
 @pytest.fixture(scope="module")
 def node():
     extensions = [
@@ -43,6 +61,7 @@ def node():
         entry(Strict, options={"prefix": "g/"}, guard={"timeout": "60s"}),
         entry(Hasty, options={"prefix": "h/"}, guard={"timeout": "50ms"}),
         entry(Lenient, options={"prefix": "l/"}, guard={"timeout": "50ms", "on-failure": "allow"}),
+        entry(Frozen, guard={"timeout": "60s"}),
     ]
     with Node(extensions=extensions) as node:
         yield node
@@ -117,6 +136,20 @@ def test_report_only_logs_and_counts(node):
     assert node.client.put("gx", "bad")
     assert logged(node, "extension-guard-reported")
     assert 'actcd_extension_guarded_writes_total{extension="Reporting",result="reported"}' in ask(node, "/metrics")[1]
+
+
+@pytest.mark.parametrize("key", ["/a", "inner/a", "outer/a"])
+def test_static_and_class_methods_are_guards_too(node, key):
+    with pytest.raises(InvalidRequest, match="frozen"):
+        node.client.put(key, "")
+
+
+def test_only_extensions_put_cursors_past_a_guard(node):
+    other = Lenient.at(node)
+    follower = other.run(lambda: other.node.follow("followed/", lambda _changes: None))
+    wait_for(lambda: node.client.get(follower.cursor_key), WAIT_S, "the cursor is stored")
+    with pytest.raises(InvalidRequest, match="frozen"):
+        node.client.put(follower.cursor_key, "1")
 
 
 def test_permissions_are_checked_first():
