@@ -7,7 +7,7 @@ import pytest
 from google.protobuf.wrappers_pb2 import StringValue
 
 from actcd.actors.extensions.member_client import MemberClient
-from actcd.client import Client, Closed, InvalidRequest, NotSupported
+from actcd.client import Client, Closed, InvalidRequest, NotSupported, Unavailable
 from actcd.client.methods import PUT
 from actcd.extension import ExtensionActor, page, rpc
 from actcd.testing import Cluster, ExtensionError, Node
@@ -90,6 +90,13 @@ def test_entries_follow_the_file(tmp_path, program):
         server.process.send_signal(signal.SIGHUP)
         wait_for(lambda: server.log_path.read_text().count(until) > before, WAIT_S, until)
 
+    def accepts(value):
+        """The log's line precedes the change by a few messages."""
+        try:
+            return bool(client.put("/c/web", value))
+        except (InvalidRequest, Unavailable):
+            return False
+
     def greet():
         return client.call("/test.Greeter/Greet", StringValue(), response=StringValue, repeatable=True).value
 
@@ -100,17 +107,18 @@ def test_entries_follow_the_file(tmp_path, program):
         with pytest.raises(NotSupported):
             greet()
         configure(schema("integer"), entry(Greeter))
+        wait_for(lambda: not accepts("anything"), WAIT_S, "the listener has the routes and the guard")
         first = greet()
         refused = run_etcdctl(server, "--command-timeout=20s", "put", "/c/web", '{"port": "http"}')
         assert "SchemaActor refuses /c/web: $.port: 'http' is not of type 'integer'" in refused.stderr
         configure(entry(Greeter), schema("string"))
-        assert client.put("/c/web", '{"port": "http"}')
+        wait_for(lambda: accepts('{"port": "http"}'), WAIT_S, "the new schema applies")
         configure(schema("no type"), until="the schema is invalid")
         with pytest.raises(InvalidRequest):
             client.put("/c/web", '{"port": 80}')
         assert greet() == first
         configure()
-        assert client.put("/c/web", "anything")
+        wait_for(lambda: accepts("anything"), WAIT_S, "the guard is gone")
         with pytest.raises(NotSupported):
             greet()
         assert server.stop() in {0, -signal.SIGTERM}
