@@ -282,7 +282,9 @@ def launch(
         new_token_provider(config.auth, clock, SystemRandom(), logger)  # invalid keys must prevent the start early
         root_hash = root_password_hash(config, logger)
         transport = load_member_tls(config, logger)
-        expiries(transport)  # loads a library now, and not on the loop
+        for each in expiries(transport):  # this also loads a library now, and not on the loop
+            if not each.since_s <= clock.wall_s() <= each.until_s:
+                logger.warning("a certificate has expired or is not valid yet", setting=each.setting)
         fetch = partial(
             fetch_remote_cluster, tls=transport.dialling, local_address=local_address(config), proxies=proxies
         )

@@ -183,6 +183,7 @@ MESSAGES: Final = {
     "store-view-old": ("an old view of the store is still in use, and prevents its space from being freed"),
     "systemd-ready-failed": "failed to notify systemd for readiness",
     "systemd-stop-failed": "failed to notify systemd of the stop",
+    "tls-certificate-invalid": "a certificate has expired or is not valid yet",
     "tls-client-rejected": "rejected connection on client endpoint",
     "tls-file-missing": "a TLS file is missing, but no URL needs it",
     "tls-peer-rejected": "rejected connection on peer endpoint",

@@ -11,8 +11,9 @@ from actcd.client.errors import EtcdError
 from actcd.config.durations import parse_duration_s
 from actcd.release import VERSION
 from tests.e2e.forked import run_command
-from tests.e2e.harness import ROOT, wait_for
+from tests.e2e.harness import ROOT, Server, actcd, running, wait_for
 from tests.e2e.seats import PATIENCE_S, Seats
+from tests.pki import Authority
 
 pytestmark = pytest.mark.e2e
 
@@ -30,6 +31,17 @@ def test_a_member_names_its_release(tmp_path):
         assert f'actcd_build_info{{commit="{first["commit"]}",version="{VERSION}"}} 1' in str(
             seats["a"].page("/metrics")
         )
+
+
+def test_a_member_that_starts_with_an_expired_certificate_names_its_setting(tmp_path):
+    issued = Authority(tmp_path).issue("peer", valid=False)
+    settings = {
+        "listen-peer-urls": "https://127.0.0.1:0",
+        "peer-transport-security": {"cert-file": str(issued.pem), "key-file": str(issued.key)},
+    }
+    with running(Server(actcd(), tmp_path / "member", settings)) as server:
+        lines = map(json.loads, server.log_path.read_text().split("\n")[:-1])
+        assert [it["setting"] for it in lines if it.get("event") == "tls-certificate-invalid"] == ["peer-cert-file"]
 
 
 def test_the_health_check_of_the_image_needs_a_quorum_but_no_login(tmp_path):
