@@ -7,19 +7,26 @@ rest.
 
 LevelDB writes a change to its MANIFEST before it syncs the names of the new tables. If one of these is lost, the change
 is cut off, too. The files that it has replaced still exist then.
+
+At each start, LevelDB writes a new MANIFEST, names it in CURRENT, and deletes the replaced files before that is synced.
+So a complete later MANIFEST counts, whatever CURRENT says. The first MANIFEST of a database is not synced at all. It
+names no data, so the database is created again.
 """
 
 from __future__ import annotations
 
 import os
-from typing import TYPE_CHECKING, NamedTuple
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final, NamedTuple
 
-from actcd.files.datasync import full_sync
+from actcd.files.datasync import full_sync, sync_path
 from actcd.storage.leveldb_files import BATCH_HEADER, LiveFiles, live_files, logs_in, sound_records
 from actcd.storage.schema import DamagedStore, StorageError
 
 if TYPE_CHECKING:
     from pathlib import Path
+
+_FIRST_MANIFEST: Final = "MANIFEST-000001"
 
 
 class Cut(NamedTuple):
@@ -43,7 +50,44 @@ def repair(directory: Path) -> None:
     name = current.read_bytes()
     if not (name.startswith(b"MANIFEST-") and name[9:-1].isdigit() and name.endswith(b"\n")):
         raise _damaged(current, "does not name a MANIFEST")
-    manifest = directory / name[:-1].decode()
+    named = directory / name[:-1].decode()
+    if named.name == _FIRST_MANIFEST and not _has_data(directory):
+        current.unlink()
+        return
+    manifest = _successor(named) or named
+    files, cut_at = _checked_files(manifest)
+    if cut_at is not None:
+        _truncate(manifest, cut_at)
+    if manifest != named:
+        sync_path(manifest)  # after a kill, it may be only in the page cache
+        sync_path(directory)
+        replace_file(current, f"{manifest.name}\n".encode())
+    cut_torn_logs(directory, files.log_number)
+
+
+def replace_file(path: Path, content: bytes) -> None:
+    """Replace one of LevelDB's files atomically and durably."""
+    unfinished = path.with_name("000000.dbtmp")  # LevelDB deletes it after a crash
+    unfinished.write_bytes(content)
+    sync_path(unfinished)
+    unfinished.replace(path)
+    sync_path(path.parent)
+
+
+def _successor(manifest: Path) -> Path | None:
+    """Return a later MANIFEST that is complete, and whose files all exist."""
+    for path in manifest.parent.glob("MANIFEST-*"):
+        if path.name[9:].isdecimal() and int(path.name[9:]) > int(manifest.name[9:]):
+            with suppress(StorageError):
+                files, _ = _checked_files(path)
+                if path.with_name(f"{files.log_number:06d}.log").exists():  # an incomplete one names no log
+                    return path
+    return None
+
+
+def _checked_files(manifest: Path) -> tuple[LiveFiles, int | None]:
+    """Return the files of *manifest*, and the offset of its last change if that is torn. Raises StorageError."""
+    directory, cut_at = manifest.parent, None
     try:
         content = manifest.read_bytes()
         files = live_files(content)
@@ -57,10 +101,9 @@ def repair(directory: Path) -> None:
         cut_at, files = files.last_change_at, live_files(content[: files.last_change_at])
         if files.log_number not in logs or _table_fault(directory, files) is not None:
             raise fault
-        _truncate(manifest, cut_at)
     if files.log_number not in logs and files.log_number < max(logs, default=0) and _has_data(directory):
         raise _damaged(manifest, "has lost its end, or the log that it names is missing")
-    cut_torn_logs(directory, files.log_number)
+    return files, cut_at
 
 
 def cut_torn_logs(directory: Path, first_number: int = 0) -> list[Cut]:

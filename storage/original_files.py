@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.files.datasync import sync_path
 from actcd.storage.hard_links import FOLDER_NAME
+from actcd.storage.leveldb_repair import replace_file
 from actcd.storage.listing import TABLE_SUFFIX
 
 if TYPE_CHECKING:
@@ -64,20 +65,15 @@ class OriginalFiles:
             if not (directory / name).exists():
                 os.link(self._links / name, directory / name)
         for name in sorted(self._contents, key=lambda name: name == _CURRENT):  # CURRENT switches to all others
-            self._write(directory / name, self._contents[name])
+            path, content = directory / name, self._contents[name]
+            if not path.exists() or path.read_bytes() != content:
+                replace_file(path, content)
         for name in self._names_now() - self._names:
             if (directory / name).is_dir():
                 (directory / name).rmdir()
             else:
                 (directory / name).unlink()
-
-    def _write(self, path: Path, content: bytes) -> None:
-        if not path.exists() or path.read_bytes() != content:
-            unfinished = path.with_name("000000.dbtmp")  # LevelDB deletes it after a crash
-            unfinished.write_bytes(content)
-            sync_path(unfinished)
-            unfinished.replace(path)
-            sync_path(self._directory)
+        sync_path(directory)  # otherwise a power loss could bring the later MANIFEST back
 
     def _names_now(self) -> set[str]:
         return {path.name for path in self._directory.iterdir()} - _WITHOUT_DATA

@@ -26,6 +26,7 @@ pytestmark = pytest.mark.e2e
 
 ENTRIES_COUNT = 150
 SEEDS_COUNT = int(os.environ.get("ACTCD_POWER_LOSS_SEEDS", "1"))
+IMAGES_PER_CALL = {"one log": 0.06, "two logs": 0.25, "new CURRENT": 2}
 
 
 def changes_of(index):
@@ -78,6 +79,13 @@ def check_image(folder, synced_index, states):
         backend.close()
 
 
+def kind_of_moment(folder):
+    if any("CURRENT" in changed for changed in folder.changes[folder.synced_count :]):
+        return "new CURRENT"
+    logs = [node for name, node in folder.entries.items() if name.endswith(".log") and node.changes]
+    return "two logs" if len(logs) > 1 else "one log"
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("seed", range(SEEDS_COUNT))
 def test_every_image_of_a_power_loss_opens_without_a_gap(tmp_path, seed):
@@ -90,15 +98,15 @@ def test_every_image_of_a_power_loss_opens_without_a_gap(tmp_path, seed):
         states.append({key: value for key, value in (states[-1] | changes_of(index)).items() if value})
     disk, counts = Disk(root), Counter()
     for _ in disk.replay(tmp_path / "calls"):
-        logs = [node for name, node in disk.top.entries["db"].entries.items() if name.endswith(".log") and node.changes]
-        kind = "two logs" if len(logs) > 1 else "one log"
-        if random.random() < (0.25 if len(logs) > 1 else 0.08):
+        kind = kind_of_moment(disk.top.entries["db"])
+        for _ in range(int(IMAGES_PER_CALL[kind] + random.random())):
             disk.top.write_image(image, random)
             check_image(image / "db", int((b"0 " + disk.printed).split()[-1]), states)
             shutil.rmtree(image)
             counts[kind] += 1
     print("images opened:", dict(counts))
     assert counts["one log"] > 30
+    assert counts["new CURRENT"] > 30
 
 
 if __name__ == "__main__":
