@@ -81,7 +81,7 @@ class Http1Connection(SharedBufferProtocol):
         if self._closing or (not self.queued and (self._response is None or self._response.followed)):
             return False
         self._draining = self._ended = True
-        return True
+        return not self._is_secure  # asyncio cannot keep half of a TLS connection, and would log a warning
 
     def pause_writing(self) -> None:
         """Start no further request while the client does not read its responses.  Called by asyncio."""

@@ -100,7 +100,7 @@ class SnapshotHandler(asyncio.Protocol):
 
     @override
     def eof_received(self) -> bool:
-        return self._closed
+        return self._closed and self._transport is not None and self._transport.can_write_eof()  # not with TLS
 
     @override
     def connection_lost(self, exc: Exception | None) -> None:

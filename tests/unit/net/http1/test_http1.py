@@ -316,6 +316,14 @@ def test_half_closed_client_gets_its_answer() -> None:
     assert not Browser().connection.eof_received()
 
 
+def test_half_of_a_tls_connection_is_not_kept() -> None:
+    browser = Browser()
+    browser.transport.get_extra_info = {"peername": ("192.0.2.1", 4321), "ssl_object": object()}.get
+    browser.connection = Http1Connection(browser.world.commons, browser.transport)
+    browser.ask(b"GET /hold HTTP/1.1\r\nHost: h\r\n\r\n")
+    assert not browser.connection.eof_received()
+
+
 def test_slow_reader_is_not_read() -> None:
     """A client that does not read its responses gets no further ones."""
     browser = Browser()
