@@ -395,7 +395,7 @@ class NodeApi:
 
         An OSError or an error of the client is logged, and the calls go on.
         """
-        if interval_s <= 0:
+        if not (isinstance(interval_s, int | float) and interval_s > 0):
             raise ValueError(f"an interval must be a positive number of seconds, not {interval_s!r}")
         check_blocking(job)
 

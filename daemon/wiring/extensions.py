@@ -95,7 +95,7 @@ class ExtensionActors:
             actor=extension.actor,
             observes=bool(make.observes_calls),
             declared=extension.declared,
-            leader_only=make.leader_only is True,
+            leader_only=bool(make.leader_only),
             runs_on_learners=bool(make.runs_on_learners),
             open_routes=() if extension.entry.requires_login else extension.declared.undecided,
         )

@@ -74,6 +74,8 @@ def test_skipped_time_runs_every_timer():
         puppet.run(lambda: puppet.node.every(30, lambda: times.append(puppet.client.put("tick", ""))))
         node.advance("1h")
         assert len(times) == 120
+        with pytest.raises(ValueError, match="number of seconds, not '5s'"):
+            puppet.node.every("5s", print)
 
 
 @pytest.mark.parametrize("program", [actcd, pytest.param(on_threads, marks=pytest.mark.extended)])
