@@ -202,8 +202,8 @@ bench: $(VENV)/dev.stamp
 	-$(BIN)/python -m tools.compiled build
 	$(BIN)/python -m tools.bench --rows '$(ROWS)' $(if $(PROGRAMS),--programs $(PROGRAMS))
 
-# Measures the table of docs/benchmark.md in about eight minutes, and rewrites that page, its chart and README's figures.
-# Needs a quiet machine, h2load and Go.
+# Measures the tables of docs/benchmark.md in a quarter of an hour, and rewrites that page, its chart and README's figures.
+# Needs a quiet machine, root, h2load and Go.
 bench-page: $(VENV)/dev.stamp
 	$(BIN)/python -m tools.compiled build
 	$(BIN)/python -m tools.bench.page_run

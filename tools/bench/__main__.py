@@ -1,7 +1,6 @@
 """Measure actcd and a real etcd in turn on this machine and print the figures.
 
-Every round gives each program a fresh server; which comes first alternates.  Loopback only, and every load ends after
-a set time.
+Every round gives each program a fresh server; they take turns at each row.  Every load ends after a set time.
 """
 
 import argparse
@@ -10,6 +9,7 @@ import re
 from tests.e2e.harness import Program
 from tools.bench import (
     archive,
+    cloud,
     floods,
     gateway,
     go_client,
@@ -50,6 +50,7 @@ def main() -> None:
         restart_with_a_million_keys(),
         *scale.rows(),
         three_members(),
+        cloud.row(),
         *random_load.rows(options.keys),
         history.row(),
         old_revisions.row(),

@@ -55,7 +55,16 @@ def require() -> str:
     return path
 
 
-def run(endpoint: str, method: str, request: Message, clients: Clients, seconds: float, directory: Path) -> Run:
+def run(
+    endpoint: str,
+    method: str,
+    request: Message,
+    clients: Clients,
+    seconds: float,
+    directory: Path,
+    *,
+    scheme: str = "http",
+) -> Run:
     """Send *request* to *method* repeatedly for *seconds*.  Exits if any call fails."""
     message = request.SerializeToString()
     options = [
@@ -65,7 +74,7 @@ def run(endpoint: str, method: str, request: Message, clients: Clients, seconds:
         "--header=te: trailers",
     ]
     body = b"\x00" + struct.pack(">I", len(message)) + message
-    return post(f"http://{endpoint}/etcdserverpb.{method}", body, options, seconds, directory)
+    return post(f"{scheme}://{endpoint}/etcdserverpb.{method}", body, options, seconds, directory)
 
 
 def post(url: str, body: bytes, options: list[str], seconds: float, directory: Path) -> Run:

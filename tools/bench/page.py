@@ -3,23 +3,19 @@
 import json
 import re
 import statistics
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from tools.bench import chart
+from tools.bench import chart, cloud
 from tools.bench.report import advantage, summary
 
 ROOT: Final = Path(__file__).parents[2]
 DATA: Final = ROOT / "docs/benchmark.json"
 
-BEHIND_FACTOR: Final = 0.95
-"""Below this factor etcd counts as ahead. Smaller differences are noise."""
-
-CHARTED: Final = re.compile(
-    r"^(put|linearizable.*|txn \(compare, put\)|lease grant), 100 clients|^put latency.*median|keys, 1 client|^watch"
-    r"|^memory, (empty|[\d,]+ keys)$|newest|write|revoke|delete|compaction|one lock|put at the leader|at the leader, 1"
-)
+IN_CLUSTER: Final = "3 members, "
+FLOORS: Final = {cloud.FLOOR.format(sync_ms) for sync_ms in cloud.SYNCS_MS}
+"""Figures of the machine, not of a server."""
 
 
 class Figure(NamedTuple):
@@ -34,6 +30,11 @@ class Figure(NamedTuple):
     @property
     def factor(self) -> float:
         return advantage(self.unit, self.actcd, self.etcd)
+
+    @property
+    def is_clear(self) -> bool:
+        """Whether one program is better in all its rounds than the other in any. Nothing else is claimed."""
+        return self.name not in FLOORS and (max(self.actcd) < min(self.etcd) or max(self.etcd) < min(self.actcd))
 
 
 class Run(NamedTuple):
@@ -59,7 +60,7 @@ class Topic(NamedTuple):
 
 TOPICS: Final = (
     Topic(
-        "delete all|revoke",
+        "delete all",
         "deleting very many keys",
         "actcd reads each key's row and record, and writes three rows and a record for it. A deletion of more than "
         "65,536 keys is written before it is answered. Status, `/metrics` and serializable reads go on meanwhile.",
@@ -70,11 +71,9 @@ TOPICS: Final = (
         "Each put reads its key's row from LevelDB, and its record from the log.",
     ),
     Topic("^(put|txn|linearizable).*, 1 client", "some requests of a lone client"),
-    Topic("^load of", "bulk loads"),
     Topic("^mutex", "locks"),
-    Topic("^lease grant", "lease grants"),
     Topic(
-        "^3 members, put latency",
+        "^3 members.*lone put",
         "a lone client's puts in a cluster",
         "The members wait for the processors that they share, and a single entry costs actcd more processor time.",
     ),
@@ -98,20 +97,25 @@ def _behind(run: Run) -> Mapping[Topic, Sequence[Figure]]:
     """Group the figures in which etcd is ahead, the largest lead first."""
     groups: dict[Topic, list[Figure]] = {}
     for figure in sorted(run.figures, key=lambda figure: figure.factor):
-        if figure.factor < BEHIND_FACTOR:
+        if figure.is_clear and figure.factor < 1:
             known = (topic for topic in TOPICS if re.search(topic.pattern, figure.name))
             groups.setdefault(next(known, Topic("", "other figures")), []).append(figure)
     return groups
 
 
+def _rate(figure: Figure, noun: str) -> str:
+    comparison = f" ({figure.factor:.1f} times etcd's)" if figure.is_clear else ""
+    return f"{round(statistics.median(figure.actcd), -3):,.0f} {noun} per second{comparison}"
+
+
 def _summary(run: Run) -> str:
     by_name = {figure.name: figure for figure in run.figures}
-    latency = by_name["put latency, 1 client, median"]
-    puts, reads = by_name["put, 100 clients"], by_name["linearizable range of one key, 100 clients"]
+    sync_ms = cloud.SYNCS_MS[0]
+    lone, puts = by_name[cloud.LONE_PUT.format(sync_ms)], by_name[cloud.PUTS.format(sync_ms)]
     text = (
-        f"On {run.processors} processors, one client's put takes {statistics.median(latency.actcd):.2f} ms, and "
-        f"{statistics.median(latency.etcd):.2f} ms with etcd {run.etcd}. 100 clients get {puts.factor:.1f} times "
-        f"etcd's puts and {reads.factor:.1f} times its reads per second."
+        f"Three members with TLS and syncs of {sync_ms} ms, on {run.processors} shared processors, give 1,000 clients "
+        f"{_rate(puts, 'puts')} or {_rate(by_name[cloud.READS], 'reads')}. A lone put takes "
+        f"{statistics.median(lone.actcd):.1f} ms, and {statistics.median(lone.etcd):.1f} ms with etcd {run.etcd}."
     )
     titles = sorted((topic for topic in _behind(run) if topic in TOPICS), key=TOPICS.index)
     if not titles:
@@ -125,28 +129,15 @@ def _list(run: Run) -> str:
     for topic, figures in _behind(run).items():
         leads = "; ".join(f"{1 / figure.factor:.1f} times in *{figure.name}*" for figure in figures)
         lines.append(f"- **{topic.title[0].upper()}{topic.title[1:]}**: {leads}. {topic.reason}".rstrip())
-    costs = [advantage(each.unit, each.actcd, each.threads) for each in _on_threads(run)]
-    if costs:
-        lines.append(
-            f"\nWith `dispatcher: threads`, puts and ranges are {min(costs):.1f} to {max(costs):.1f} times slower than "
-            "with the default, because the actors' threads take turns at Python's GIL. The table's last rows show them."
-        )
     return "\n".join(lines)
 
 
-def _on_threads(run: Run) -> list[Figure]:
-    return [figure for figure in run.figures if figure.threads and figure.unit == "/s"]
-
-
-def _table(run: Run) -> str:
-    threads = [
-        each._replace(name=f"`dispatcher: threads`: {each.name}", actcd=each.threads) for each in _on_threads(run)
-    ]
+def _table(figures: Iterable[Figure]) -> str:
     lines = ["| figure | unit | actcd | etcd | factor |", "| --- | --- | ---: | ---: | ---: |"]
-    lines += [
-        f"| {each.name} | {each.unit} | {summary(each.actcd)} | {summary(each.etcd)} | {each.factor:.2f} |"
-        for each in [*run.figures, *threads]
-    ]
+    for each in figures:
+        factor = f"{each.factor:.1f}" if each.is_clear else ""
+        name = each.name.removeprefix(IN_CLUSTER)
+        lines.append(f"| {name} | {each.unit} | {summary(each.actcd)} | {summary(each.etcd)} | {factor} |")
     return "\n".join(lines)
 
 
@@ -171,8 +162,19 @@ def filled(path: Path, parts: Mapping[str, str]) -> str:
 def documents(run: Run) -> Mapping[Path, str]:
     """Return the content that each document must have."""
     page, readme = ROOT / "docs/benchmark.md", ROOT / "README.md"
-    parts = {"summary": _summary(run), "behind": _list(run), "table": _table(run), "run": _method(run)}
-    bars = {figure.name: figure.factor for figure in run.figures if CHARTED.search(figure.name)}
+    cluster = [each for each in run.figures if each.name.startswith(IN_CLUSTER)]
+    single = [each for each in run.figures if each not in cluster]
+    single += [
+        each._replace(name=f"`dispatcher: threads`: {each.name}", actcd=each.threads) for each in single if each.threads
+    ]
+    parts = {
+        "summary": _summary(run),
+        "cluster": _table(cluster),
+        "single": _table(single),
+        "behind": _list(run),
+        "run": _method(run),
+    }
+    bars = {each.name: each.factor for each in run.figures if each.is_clear and each.unit != "us"}
     return {
         page: filled(page, {name: f"\n\n{part}\n\n" for name, part in parts.items()}),
         readme: filled(readme, {"summary": _summary(run)}),

@@ -11,17 +11,17 @@ from typing import Final
 
 from tests.e2e import releases
 from tests.e2e.harness import actcd
-from tools.bench import gateway, go_client, old_revisions, page, report, rounds
-from tools.bench.members import three_members
+from tools.bench import cloud, go_client, old_revisions, page, report, rounds
 from tools.bench.rows import rows
 from tools.bench.steal_time import watch_steal_time
 
-ROUNDS: Final = 3
-SECONDS: Final = 0.5
+ROUNDS: Final = 5
+SECONDS: Final = 3.0
 PODS_COUNT: Final = 100_000
-LEFT_OUT: Final = re.compile(r"\b10(00)? clients|^serializable|processor time")
-"""Rows and figures that would make the table longer, and add little."""
-ON_THREADS: Final = re.compile(r"(put|linearizable range of one key), (1 client|100 clients)")
+SINGLE_ROWS: Final = re.compile(r"(put|linearizable range of one key), (1 client|100 clients)|watch|restart.*")
+ON_THREADS: Final = "put, 100 clients"
+LEFT_OUT: Final = re.compile(r"^put, 1 client|99 %|^start|^load|after restart|ago|before that|200th|revoke|lock each")
+"""Figures that would make the table longer and add little, or are too brief to be reproduced."""
 
 
 def main() -> None:
@@ -30,16 +30,16 @@ def main() -> None:
     trial = parser.parse_args().trial
     if not trial and (releases.missing(releases.NEWEST) or not rounds.is_compiled()):
         parser.error("the page compares compiled actcd with the newest etcd: run `make compiled reference`")
-    known = [
-        *rows(),
-        gateway.row(),
+    if os.geteuid():
+        parser.error("the cluster's disks and links need root")
+    chosen = [
+        cloud.row(),
+        *(row for row in rows() if SINGLE_ROWS.fullmatch(row.name)),
         go_client.mutex(),
         old_revisions.row(30_000 if trial else PODS_COUNT),
-        three_members(),
     ]
-    chosen = [row for row in known if not LEFT_OUT.search(row.name)]
     ours, etcd = actcd(), rounds.etcd()
-    plan = {ours: chosen, etcd: chosen, rounds.threads(): [row for row in chosen if ON_THREADS.fullmatch(row.name)]}
+    plan = {ours: chosen, etcd: chosen, rounds.threads(): [row for row in chosen if row.name == ON_THREADS]}
     rounds_count = 1 if trial else ROUNDS
     stolen_share = watch_steal_time()
     measured = rounds.measure(plan, rounds_count, SECONDS)
@@ -61,8 +61,17 @@ def main() -> None:
         stolen_share=round(stolen_share(), 2),
         figures=figures,
     )
+    _compare(page.load(), run)
     page.save(run)
     page.main()
+
+
+def _compare(earlier: page.Run, run: page.Run) -> None:
+    """Print the factors beside those of the page. Two runs of the same code should agree within about 15 %."""
+    before = {figure.name: figure.factor for figure in earlier.figures}
+    for figure in run.figures:
+        if factor := before.get(figure.name):
+            print(f"{factor:6.2f} -> {figure.factor:6.2f} {figure.factor / factor - 1:+5.0%}  {figure.name}")
 
 
 def _rounded(values: Sequence[float]) -> list[float]:

@@ -4,7 +4,8 @@ import os
 import subprocess
 import tempfile
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack
 from pathlib import Path
 
 from actcd.daemon.process.compiled import ROOT, library_path
@@ -42,23 +43,26 @@ def measure(plan: Mapping[Program, Sequence[Row]], rounds: int, seconds: float) 
     figures: dict[str, dict[str, list[float]]] = {program.name: defaultdict(list) for program in plan}
     for number in range(rounds):
         print(f"round {number + 1} of {rounds}", flush=True)
-        for program in list(plan)[:: -1 if number % 2 else 1]:
-            with tempfile.TemporaryDirectory(dir=report.RESULTS_DIRECTORY) as directory:
-                _measure_round(program, plan[program], seconds, figures[program.name], Path(directory).resolve())
+        for program, row, measured in _round(dict(list(plan.items())[:: -1 if number % 2 else 1]), seconds):
+            for name, value in measured.items():
+                figures[program.name][name].append(value)
+                print(f"  {program.name}: {name}: {value:,.2f} {row.units[name]}", flush=True)
     return figures
 
 
-def _measure_round(
-    program: Program, chosen: Sequence[Row], seconds: float, figures: dict[str, list[float]], directory: Path
-) -> None:
-    """Run the *chosen* rows on one fresh server and add their results to *figures*."""
-    with running(Server(program, directory / "server")) as server:
-        bench = Bench(server, seconds, directory)
-        for row in chosen:
-            with noting_steal_time():
-                for name, value in row.measure(bench).items():
-                    figures[name].append(value)
-                    print(f"  {program.name}: {name}: {value:,.2f} {row.units[name]}", flush=True)
+def _round(plan: Mapping[Program, Sequence[Row]], seconds: float) -> Iterator[tuple[Program, Row, Mapping[str, float]]]:
+    """Measure on fresh servers. They take turns at each row, so that a slow minute of the machine hits them alike."""
+    with ExitStack() as stack:
+        benches = {}
+        for program in plan:
+            directory = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=report.RESULTS_DIRECTORY))).resolve()
+            server = stack.enter_context(running(Server(program, directory / "server")))
+            benches[program] = Bench(server, seconds, directory)
+        for row in max(plan.values(), key=len):
+            for program, bench in benches.items():
+                if row in plan[program]:
+                    with noting_steal_time():
+                        yield program, row, row.measure(bench)
 
 
 def version_of(program: Program) -> str:
