@@ -39,7 +39,7 @@ from actcd.storage.leveldb_writer import BEHIND_LAST_KEY, SPARE_BYTES_MIN, Level
 from actcd.storage.listing import Listing
 from actcd.storage.original_files import OriginalFiles
 from actcd.storage.pace import Pace
-from actcd.storage.records.cleaning import GARBAGE_SHARE_MIN, choose, rewrite
+from actcd.storage.records.cleaning import GARBAGE_SHARE_MIN, LATE_SHARE, choose, rewrite
 from actcd.storage.records.log import RecordLog
 from actcd.storage.records.manifest import (
     GARBAGE,
@@ -317,7 +317,9 @@ class LevelDbBackend(LevelDbWriter):
             return False
         with self._writing:  # no batch may remove records between reading the marks and their size
             marks, used_marks, marked = self._marks(run), self._marks(run), _garbage_in(run)
-        made = rewrite(self.log, run, map(place_of_key, marks), Pace(self.check_cancelled).rest)
+        late_count = self.log.written_count + LATE_SHARE * sum(map(len, run))
+        pace = Pace(self.check_cancelled, lambda: self.log.written_count > late_count)
+        made = rewrite(self.log, run, map(place_of_key, marks), pace.rest)
         with self._writing:
             made.dead = _garbage_in(run).minus(marked)
             rows = self._source.write_batch()
@@ -334,7 +336,7 @@ class LevelDbBackend(LevelDbWriter):
             self.log.replace(run, made)
         self.sync()
         self.log.retire(run)
-        self._delete_rows(used_marks, Pace())
+        self._delete_rows(used_marks, pace)
         return True
 
     def purge_obsolete_files(self) -> None:

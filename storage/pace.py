@@ -19,17 +19,18 @@ REST_S_MAX: Final = 0.02
 
 
 class Pace:
-    """Limits one job to a third of the time."""
+    """Limits one job to a third of the time, until it is late."""
 
-    def __init__(self, check: Callable[[], None] = lambda: None) -> None:
+    def __init__(self, check: Callable[[], None] = lambda: None, is_late: Callable[[], bool] = lambda: False) -> None:
         """*check* is called at each rest, and raises an exception if the job is cancelled."""
         self._check = check
+        self._is_late = is_late
         self._since_s = time.monotonic()
 
     def rest(self) -> None:
         """Sleep if the job has worked for WORK_S. Call it at least that often."""
         self._check()
         worked_s = time.monotonic() - self._since_s
-        if worked_s >= WORK_S:
+        if worked_s >= WORK_S and not self._is_late():
             time.sleep(min(REST_PER_WORK * worked_s, REST_S_MAX))
             self._since_s = time.monotonic()

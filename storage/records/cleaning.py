@@ -30,6 +30,9 @@ SMALL_FILES_MAX: Final = 64
 """This many small neighbours are merged even if no other file has to be rewritten."""
 PIECE_SIZE_BYTES: Final = 1 << 20
 """Number of bytes synced at a time. The raft log's syncs wait for such a sync, so it must be short."""
+LATE_SHARE: Final = 0.25
+"""A rewrite stops resting when writers have added this fraction of the records that it reads. With a fixed share of the
+time, each rewrite could leave more garbage to the next."""
 _POSITIONS_BETWEEN_RESTS: Final = 512
 
 

@@ -90,6 +90,8 @@ class RecordLog:
         """A reader of the current files, including frames that are appended to them later."""
         self.first = segments[0].first if segments else BEHIND_ALL
         """The lowest main revision that may be in the log. The first layout has stored older ones in LevelDB."""
+        self.written_count = 0
+        """Number of new records since the log was opened."""
         self._number = max([segment.number for segment in segments], default=0)
         self._active: SegmentPlan | None = None
         self._planning = Condition()
@@ -151,6 +153,7 @@ class RecordLog:
             self.reader = RecordReader([*self.segments, created], self._cache)
         segment = self.segments[-1]
         segment.append(batch.start, batch.frames, batch.keys, batch.ends, durable=self.durable)
+        self.written_count += len(batch.keys)
         with self._planning:
             plan.unwritten_count -= 1
             self._planning.notify_all()

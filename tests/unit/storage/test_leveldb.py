@@ -9,6 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from actcd.core.mvcc.key_encoding import LAYOUT
+from actcd.core.mvcc.store import Store
 from actcd.storage import plyvel
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.schema import LAYOUT_VERSION, StorageError
@@ -182,3 +183,30 @@ def test_a_view_does_not_search_the_gap_between_two_rows_for_each_key(tmp_path):
     assert [number for number in range(60) if snapshot.get(b"k%02d" % number)] == [10, 50]
     assert set(seeks.keys) == {b"k00", b"k10", b"k11", b"k50", b"k51", b"\xff"}
     backend.close()
+
+
+@pytest.mark.parametrize(("puts_per_rest", "is_outrun"), [(10, False), (2000, True)])
+def test_a_rewrite_rests_until_writers_outrun_it(tmp_path, monkeypatch, puts_per_rest, is_outrun):
+    store, rests = Store.open(open_leveldb(tmp_path, durable=False)), []
+
+    def put(count):
+        for _ in range(count):
+            transaction = store.transaction()
+            transaction.put(b"key", b"value")
+            transaction.end()
+        store.advance(store.revision, 1)
+        store.flush()
+
+    put(5000)
+    store.backend.log.roll(0)
+    put(1)
+    store.begin_compaction(store.revision)
+    while store.compaction.running:
+        store.compaction_step(1000)
+    put(1)
+    clock = SimpleNamespace(monotonic=iter(range(1000)).__next__, sleep=lambda _: rests.append(put(puts_per_rest)))
+    monkeypatch.setattr("actcd.storage.pace.time", clock)
+    store.backend.collect_garbage()
+    assert len(store.backend.log.segments[0]) == 0
+    assert len(rests) == 1 if is_outrun else len(rests) > 10
+    store.close()
