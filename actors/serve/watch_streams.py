@@ -30,7 +30,8 @@ if TYPE_CHECKING:
     from actcd.net.rpc import Stream
 
 SHARED_BYTES_MIN: Final = 4096
-"""Smaller events are copied into their message, which is faster than sending pieces."""
+"""Smaller events are copied into their message, which is faster than sending pieces. So are events within the
+smallest budget, if their stream has sent everything."""
 
 COPIED_BYTES_MAX: Final = 4 << 20
 """Size of the messages that are built at once. A job builds the others."""
@@ -99,7 +100,10 @@ class WatchStreams:
             if number in self._blocked:
                 self._blocked[number].append(frame)
                 continue
-            if size_bytes >= SHARED_BYTES_MIN and (send_pieces := piece_sender(stream)) is not None:
+            is_shared = size_bytes >= SHARED_BYTES_MIN and (
+                size_bytes > min(CROWDED_STREAM_BYTES_MAX, left_bytes) or stream.unsent_bytes > 0
+            )
+            if is_shared and (send_pieces := piece_sender(stream)) is not None:
                 send_pieces(_pieces(frame))
             elif size_bytes <= left_bytes:
                 left_bytes -= size_bytes
