@@ -155,7 +155,7 @@ class RunningMember:
         for peer_url in config.member.listen_peer_urls:
             logger.info("serving peer traffic", address=str(peer_url))
         for client, (_, serves) in zip(self._node.clients, client_places(config), strict=True):
-            # A seat that waits for a majority is alive, and its metrics say what it waits for.
+            # Serve /livez and /metrics early, so that a seat can be monitored while it waits for a majority.
             if serves is ListenerRole.METRICS and config.seats.members:
                 client.tell(StartServing(is_early=True))
         node = self._node

@@ -1,4 +1,4 @@
-"""LevelDB's files as they were before a start, so that a start that is refused leaves them unchanged.
+"""A backup of LevelDB's files, which is restored if the member refuses to start.
 
 LevelDB cannot be opened read-only: it turns its logs into a table, replaces its MANIFEST, and deletes what it no longer
 needs. Only then is it known whether the store matches the raft log. If it does not, the operator may still have the

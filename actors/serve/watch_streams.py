@@ -30,8 +30,8 @@ if TYPE_CHECKING:
     from actcd.net.rpc import Stream
 
 SHARED_BYTES_MIN: Final = 4096
-"""Smaller events are copied into their message, which is faster than sending pieces. So are events within the
-smallest budget, if their stream has sent everything."""
+"""Smaller events are copied into their message, which is faster than sending pieces. So are events up to
+CROWDED_STREAM_BYTES_MAX, if their stream has no unsent bytes."""
 
 COPIED_BYTES_MAX: Final = 4 << 20
 """Size of the messages that are built at once. A job builds the others."""
@@ -54,7 +54,7 @@ class WatchStreams:
         """The streams that have the larger budget, until they have drained."""
         self._blocked: dict[StreamId, deque[Frame]] = {}
         self._resuming: set[StreamId] = set()
-        """Blocked streams for which a job sends the queued frames."""
+        """Blocked streams with a running _send_queued job."""
         self.sent_bytes: dict[StreamId, int] | None = None
         """Counted only while the load is measured."""
 

@@ -30,7 +30,7 @@ IMAGES_PER_CALL = {"one log": 0.06, "two logs": 0.25, "new CURRENT": 2}
 
 
 def changes_of(index):
-    """Long keys fill LevelDB's log. Some keys are written only once, so that a lost batch is missed for ever."""
+    """Return an entry's changes: long keys that fill LevelDB's log, and a unique key that reveals a lost batch."""
     random = Random(index)
     changes = {b"%d" % random.randrange(20) * 800: random.choice((None, b"%d" % index * 99)) for _ in range(3)}
     return {**changes, b"once %d" % index: b"v"}

@@ -100,7 +100,7 @@ def test_one_table_at_the_top_may_be_merged_with_all_below_it(tmp_path: Path) ->
 
 
 def test_writes_of_a_killed_process_are_durable_after_opening(tmp_path: Path) -> None:
-    """A start then removes what has become superfluous, such as a snapshot that was taken over."""
+    """A start relies on this when it deletes the file of an installed snapshot."""
     backend = open_leveldb(tmp_path / "db")
     backend.write([(b"written", b"not synced")])
     backend.close()
