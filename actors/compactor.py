@@ -2,11 +2,14 @@
 
 A schedule (core/mvcc/upkeep/auto_compaction.py) decides when and at which revision to compact. This actor passes the
 store's revision to it, and proposes the compactions.
+
+With `auto-compaction-spares-old-data`, the schedule applies only to a store that was compacted before. A new cluster
+is compacted at its first revision, which removes nothing. So the store itself carries the decision to later members.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple, assert_never, final
+from typing import TYPE_CHECKING, Final, NamedTuple, assert_never, final
 
 from actcd.actors.messages.apply import LocalQuery, ObserveOutcomes
 from actcd.actors.messages.common import Reply, SoftState, Tick
@@ -14,7 +17,7 @@ from actcd.actors.messages.compactor import CompactorMessage
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.raft import ObserveRole
 from actcd.actors.messages.serve import Completed, ProposalsDropped
-from actcd.actors.messages.state_questions import CurrentRevision
+from actcd.actors.messages.state_questions import CompactRevision, CurrentRevision
 from actcd.actors.own_proposals import OwnProposals
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.core.errors import Compacted, EtcdError, RequestTimeout
@@ -33,6 +36,10 @@ if TYPE_CHECKING:
     from actcd.core.mvcc.upkeep.auto_compaction import Schedule
     from actcd.core.request_id import RequestIds
     from actcd.core.types import RequestId
+
+_CURRENT: Final = 0
+_COMPACTED: Final = 1
+"""Tokens of the queries for these revisions."""
 
 
 class _Attempt(NamedTuple):
@@ -61,8 +68,14 @@ class CompactorActor(NodeActor[CompactorMessage]):
         apply: Address[ApplyMessage],
         raft: Address[RaftMessage],
         logger: structlog.stdlib.BoundLogger,
+        spares_old_data: bool = False,
+        is_founder: bool = False,
     ) -> None:
+        """*is_founder*: whether this member has founded an empty cluster at this start."""
         super().__init__(dispatcher)
+        self._is_sparing = spares_old_data
+        self._is_founder = is_founder
+        self._has_warned = False
         self._schedule = schedule
         self._ids = request_ids
         self._proposals = OwnProposals(request_ids, raft, self.actor_ref, clock)
@@ -86,12 +99,17 @@ class CompactorActor(NodeActor[CompactorMessage]):
             case Tick():
                 if self._attempt is not None and message.now_s >= self._attempt.deadline_s:
                     self._end(RequestTimeout())
+                if self._is_sparing:
+                    self._apply.tell(LocalQuery(_COMPACTED, CompactRevision(), self.actor_ref))
                 if message.now_s >= self._next_s:
                     self._next_s = message.now_s + self._schedule.interval_s
-                    self._apply.tell(LocalQuery(0, CurrentRevision(), self.actor_ref))
+                    self._apply.tell(LocalQuery(_CURRENT, CurrentRevision(), self.actor_ref))
             case Reply():
                 assert isinstance(message.outcome, int), message
-                self._compact_if_due(message.outcome)
+                if message.token == _COMPACTED:
+                    self._note_compacted(message.outcome)
+                else:
+                    self._compact_if_due(message.outcome)
             case Completed():
                 self._proposals.note(message)
                 for request_id, outcome in message.outcomes:
@@ -108,17 +126,33 @@ class CompactorActor(NodeActor[CompactorMessage]):
             case _:
                 assert_never(message)
 
+    def _note_compacted(self, revision: int) -> None:
+        if revision > 0:
+            self._is_sparing = False
+        elif self._is_founder and self._role.is_leader and self._attempt is None:
+            self._propose(1)
+
     def _compact_if_due(self, revision: int) -> None:
         now_s = self._clock.monotonic_s()
         leads = self._role.is_leader and self._attempt is None
         due = self._schedule.due(now_s, revision, leads=leads)
         if due is None:
             return
+        if not self._is_sparing:
+            self._propose(due)
+        elif not self._has_warned:
+            self._has_warned = True
+            self._logger.warning(
+                "automatic compaction spares this cluster's history",
+                advice="run `actcd compaction 1` to let it begin, or set auto-compaction-retention to 0",
+            )
+
+    def _propose(self, due: int) -> None:
         self._logger.info("starting auto compaction", revision=due)
         request = InternalRaftRequest(compaction=CompactionRequest(revision=due))
         # Only for this term, because the next leader has a schedule of its own.
         request_id = self._proposals.propose(request, led_term=self._role.term)
-        self._attempt = _Attempt(request_id, due, now_s + self._timeout_s)
+        self._attempt = _Attempt(request_id, due, self._clock.monotonic_s() + self._timeout_s)
 
     def _end(self, error: EtcdError | None) -> None:
         attempt, self._attempt = self._attempt, None

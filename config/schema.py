@@ -846,6 +846,12 @@ class ActcdOptions(NamedTuple):
         False,
         "Whether connections to peers and discovery-endpoints follow HTTP_PROXY, HTTPS_PROXY and NO_PROXY, as in etcd.",
     )
+    auto_compaction_spares_old_data: bool = setting(
+        "auto-compaction-spares-old-data",
+        SWITCH,
+        False,
+        "Whether automatic compaction skips a cluster that was founded without this setting, and never compacted.",
+    )
     initial_root_password_file: str = setting(
         "initial-root-password-file",
         TEXT,

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from actcd.core.alarms.witness import COPY_MARK
+
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
@@ -23,6 +25,18 @@ if TYPE_CHECKING:
 class CurrentRevision(NamedTuple):
     def answer(self, applier: Applier) -> int:
         return applier.store.view().revision
+
+
+class CompactRevision(NamedTuple):
+    def answer(self, applier: Applier) -> int:
+        return applier.store.view().compact_revision
+
+
+class CopyMark(NamedTuple):
+    """Empty unless the store is an unconfirmed copy of a leader's."""
+
+    def answer(self, applier: Applier) -> bytes:
+        return applier.store.view().reader.get(COPY_MARK) or b""
 
 
 class AppliedTerm(NamedTuple):

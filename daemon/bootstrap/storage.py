@@ -118,6 +118,8 @@ class BootstrappedServer(NamedTuple):
     raft: RaftNode
     applier: Applier
     restarted: bool
+    is_founder: bool
+    """Whether this start has written the first entries of a new cluster."""
     known: Mapping[MemberId, Sequence[str]]
     """Peer URLs of the members of a new cluster, which its store does not contain yet."""
     fs: FileSystem
@@ -245,6 +247,7 @@ def _stand_up(
         raft,
         applier,
         restarted,
+        not restarted and bool(recovered.entries),
         recovered.known,
         env.fs,
         directory.snap,

@@ -31,6 +31,7 @@ MESSAGES: Final = {
     "archive-without-tls": "the archive is reached without TLS",
     "audit-calls-missing": "calls are missing in the audit log",
     "auto-compaction-failed": "failed auto compaction; it is tried again at the next interval",
+    "auto-compaction-spared": "automatic compaction spares this cluster's history",
     "backup-failed": "a backup failed",
     "certificate-expired": ("the generated certificate has expired; remove it and its key to generate a new one"),
     "certificate-generated": "automatically generate certificates",

@@ -284,6 +284,8 @@ def spawn_maintenance(
             apply=storage.apply,
             raft=cluster.raft,
             logger=env.log_of("compactor"),
+            spares_old_data=config.own.auto_compaction_spares_old_data,
+            is_founder=booted.is_founder,
         )
     wiring.spawn(
         CorruptionActor,

@@ -356,6 +356,13 @@ def test_only_new_data_is_compacted_without_being_asked(release):
     assert retention_after({}) is None
 
 
+@pytest.mark.parametrize(("values", "spares"), [("replicas=3", True), ("config.auto-compaction-retention=8h", False)])
+def test_a_rendered_chart_spares_old_data_unless_asked(values, spares):
+    (config,) = of_kind("ConfigMap", rendered(values))
+    machine = THIS_MACHINE._replace(read_text=lambda _path: config["data"]["actcd.yaml"])
+    assert load_file("file", machine).config.own.auto_compaction_spares_old_data is spares
+
+
 def test_compaction_can_be_turned_off():
     (config,) = of_kind("ConfigMap", rendered("config.auto-compaction-retention=0"))
     machine = THIS_MACHINE._replace(read_text=lambda _path: config["data"]["actcd.yaml"])

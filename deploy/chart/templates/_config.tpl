@@ -1,6 +1,6 @@
 {{/*
 "true" if the chart turns compaction on, which it does only for new data: removed history cannot be brought back. The
-ConfigMap carries the decision to later upgrades.
+ConfigMap carries the decision to later upgrades. A chart that is only rendered leaves it to the members.
 */}}
 {{- define "actcd.compactsByDefault" -}}
 {{- $name := include "actcd.name" . -}}
@@ -25,6 +25,9 @@ listen-client-urls: {{ $scheme }}://0.0.0.0:2379
 listen-metrics-urls: http://0.0.0.0:2381
 {{- if and (eq (include "actcd.compactsByDefault" .) "true") (ne (get .Values.config "auto-compaction-mode") "revision") }}
 auto-compaction-retention: 1h
+{{- if not (or (include "actcd.seesCluster" .) (hasKey .Values.config "auto-compaction-retention")) }}
+auto-compaction-spares-old-data: true
+{{- end }}
 {{- end }}
 {{- if .Values.auth.enabled }}
 initial-root-password-file: /etc/actcd/auth/root-password
