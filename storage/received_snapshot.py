@@ -13,6 +13,7 @@ import os
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from actcd.core.alarms.witness import COPY_MARK
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX, Bucket
 from actcd.core.mvcc.upkeep.revived_rows import CHECK_MARK
 from actcd.files.filesystem import DISK
@@ -127,6 +128,7 @@ def replace_store(
     """
 
     def last_changes() -> Iterator[tuple[bytes, bytes | None]]:
+        yield COPY_MARK, path.name.encode()
         for member in members:
             yield Bucket.MEMBERS.prefix + member.hex_id.encode(), member.to_json()
         if backend.get(_CONF_STATE) is None:

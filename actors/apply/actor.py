@@ -22,6 +22,7 @@ from actcd.actors.apply.subscribers import CaughtUp, Subscribers
 from actcd.actors.messages.apply import (
     ApplyEntries,
     ApplyMessage,
+    ConfirmCopy,
     Defragment,
     InstallSnapshot,
     LocalQuery,
@@ -39,6 +40,7 @@ from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
 from actcd.actors.runtime.scheduler import APPLYING
 from actcd.core.alarms.alarm_store import ALARM_NAMES
+from actcd.core.alarms.witness import COPY_MARK
 from actcd.core.apply.metrics import ApplyMetrics
 from actcd.core.auth.tokens import TokensDropped
 from actcd.core.metrics import Sample
@@ -197,6 +199,10 @@ class ApplyActor(NodeActor[_Message]):
                 message.reply_to.tell(AppliedIndex(Index(self._applier.store.view().applied_index)))
             case ReportStoreSize():
                 self._maintenance.report_size(message)
+            case ConfirmCopy():
+                if self._applier.store.view().reader.get(COPY_MARK) == message.mark:
+                    self._applier.store.staging.change(COPY_MARK, None)
+                    self._writer.sync(lambda: None)
             case MarkForRebuild():
                 self._applier.store.staging.change(REBUILD_MARK, b"")
                 self._writer.sync(partial(message.reply_to.tell, Reply(message.token, None)))

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple, assert_never, final
 
+from actcd.actors.corruption.copied import CopyCheck
 from actcd.actors.corruption.findings import Findings
 from actcd.actors.corruption.hashes import MemberHashes
 from actcd.actors.corruption.initial import CorruptionError, InitialCheck
@@ -59,7 +60,7 @@ class CheckSchedule(NamedTuple):
     compaction_s: float
     """Interval of the check after compactions; 0 disables it."""
     by_majority: bool = False
-    """Whether the initial check stops this member only if a majority has another hash, because it is then rebuilt."""
+    """Whether only a majority of witnesses can find a member corrupt, because it is then rebuilt."""
 
     @property
     def own_s(self) -> float:
@@ -101,11 +102,14 @@ class CorruptionActor(NodeActor[CorruptionMessage]):
         query: Delivery[ReportApplied] = Delivery(apply, ReportApplied(self.actor_ref))
         self._reads: ReadIndexQueue[Callable[[], None]] = ReadIndexQueue(raft, self.actor_ref, query)
         self._replies = replies = PendingReplies(self.actor_ref, apply)
-        self._hashes = hashes = MemberHashes(local, replies, peers, dispatcher.scheduler, self.actor_ref)
+        self._hashes = hashes = MemberHashes(
+            local, replies, peers, dispatcher.scheduler, self.actor_ref, trusts_copies=not checks.by_majority
+        )
         self._findings = findings = Findings(replies, raft, self.actor_ref, clock, logger)
         self._initial = InitialCheck(
             local, first_timeout_s, may_serve, replies, hashes, findings, clock, logger, by_majority=checks.by_majority
         )
+        self._copy = CopyCheck(replies, apply, hashes, findings, clock)
         own_first_s = clock.monotonic_s() + (0.0 if checks.initial else checks.own_s)
         self._own = OwnStoreCheck(
             local,
@@ -165,6 +169,8 @@ class CorruptionActor(NodeActor[CorruptionMessage]):
         self._findings.tick()
         self._initial.tick(now_s)
         self._own.tick(now_s)
+        if self._checks.by_majority:
+            self._copy.tick(now_s)
         if self._has_leader and self._hashes.cluster is not None and self._hashes.cluster.removed:
             self._removed_alarms.tick(now_s, self._hashes.cluster.removed)
         for check in self._leader_checks:

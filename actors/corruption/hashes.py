@@ -10,12 +10,13 @@ import google_crc32c
 from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse
 from actcd.actors.messages.state_questions import PinnedView
 from actcd.actors.runtime.scheduler import UPKEEP
-from actcd.core.alarms.corruption import PeerHashError
+from actcd.core.alarms.corruption import PeerHash, PeerHashError
+from actcd.core.alarms.witness import COPY_MARK
 from actcd.core.mvcc.upkeep.hashing import HashKv, hash_kv_steps
 from actcd.services.http.peer_requests import HASH_PATH, decode_hash_response, encode_hash_request
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Callable, Iterable, Mapping
 
     from actcd.actors.messages.common import MembershipUpdate, Reply
     from actcd.actors.messages.peer_transport import PeerTransportMessage
@@ -43,7 +44,13 @@ class MemberHashes:
         peers: Address[PeerTransportMessage],
         scheduler: Scheduler,
         requester: Address[Reply],
+        *,
+        trusts_copies: bool = False,
     ) -> None:
+        """With *trusts_copies*, every member is a witness, as in etcd."""
+        self._trusts_copies = trusts_copies
+        self.is_copy = False
+        """Whether this member's store had the COPY_MARK when it was last read."""
         self.cluster: MembershipUpdate | None = None
         """The members, once they are known."""
         self._local = local
@@ -61,10 +68,18 @@ class MemberHashes:
         """Return the ids of the members that vote."""
         return {member.id for member in (self.cluster.members if self.cluster else ()) if not member.is_learner}
 
+    def copies(self, answers: Mapping[MemberId, Answer]) -> set[MemberId]:
+        """Return the members that are no witnesses, among this one and those that gave *answers*."""
+        if self._trusts_copies:
+            return set()
+        found = {member for member, answer in answers.items() if isinstance(answer, PeerHash) and answer.is_copy}
+        return found | {self._local} if self.is_copy else found
+
     def own(self, then: Callable[[HashKv], None]) -> None:
         """Hash this member's current keys."""
 
         def with_view(view: View) -> None:
+            self.is_copy = view.reader.get(COPY_MARK) is not None
             self._scheduler.run(hash_kv_steps(view, 0, google_crc32c.extend), then, UPKEEP)
 
         self._replies.query(PinnedView(), with_view)

@@ -141,7 +141,8 @@ class InitialCheck:
         others = set(self._hashes.others())
         # A learner is a copy of the leader, and therefore no witness. It is compared before its promotion.
         witnesses = {member: answers[member] for member in answers.keys() & self._hashes.voters()}
-        blamed = [member for member, _ in compaction_verdict(self._local, own, witnesses).alarms]
+        verdict = compaction_verdict(self._local, own, witnesses, self._hashes.copies(answers))
+        blamed = [member for member, _ in verdict.alarms]
         if self._local not in self._hashes.voters() and self._local not in blamed and blamed:
             blamed = [WHOLE_CLUSTER]
         if not others <= answers.keys() or WHOLE_CLUSTER in blamed:

@@ -162,7 +162,7 @@ class CompactionCheck(LeaderCheck):
         def with_answers(answers: dict[MemberId, Answer]) -> None:
             if self._term != term:
                 return
-            found = compaction_verdict(self._local, own, answers)
+            found = compaction_verdict(self._local, own, answers, self._hashes.copies(answers))
             self._report(COMPACTION, own, found)
             if found.passed:
                 self._checked_revision = max(self._checked_revision, own.revision)

@@ -124,6 +124,12 @@ class MarkForRebuild(NamedTuple):
     reply_to: Address[Reply]
 
 
+class ConfirmCopy(NamedTuple):
+    """Remove the store's COPY_MARK, unless a later snapshot has replaced this *mark*."""
+
+    mark: bytes
+
+
 class Defragment(NamedTuple):
     """Return free space of the store to the file system in the background, then reply."""
 
@@ -150,6 +156,7 @@ ApplyMessage = (
     | ReportApplied
     | ReportStoreSize
     | MarkForRebuild
+    | ConfirmCopy
     | Defragment
     | Reply
     | TokensUsed

@@ -40,6 +40,8 @@ from actcd.actors.runtime.address import Delivery
 from actcd.actors.runtime.scheduler import READING, UPKEEP
 from actcd.actors.runtime.tasks import Tasks
 from actcd.actors.seat.wire import ask_seat, serve_report
+from actcd.core.alarms.corruption import PeerHash
+from actcd.core.alarms.witness import COPY_MARK
 from actcd.core.errors import EtcdError, NotLeader
 from actcd.core.membership.force_new_cluster import is_removal_credible
 from actcd.core.metrics import SYNC_BOUNDS_S, TRANSFER_BOUNDS_S, Histogram, Sample, exponential
@@ -395,14 +397,19 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
         self._dispatcher.scheduler.run(steps, then, READING)
 
     @override
-    def hash_kv(self, revision: int, then: Callable[[tuple[HashKv, int] | EtcdError], None]) -> None:
+    def hash_kv(self, revision: int, then: Callable[[PeerHash | EtcdError], None]) -> None:
 
         def with_view(found: tuple[View, HashKv | None]) -> None:
             view, made = found
+            is_copy = view.reader.get(COPY_MARK) is not None
+
+            def with_hash(outcome: tuple[HashKv, int] | EtcdError) -> None:
+                then(PeerHash(*outcome, is_copy) if isinstance(outcome, tuple) else outcome)
+
             if made is not None:
-                then((made, view.revision))
+                with_hash((made, view.revision))
             else:
-                self._dispatcher.scheduler.run(hash_at_revision(view, revision), then, UPKEEP)
+                self._dispatcher.scheduler.run(hash_at_revision(view, revision), with_hash, UPKEEP)
 
         self._replies.query(HashSource(revision), with_view)
 

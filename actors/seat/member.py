@@ -162,8 +162,11 @@ class SeatedMember:
                 for member, answer in answers.items()
                 if isinstance(answer, PeerHash) and answer.made.compact_revision == own.compact_revision
             }
+            copies = self._hashes.copies(answers)
             is_complete = len(hashes) == len(others)
-            memory.keep_hashes({self._local: own.hash, **hashes}, self._clock.monotonic_s(), is_complete=is_complete)
+            memory.keep_hashes(
+                {self._local: own.hash, **hashes}, self._clock.monotonic_s(), is_complete=is_complete, copies=copies
+            )
             then("")
 
         # No round runs meanwhile, so the others get only a multiple of the time that this member has taken.

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from actcd.core.types import MemberId
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Collection, Mapping, Sequence
 
     from actcd.core.mvcc.upkeep.hashing import HashKv
 
@@ -26,6 +26,8 @@ class PeerHash(NamedTuple):
     made: HashKv
     current: int
     """The latest revision of its store."""
+    is_copy: bool = False
+    """Whether its store has the COPY_MARK (witness.py)."""
 
 
 class PeerHashError(NamedTuple):
@@ -95,10 +97,12 @@ def periodic_verdict(
     return Verdict(alarms[:1], found.left)
 
 
-def compaction_verdict(local: MemberId, own: HashKv, answers: Mapping[MemberId, Answer]) -> Verdict:
+def compaction_verdict(
+    local: MemberId, own: HashKv, answers: Mapping[MemberId, Answer], copies: Collection[MemberId] = ()
+) -> Verdict:
     """Evaluate the hashes of one compaction: those that differ from the quorum's are corrupt.
 
-    If no hash is shared by a quorum, the alarm concerns the whole cluster.
+    If no hash is shared by a quorum, the alarm concerns the whole cluster. *copies* do not count for a quorum.
     """
     found = compare(own, answers)
     if not found.alarms:
@@ -108,7 +112,7 @@ def compaction_verdict(local: MemberId, own: HashKv, answers: Mapping[MemberId, 
         if isinstance(answer, PeerHash) and member not in found.left:
             by_hash.setdefault(answer.made.hash, []).append(member)
     quorum = (len(answers) + 1) // 2 + 1
-    shared = next((made for made, members in by_hash.items() if len(members) >= quorum), None)
+    shared = next((made for made, members in by_hash.items() if len({*members} - {*copies}) >= quorum), None)
     if shared is None:
         groups = ", ".join(f"{made} by {_hex(members)}" for made, members in by_hash.items())
         return Verdict(

@@ -153,7 +153,8 @@ class _Leader:
         if self._memory.hashes is None:
             yield CompareHashes(tuple(member.id for member in self._healthy))
         elif not self._own.diverged:
-            yield Wait("a person: a CORRUPT alarm is active, but no member differs from a majority")
+            differing = len(set(self._memory.hashes.values())) > 1 and self._unless_hashes_differ(self._voting)
+            yield differing or Wait("a person: a CORRUPT alarm is active, but no member differs from a majority")
 
     def _unless_hashes_differ(self, members: Collection[Member]) -> CompareHashes | Wait | None:
         hashes = self._memory.hashes

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 from actcd.core.membership.strict_reconfig import quorum
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Collection, Mapping
 
     from actcd.core.membership.member import Member
     from actcd.core.seats.report import Report
@@ -34,6 +34,8 @@ class Memory:
         """The round before the latest."""
         self.hashes: Mapping[MemberId, int] | None = None
         """Hashes of the members at one revision, if they were compared recently, and the members are the same."""
+        self._copies: Collection[MemberId] = ()
+        """The members among them that are no witnesses (core/alarms/witness.py)."""
         self.members: tuple[Member, ...] = ()
         """The members according to others. Through them, a seat that is no member finds a leader that is not listed."""
         self._latest: Survey | None = None
@@ -65,9 +67,11 @@ class Memory:
             if now_s - since_s >= STEADY_S and running[learner].log.applied >= commit
         }
 
-    def keep_hashes(self, hashes: Mapping[MemberId, int], now_s: float, *, is_complete: bool) -> None:
+    def keep_hashes(
+        self, hashes: Mapping[MemberId, int], now_s: float, *, is_complete: bool, copies: Collection[MemberId] = ()
+    ) -> None:
         """Take note of a comparison. An incomplete one is repeated after as long as it has taken, and a second."""
-        self.hashes = hashes
+        self.hashes, self._copies = hashes, copies
         self._hashes_until_s = now_s + (HASHES_S if is_complete else now_s - self._now_s + 1.0)
 
     @property
@@ -85,7 +89,8 @@ class Memory:
     def diverged(self, own: Report) -> tuple[MemberId, ...]:
         """Return the members whose hash differs from that of a majority of the voters."""
         hashes = self.hashes or {}
-        for shared, count in Counter(hashes[it.id] for it in own.voters if it.id in hashes).most_common(1):
+        witnesses = [it.id for it in own.voters if it.id in hashes and it.id not in self._copies]
+        for shared, count in Counter(hashes[it] for it in witnesses).most_common(1):
             if count >= quorum(len(own.voters)):
                 return tuple(sorted(member for member, made in hashes.items() if made != shared))
         return ()

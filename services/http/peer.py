@@ -34,8 +34,8 @@ from actcd.services.lease_lists import encode_keys
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from actcd.core.alarms.corruption import PeerHash
     from actcd.core.mvcc.index.sorted_keys import SortedKeys
-    from actcd.core.mvcc.upkeep.hashing import HashKv
     from actcd.core.steps import Steps
     from actcd.net.rpc import HttpRequest, HttpResponder
     from actcd.services.server import LeaseTimes
@@ -95,8 +95,8 @@ class PeerNode(Protocol):
     def run(self, steps: Steps[bytes], then: Callable[[bytes], None]) -> None:
         """Run *steps* by the scheduler, and call *then* with their result."""
 
-    def hash_kv(self, revision: int, then: Callable[[tuple[HashKv, int] | EtcdError], None]) -> None:
-        """Hash the keys at *revision* (0: the current one).  Call *then* with the hash and the store's revision."""
+    def hash_kv(self, revision: int, then: Callable[[PeerHash | EtcdError], None]) -> None:
+        """Hash the keys at *revision* (0: the current one).  Call *then* with the result."""
 
 
 class PeerHandler:
@@ -213,16 +213,17 @@ class PeerHandler:
             self._refuse(responder, HTTPStatus.BAD_REQUEST, "error unmarshalling request")
             return
 
-        def with_hash(outcome: tuple[HashKv, int] | EtcdError) -> None:
+        def with_hash(outcome: PeerHash | EtcdError) -> None:
             if isinstance(outcome, EtcdError):
                 self._refuse(responder, HTTPStatus.BAD_REQUEST, outcome.text.removeprefix("etcdserver: "))
                 return
-            found, current = outcome
+            found, current, is_copy = outcome
             fields = {
                 "header": {"revision": current},
                 "hash": found.hash,
                 "compact_revision": found.compact_revision,
                 "hash_revision": found.revision,
+                "is_copy": is_copy,  # etcd ignores it
             }
             body = go_json({name: value for name, value in fields.items() if value})
             responder.reply(200, [JSON, self._cluster_id], body)

@@ -145,4 +145,4 @@ def decode_hash_response(status: int, body: bytes, revision: int) -> Answer:
         return PeerHashError(f"its response is not a hash: {text}", for_good=False)
     if at != revision:
         return PeerHashError(f"its hash is for revision {at}", for_good=True)
-    return PeerHash(HashKv(made, at, compact_revision), current)
+    return PeerHash(HashKv(made, at, compact_revision), current, fields.get("is_copy") is True)
