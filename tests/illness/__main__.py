@@ -2,7 +2,7 @@
 
 SERVER is the command of actcd or etcd, or three commands with commas between them, of which the first leads.
 Needs root, FUSE, TUN, loop devices, iproute2 and util-linux.  Everything runs in namespaces of its own, with the data
-in memory.  KEEP_LOGS=FOLDER saves the members' logs.
+in memory.  KEEP_LOGS=FOLDER saves the members' logs.  PEER_TLS=1 turns on mutual TLS between them.
 """
 
 import asyncio

@@ -23,7 +23,9 @@ from actcd.proto import rpc_pb2 as pb
 from actcd.proto import rpc_pb2_grpc as stubs
 from tests.illness.channel import Channel, RpcError
 from tests.illness.machines import Disk, Links, machine
+from tests.pki import Authority
 
+PEER_SCHEME = "https" if os.environ.get("PEER_TLS") else "http"
 BEFORE_S, ILL_S, AFTER_S, PATIENCE_S = 3, 12, 3, 10
 Call = namedtuple("Call", "kind member began ended error")  # noqa: PYI024
 now = time.monotonic
@@ -42,7 +44,7 @@ class Member:
     def start(self):
         flags = [f"--name=m{self.number}", f"--data-dir={self.data}"]
         flags += [f"--{name}-client-urls=http://{self.address}:2379" for name in ("listen", "advertise")]
-        flags += [f"--{name}-peer-urls=http://{self.address}:2380" for name in ("listen", "initial-advertise")]
+        flags += [f"--{name}-peer-urls={PEER_SCHEME}://{self.address}:2380" for name in ("listen", "initial-advertise")]
         with (self.folder / "log").open("ab") as log:
             self.process = subprocess.Popen(
                 [*self.inside, *self.command, *flags], stdout=log, stderr=log, start_new_session=True
@@ -83,9 +85,15 @@ class Cluster:
         self.members = [Member(n, shlex.split(commands[n % len(commands)]), folder / f"m{n}") for n in range(3)]
         self.leader, self.follower, self.links = self.members[0], self.members[1], Links()
         named = {"leader": [self.leader], "follower": [self.follower], "all": self.members, "": []}
-        peers = ",".join(f"m{m.number}=http://{m.address}:2380" for m in self.members)
+        peers = ",".join(f"m{m.number}={PEER_SCHEME}://{m.address}:2380" for m in self.members)
+        tls = []
+        if PEER_SCHEME == "https":
+            authority = Authority(folder)
+            issued = authority.issue("peer", addresses=tuple(m.address for m in self.members))
+            tls = [f"--peer-cert-file={issued.pem}", f"--peer-key-file={issued.key}"]
+            tls += [f"--peer-trusted-ca-file={authority.pem}", "--peer-client-cert-auth"]
         for member in self.members:
-            member.command += [f"--initial-cluster={peers}", *act.flags]
+            member.command += [f"--initial-cluster={peers}", *tls, *act.flags]
         for member in named[act.disks]:
             member.disk = Disk(member.folder, act.volume)
             member.data = member.disk.path / "data"
