@@ -15,12 +15,14 @@ from tools.bench import cloud, go_client, old_revisions, page, report, rounds
 from tools.bench.rows import rows
 from tools.bench.steal_time import watch_steal_time
 
-ROUNDS: Final = 5
+ROUNDS: Final = 7
 SECONDS: Final = 3.0
 PODS_COUNT: Final = 100_000
-SINGLE_ROWS: Final = re.compile(r"(put|linearizable range of one key), (1 client|100 clients)|watch|restart.*")
+SINGLE_ROWS: Final = re.compile(r"put, (1 client|100 clients)|watch|restart.*")
 ON_THREADS: Final = "put, 100 clients"
-LEFT_OUT: Final = re.compile(r"^put, 1 client|99 %|^start|^load|after restart|ago|before that|200th|revoke|lock each")
+LEFT_OUT: Final = re.compile(
+    r"^put, 1 client|99 %|^start|^load|after restart|ago|before that|200th|revoke|lock each|pages|overwrite all"
+)
 """Figures that would make the table longer and add little, or are too brief to be reproduced."""
 
 
