@@ -30,11 +30,13 @@ SNAPSHOT: Final = Method(
 HASH_KV: Final = Method("/etcdserverpb.Maintenance/HashKV", "hash", rpc.HashKVResponse, repeatable=True)
 AUTH_STATUS: Final = Method("/etcdserverpb.Auth/AuthStatus", "auth status", rpc.AuthStatusResponse, repeatable=True)
 STATUS: Final = Method("/etcdserverpb.Maintenance/Status", "status", rpc.StatusResponse, repeatable=True)
+MEMBERS: Final = Method("/etcdserverpb.Cluster/MemberList", "member list", rpc.MemberListResponse, repeatable=True)
 CALLS: Final[Mapping[str, tuple[type[Message], type[Message]]]] = {
     RANGE.path: (rpc.RangeRequest, rpc.RangeResponse),
     TIME_TO_LIVE.path: (rpc.LeaseTimeToLiveRequest, rpc.LeaseTimeToLiveResponse),
     HASH_KV.path: (rpc.HashKVRequest, rpc.HashKVResponse),
     STATUS.path: (rpc.StatusRequest, rpc.StatusResponse),
+    MEMBERS.path: (rpc.MemberListRequest, rpc.MemberListResponse),
     AUTH_STATUS.path: (rpc.AuthStatusRequest, rpc.AuthStatusResponse),
 }
 """The types of request and response of all methods with a single response."""
@@ -197,6 +199,11 @@ def log_index(source: Source) -> int:
     """Return the index of the last entry that the member knows to be committed."""
     found = source.call(STATUS, rpc.StatusRequest())
     return int(max(found.raftIndex, found.raftAppliedIndex))
+
+
+def peer_urls(source: Source) -> tuple[str, ...]:
+    """Return those of all members, sorted."""
+    return tuple(sorted(url for each in source.call(MEMBERS, rpc.MemberListRequest()).members for url in each.peerURLs))
 
 
 def watch(source: Source, revision: int) -> Stream:

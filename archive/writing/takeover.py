@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.archive.errors import NoSuchObject, OtherHistory
 from actcd.archive.format.catalog import IDENTITY, Catalog, Timeline, changes_from
+from actcd.archive.timelines.addresses import read_peer_urls
 from actcd.archive.timelines.identity import Refused, read_identity
 from actcd.archive.timelines.lineage import Line, lines_of
 from actcd.archive.timelines.origin import origin_path
@@ -29,7 +30,7 @@ _HANDOVER_S: Final = RENEW_S
 def predecessor_in(
     objects: Objects, cluster_ids: Iterable[int], sleep: Callable[[float], None] = time.sleep
 ) -> Predecessor | None:
-    """Return the archive's cluster for a new one on the seats of *cluster_ids*, unless it runs elsewhere.
+    """Return the archive's cluster for a new one on the seats of *cluster_ids*, unless its writer runs elsewhere.
 
     Raises ArchiveError.
     """
@@ -38,12 +39,14 @@ def predecessor_in(
     except NoSuchObject:
         return None
     catalog = Catalog.of(objects.list())
-    if not any(are_related(owner_id, it) for it in cluster_ids) and _are_written(objects, catalog.timelines, sleep):
+    is_here = any(are_related(owner_id, it) for it in cluster_ids)
+    if not is_here and _are_written(objects, catalog.timelines, sleep):
         return None
     archived = [line.origin.cluster_id for line in reversed(lines_of(objects, catalog)) if line.origin]
     return Predecessor(
         tuple(each for each in dict.fromkeys((*archived, owner_id)) if are_related(each, owner_id)),
         max((each.last_revision for each in catalog.timelines), default=0),
+        () if is_here else read_peer_urls(objects, catalog.newest.number),
     )
 
 

@@ -13,6 +13,7 @@ from actcd.cli.tools.commands import BadArguments, switch
 from actcd.cli.tools.offline import NotUsable
 from actcd.cli.tools.output import Progress
 from actcd.daemon.bootstrap.founding import find_predecessor
+from actcd.daemon.seats.elsewhere import runs_elsewhere
 from actcd.daemon.wiring.extension_loader import find_extensions
 
 if TYPE_CHECKING:
@@ -42,6 +43,9 @@ def read_backup(given: Invocation, config: Config, cluster_ids: Sequence[int], f
     (source,), warnings = given.words, list[str]()
     path = Path(source)
 
+    def unless_running(found: Predecessor | None) -> Predecessor | None:
+        return None if found is None or runs_elsewhere(found, config.seats.members) else found
+
     def configured() -> Predecessor | None:
         extensions = find_extensions(config.own.extensions)
         return find_predecessor(extensions, cluster_ids, lambda: False, lambda error: warnings.append(f"{error}."))
@@ -49,7 +53,7 @@ def read_backup(given: Invocation, config: Config, cluster_ids: Sequence[int], f
     if path.is_file():
         if flags := [f"--{option.name}" for option in _ARCHIVE_FLAGS if given[option]]:
             raise BadArguments(f"{flags[0]} needs an archive, and {source} is a snapshot, which has one state")
-        return Backup(path, f"the snapshot {source}", given[_SKIP_HASH], configured(), tuple(warnings))
+        return Backup(path, f"the snapshot {source}", given[_SKIP_HASH], unless_running(configured()), tuple(warnings))
     url = checked_url(source)
     if (local := read_place(url).folder) and not Path(local).is_dir():
         raise NotUsable(f'"{url}" is neither a snapshot file nor the folder of an archive')
@@ -57,7 +61,7 @@ def read_backup(given: Invocation, config: Config, cluster_ids: Sequence[int], f
     with Progress() as progress:
         plan = chosen_state(archive, given, folder, progress)
         save_state(plan, snapshot, progress)
-    cluster = configured() or predecessor_in(archive.objects, cluster_ids)
+    cluster = unless_running(configured() or predecessor_in(archive.objects, cluster_ids))
     if cluster is None:
         warnings.append("The archive's cluster runs elsewhere. This one becomes a copy, which the archive refuses.")
     return Backup(snapshot, described(plan.point), is_checked=True, cluster=cluster, warnings=tuple(warnings))

@@ -11,7 +11,7 @@ from actcd.core.membership.cluster import cluster_id_of
 from actcd.core.membership.force_new_cluster import is_removal_credible
 from actcd.core.membership.member import Member
 from actcd.core.membership.strict_reconfig import quorum
-from actcd.core.seats.report import Report, State
+from actcd.core.seats.report import NoReport, Report, State
 from actcd.core.seats.survey import names, place_of, seat_of
 
 if TYPE_CHECKING:
@@ -45,6 +45,8 @@ class Start(NamedTuple):
 
     cluster_ids: tuple[int, ...]
     """The clusters on the seats, which a restored store may succeed."""
+    keeps_ids: bool = False
+    """Whether a restored store keeps its ids, because other members have started with them."""
 
 
 class Become(NamedTuple):
@@ -117,7 +119,7 @@ def _absence(seat: Seat, survey: Survey) -> str:
     return survey.describe(seat)
 
 
-def _start(own: Report, survey: Survey) -> Start | Become | Wait:
+def _start(own: Report, survey: Survey) -> Start | Become | MoveAside | Wait:
     """Once another process has answered at its address, only its own answer there lets a seat start."""
     if own.note and not (isinstance(survey.echo, Report) and survey.echo.process_id == own.process_id):
         return Wait(f"its address: {own.note}. Stop this process, or give it that address")
@@ -126,6 +128,21 @@ def _start(own: Report, survey: Survey) -> Start | Become | Wait:
     for report in survey.reports:  # so that no client returns from the new data to the old
         if report.is_leader and own.succeeds(report.cluster_id) and report.process_id:  # earlier releases wait for it
             return Wait(f"{report.name} to stop leading the cluster that was given up")
+    return _start_shared_restore(own, survey) if own.shares_restore else Start(survey.cluster_ids)
+
+
+def _start_shared_restore(own: Report, survey: Survey) -> Start | MoveAside | Wait:
+    """Each such restore computes the same ids. So the first seat starts alone with new ones, and the others join it."""
+    if any(isinstance(it, NoReport) and it.has_no_list for it in survey.answers.values()):
+        return Start(survey.cluster_ids, keeps_ids=True)
+    if (leader := survey.leader()) is not None and own.name in dict(leader.listed):
+        return MoveAside(f"it was restored for several members, and {leader.name} leads the cluster")
+    first = survey.listed[0].name
+    if own.name != first:
+        return Wait(f"{first}, which starts the restored cluster. Without that seat, run `actcd cluster restore`")
+    # Without a majority, the restored cluster may already have run on the other seats.
+    if sum(report.shares_restore for report in survey.heard) < quorum(len(survey.listed)):
+        return Wait("the restored data on a majority of the seats, or `actcd cluster restore`")
     return Start(survey.cluster_ids)
 
 

@@ -38,6 +38,8 @@ class Predecessor(NamedTuple):
     """Its id, and then those that it had before recoveries."""
     revision: int
     """The highest revision that clients are known to have seen."""
+    peer_urls: tuple[str, ...] = ()
+    """Where it may still run, if the seats have none of its data."""
 
 
 def predecessor_on(survey: Survey, known: Predecessor | None) -> Predecessor:

@@ -92,6 +92,8 @@ class Report(NamedTuple):
     version: str = _FIRST_VERSION
     """The version of actcd itself."""
     commit: str = ""
+    shares_restore: bool = False
+    """Whether it is starting with data that was restored once for each member, and has not run since."""
 
     @property
     def is_leader(self) -> bool:
@@ -175,6 +177,7 @@ def _decode(fields: dict[str, Any]) -> Report:
         process_id=_number(fields.get("process_id", 0)),
         version=_of(str, fields.get("version", _FIRST_VERSION)),
         commit=_of(str, fields.get("commit", "")),
+        shares_restore=_of(bool, fields.get("shares_restore", False)),
         archives=tuple(
             ArchiveState(
                 _of(str, it["url"]),

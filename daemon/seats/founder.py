@@ -9,8 +9,9 @@ from actcd.core.membership.succession import successor_id
 from actcd.core.seats.own_step import NEVER_FOUNDS
 from actcd.daemon.bootstrap.founding import ask_extensions, find_predecessor
 from actcd.daemon.bootstrap.storage import BootstrapError
+from actcd.daemon.seats.elsewhere import runs_elsewhere
 from actcd.daemon.seats.folder import Ids
-from actcd.daemon.seats.new_ids import draw_ids, random_id, restored_cluster_id
+from actcd.daemon.seats.new_ids import draw_ids, provisional_cluster, random_id
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -54,8 +55,9 @@ class Founder(NamedTuple):
 
     def complete_restore(self, cluster_ids: Sequence[int]) -> None:
         """Give new ids to data from `actcd snapshot restore` or `actcd archive restore`, if the seat has such."""
-        if restored_id := restored_cluster_id(self.folder):
-            cluster_id = draw_ids(self.folder, self._former_id(cluster_ids) or restored_id)
+        if restored := provisional_cluster(self.folder):
+            former_id = self._former_id(cluster_ids) or restored.cluster_id
+            cluster_id = draw_ids(self.folder, former_id, self.config.member.name)
             self.logger.info("gave the restored data new ids", cluster_id=f"{cluster_id:x}")
 
     def _former_id(self, cluster_ids: Sequence[int]) -> int:
@@ -63,4 +65,4 @@ class Founder(NamedTuple):
             self.logger.warning("cannot see which cluster the new one succeeds", error=error)
 
         found = find_predecessor(self.extensions, cluster_ids, self.given_up, warn)
-        return found.cluster_ids[0] if found else 0
+        return found.cluster_ids[0] if found and not runs_elsewhere(found, self.config.seats.members) else 0

@@ -1,4 +1,4 @@
-"""Gives a restored cluster of one its own ids. Every way back ends here, before the store's first start on a seat.
+"""Gives a restored cluster its own ids. Every way back ends here, before the store's first start on a seat.
 
 A restore computes ids from addresses, as etcdutl does, so two restores on one seat would start the same ids. A member
 that was switched off meanwhile would then be accepted, and could overwrite the new cluster's log.
@@ -6,9 +6,10 @@ that was switched off meanwhile would then be accepted, and could overwrite the 
 
 from __future__ import annotations
 
+import re
 from contextlib import closing
 from random import SystemRandom
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.core.alarms.quota import NO_QUOTA
 from actcd.core.apply.applier import Applier
@@ -32,7 +33,15 @@ if TYPE_CHECKING:
     from actcd.daemon.seats.folder import SeatFolder
     from actcd.wal.replay import Replay
 
-_FIRST_SNAPSHOT: Final = f"{BOOTSTRAP_TERM:016x}-{1:016x}.snap"
+_FIRST_SNAPSHOT: Final = re.compile(rf"{BOOTSTRAP_TERM:016x}-([0-9a-f]{{16}})\.snap")
+"""Its index is the number of members, because an entry adds each."""
+
+
+class Provisional(NamedTuple):
+    """A restored cluster that needs `draw_ids`."""
+
+    cluster_id: int
+    member_count: int
 
 
 class _HasRun(Exception):
@@ -43,31 +52,37 @@ def random_id() -> MemberId:
     return MemberId(SystemRandom().randrange(1, 1 << 64))
 
 
-def restored_cluster_id(folder: SeatFolder) -> int:
-    """Return the provisional id of a restored cluster of one that needs `draw_ids`; otherwise 0."""
+def provisional_cluster(folder: SeatFolder) -> Provisional | None:
+    """Return the cluster in *folder* if it was restored, and has not run since."""
     if interrupted := folder.id(Ids.RESTORED):
-        return interrupted
-    if folder.id(Ids.CLUSTER) or [path.name for path in folder.snap.glob("*.snap")] != [_FIRST_SNAPSHOT]:
-        return 0
+        return Provisional(interrupted, 1)
+    names = [path.name for path in folder.snap.glob("*.snap")]
+    if folder.id(Ids.CLUSTER) or len(names) != 1 or not (first := _FIRST_SNAPSHOT.fullmatch(names[0])):
+        return None
+    index = Index(int(first[1], 16))
 
     def check(replay: Replay) -> None:
         if replay.entries or replay.hard_state.term > BOOTSTRAP_TERM:
             raise _HasRun
 
     try:
-        log, replay = WriteAheadLog.open(folder.wal, PosixFileSystem(), (Index(1), BOOTSTRAP_TERM), check=check)
+        log, replay = WriteAheadLog.open(folder.wal, PosixFileSystem(), (index, BOOTSTRAP_TERM), check=check)
     except (_HasRun, WalError):  # the start reports damage
-        return 0
+        return None
     log.close()
-    return replay.metadata.cluster_id if (folder.member / "db").exists() else 0
+    return Provisional(replay.metadata.cluster_id, index) if (folder.member / "db").exists() else None
 
 
-def draw_ids(folder: SeatFolder, former_id: int) -> int:
-    """Make the restored cluster a successor of *former_id*, and return its id. After a crash, this is repeated."""
+def draw_ids(folder: SeatFolder, former_id: int, name: str = "") -> int:
+    """Make the restored cluster a successor of *former_id*, and return its id. After a crash, this is repeated.
+
+    Of several members, only that with this *name* remains.
+    """
     metadata = Metadata(random_id(), successor_id(former_id, SystemRandom()))
     with closing(open_leveldb(folder.member / "db")) as backend:
         restored = _applier(backend, metadata)
-        members = [each._replace(id=MemberId(metadata.node_id)) for each in restored.cluster.members]
+        own = max(restored.cluster.members, key=lambda each: each.name == name)
+        members = [own._replace(id=MemberId(metadata.node_id))]
         start = first_entries(members)
         # A CORRUPT alarm names a member that is gone, and would block all writes.
         alarms = [

@@ -28,7 +28,7 @@ from actcd.daemon.seats.damage import damage_in
 from actcd.daemon.seats.folder import KEPT_STATES, Busy, Ids, SeatFolder
 from actcd.daemon.seats.founder import Founder
 from actcd.daemon.seats.lobby import lobby
-from actcd.daemon.seats.new_ids import random_id
+from actcd.daemon.seats.new_ids import provisional_cluster, random_id
 from actcd.daemon.server import REFUSALS, StartError, launch, named_files
 from actcd.daemon.wiring.environment import SeatEnv
 from actcd.daemon.wiring.extension_loader import Extension, find_extensions
@@ -178,6 +178,8 @@ class SeatProcess:
                 self._folder.unmark(own.state)
             case Become(state, note):
                 return self._report(state, note)
+            case Start(keeps_ids=True):
+                return step
             case Start(cluster_ids):
                 try:
                     founder.complete_restore(cluster_ids)
@@ -206,7 +208,9 @@ class SeatProcess:
         if state is State.EMPTY:
             # A ticket is never stored, so no copy of a disk can start an id a second time.
             return own._replace(id=random_id())
+        restored = provisional_cluster(folder) if state is State.STARTING else None
         return own._replace(
+            shares_restore=restored is not None and restored.member_count > 1,
             cluster_id=folder.id(Ids.CLUSTER),
             former_cluster_id=folder.id(Ids.FORMER),
             replaced=folder.ids(Ids.REPLACED),

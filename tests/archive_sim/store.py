@@ -145,6 +145,8 @@ class SimulatedSource:
                 return rpc.RangeResponse(header={"cluster_id": CLUSTER_ID, "revision": store.revision})
             case rpc.StatusRequest():
                 return rpc.StatusResponse(raftIndex=store.index)
+            case rpc.MemberListRequest():
+                return rpc.MemberListResponse(members=[{"peerURLs": ["http://a.invalid:2380"]}])
             case rpc.AuthStatusRequest():
                 store.index += 1
                 return rpc.AuthStatusResponse(authRevision=store.auth.revision, enabled=store.auth.is_enabled)

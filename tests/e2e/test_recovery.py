@@ -35,8 +35,9 @@ def put(seats, key, names=None):
         return client.put(key, "x")
 
 
-def restore_by_hand(seat, snapshot):
-    flags = f"--initial-cluster={seat.name}={seat.peer_url}", f"--initial-advertise-peer-urls={seat.peer_url}"
+def restore_by_hand(seat, snapshot, cluster=()):
+    members = ",".join(f"{each.name}={each.peer_url}" for each in cluster or [seat])
+    flags = f"--initial-cluster={members}", f"--initial-advertise-peer-urls={seat.peer_url}"
     flags += f"--name={seat.name}", f"--data-dir={seat.data_dir}"
     assert run_command(["snapshot", "restore", str(snapshot), *flags], {}).returncode == 0
 
@@ -112,18 +113,22 @@ def test_a_restore_is_whole_or_undone_if_all_processes_are_killed_at_a_step(seat
     assert [seats.values(name) for name in "abc"] == [values if is_decided else values | {"later": b"x"}] * 3
 
 
-def test_a_late_member_has_no_part_in_a_second_restore_by_hand(seats):
+@pytest.mark.parametrize("restored", ["a", "abc"])
+def test_a_late_member_has_no_part_in_a_second_restore_by_hand(seats, restored):
     """39."""
+    cluster = [seats[name] for name in restored]
     seats.found("e")
     snapshot = saved(seats, "e")
     seats["e"].kill()
-    restore_by_hand(seats["a"], snapshot)
+    for seat in cluster:
+        restore_by_hand(seat, snapshot, cluster)
     first = seats.found("abc")
     fill(seats)
     seats["c"].kill()
     for name in "ab":
         seats[name].wipe()
-    restore_by_hand(seats["a"], snapshot)
+    for seat in cluster[:2]:
+        restore_by_hand(seat, snapshot, cluster)
     seats.launch("abc")
     seats.wait_until(lambda status: status["seats"][1]["role"] == "voter", "b has joined")
     put(seats, "later", "ab")
@@ -149,6 +154,32 @@ def test_the_archive_continues_after_a_restore_by_hand_and_an_empty_start(seats)
         seats.found("abc")
         wait_until_archived(seats, f"in {timeline}", timeline)
     seats.wait_until(lambda status: "actcd archive adopt" in str(status["archives"]), "it asks for a choice")
+
+
+@pytest.mark.parametrize("on_start", [False, True])
+def test_a_drill_gets_no_archive_whose_writer_is_down_until_its_cluster_is_gone(seats, tmp_path, on_start):
+    options = with_archive(seats)
+    seats.found("a")
+    wait_until_archived(seats, "first", 1)
+    wait_for((tmp_path / "archive/0001/members.json").exists, PATIENCE_S, "the archive has the addresses")
+    seats["a"].stop()
+    extensions = seats.settings.pop("extensions")
+    del seats["a"].settings["extensions"]
+    seats.found("a")
+    options["restore-on-start"] = on_start
+    for name in ("drill", "recovery"):
+        (tmp_path / name).mkdir()
+        with closing(Seats(tmp_path / name)) as other:
+            other.settings["extensions"] = extensions
+            other.write_list("a")
+            other.launch("a")
+            if not on_start:
+                other["a"].wait_for_log("actcd cluster restore")
+                done = other["a"].command("restore", options["to"], "--yes")
+                assert ("becomes a copy" in done.stdout) == (name == "drill"), done.stderr
+            other["a"].wait_for_log("is the archive of cluster" if name == "drill" else "began a new timeline")
+            assert (tmp_path / "archive/0002").exists() == (name == "recovery")
+        seats["a"].kill()
 
 
 def test_an_expired_certificate_is_named(seats, tmp_path):
@@ -225,4 +256,44 @@ def test_a_copy_of_a_diverged_leader_does_not_outvote_the_sound_member(seats):
     seats.wait_until(lambda status: status["leader"] is None, "b is alone")
     assert not seats["b"].logged("seat-not-member")
     assert seats["b"].command("recover", "--yes").returncode == 0
+    assert seats.values("b") == values
+
+
+@pytest.mark.parametrize("diverged", ["a", "b"])
+def test_a_voter_that_got_a_snapshot_is_a_witness_only_after_a_comparison(seats, diverged):
+    """41. a leads, and c gets its snapshot: after a has diverged, or before b does."""
+    seats.settings |= {"snapshot-count": 100, "snapshot-catchup-entries": 1}
+    seats.settings["feature-gates"] = "InitialCorruptCheck=false"
+    before = seats.found("abc")
+    seats["c"].stop()
+    with seats.client("ab") as client:
+        for number in range(120):
+            client.put(f"key {number}", f"value {number:04}")
+    values = seats.values("a")
+    assert seats.values("b") == values
+    for name in "ba":
+        seats[name].stop()
+    if diverged == "a":
+        assert change_one_byte(seats["a"].data_dir, b"value 0003", b"VALUE 0003")
+    seats.launch("ac")
+    seats["c"].wait_for_log("applied a snapshot from the leader")
+    if diverged == "b":
+        seats.launch("b")
+        seats["c"].wait_for_log('"copy"')
+        seats["b"].stop()
+        assert change_one_byte(seats["b"].data_dir, b"value 0003", b"VALUE 0003")
+    seats["c"].stop()
+    seats.launch("c")
+    seats.values("c")
+    del seats["b"].settings["feature-gates"]
+    seats.launch("b")
+    if diverged == "b":
+        seats.complete(without=[before["b"]])
+    else:
+        wait_for(lambda: seats["b"].log_path.read_text().count("and not ") > 2, PATIENCE_S, "b has compared twice")
+        assert not seats["b"].logged("seat-not-member")
+        for name in "ac":
+            seats[name].kill()
+        seats.wait_until(lambda status: status["leader"] is None, "b is alone")
+        assert seats["b"].command("recover", "--yes").returncode == 0
     assert seats.values("b") == values

@@ -11,6 +11,7 @@ from actcd.archive.errors import BrokenTimeline, DamagedSegment, Denied, OtherHi
 from actcd.archive.format.catalog import AUTH, BASE, Catalog, NotCovered, Timeline, changes_from
 from actcd.archive.format.joins import agree, check, sound_cover
 from actcd.archive.timelines import upkeep
+from actcd.archive.timelines.addresses import keep_peer_urls
 from actcd.archive.timelines.identity import keep_claim
 from actcd.archive.timelines.lineage import Line, lines_of
 from actcd.archive.timelines.origin import keep_origin, read_origin
@@ -18,6 +19,7 @@ from actcd.archive.timelines.writer_lock import read_claim
 from actcd.archive.writing.jobs.job import Job
 from actcd.archive.writing.jobs.messages import Check, CheckDue, Checked, Doubted
 from actcd.archive.writing.recognition import confirm, read_tip
+from actcd.archive.writing.source import peer_urls
 from actcd.override import override
 
 if TYPE_CHECKING:
@@ -97,6 +99,7 @@ class UpkeepActor(Job):
         self._origin = keep_origin(world.objects, self._timeline, self._origin)  # before the check, which can fail
         timeline = self._list()
         cover = self._check(timeline, order)
+        keep_peer_urls(world.objects, self._timeline, peer_urls(world.source))
         self._settle()
         sound = timeline.without(self._damaged)
         for group in upkeep.merges(sound, order.time_ms):
