@@ -40,8 +40,7 @@ from actcd.actors.runtime.address import Delivery
 from actcd.actors.runtime.scheduler import READING, UPKEEP
 from actcd.actors.runtime.tasks import Tasks
 from actcd.actors.seat.wire import ask_seat, serve_report
-from actcd.core.alarms.corruption import PeerHash
-from actcd.core.alarms.witness import COPY_MARK
+from actcd.core.alarms.witness import peer_hash
 from actcd.core.errors import EtcdError, NotLeader
 from actcd.core.membership.force_new_cluster import is_removal_credible
 from actcd.core.metrics import SYNC_BOUNDS_S, TRANSFER_BOUNDS_S, Histogram, Sample, exponential
@@ -66,6 +65,7 @@ if TYPE_CHECKING:
     from actcd.actors.messages.raft import RaftMessage
     from actcd.actors.messages.worker import Work
     from actcd.actors.runtime.address import Address
+    from actcd.core.alarms.corruption import PeerHash
     from actcd.core.clock import Clock
     from actcd.core.mvcc.index.sorted_keys import SortedKeys
     from actcd.core.mvcc.upkeep.hashing import HashKv
@@ -401,15 +401,10 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
 
         def with_view(found: tuple[View, HashKv | None]) -> None:
             view, made = found
-            is_copy = view.reader.get(COPY_MARK) is not None
-
-            def with_hash(outcome: tuple[HashKv, int] | EtcdError) -> None:
-                then(PeerHash(*outcome, is_copy) if isinstance(outcome, tuple) else outcome)
-
             if made is not None:
-                with_hash((made, view.revision))
+                then(peer_hash(made, view))
             else:
-                self._dispatcher.scheduler.run(hash_at_revision(view, revision), with_hash, UPKEEP)
+                self._dispatcher.scheduler.run(hash_at_revision(view, revision), then, UPKEEP)
 
         self._replies.query(HashSource(revision), with_view)
 
@@ -489,8 +484,8 @@ def _reply(asked: PeerRequest, answer: Answer | None) -> None:
     asked.reply_to.tell(Reply(asked.token, response))
 
 
-def hash_at_revision(view: View, revision: int) -> Steps[tuple[HashKv, int]]:
-    """Return the hash of *view* at *revision* for another member, and the view's revision.
+def hash_at_revision(view: View, revision: int) -> Steps[PeerHash]:
+    """Return the hash of *view* at *revision* for another member.
 
     Members request the latest hash by its revision number. A request for 0 comes from a leader running etcd that still
     has the hash of a compaction at revision 0. It compares that hash with the response, and would mistake the latest
@@ -498,4 +493,4 @@ def hash_at_revision(view: View, revision: int) -> Steps[tuple[HashKv, int]]:
     """
     crc32c = google_crc32c.extend
     made = (yield from hash_kv_steps(view, revision, crc32c)) if revision else hash_at_zero(crc32c)
-    return made, view.revision
+    return peer_hash(made, view)

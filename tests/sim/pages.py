@@ -15,6 +15,8 @@ from actcd.actors.peer_transport.actor import hash_at_revision
 from actcd.actors.read_index import ReadIndexQueue
 from actcd.actors.runtime.address import Delivery
 from actcd.actors.runtime.scheduler import READING, UPKEEP
+from actcd.core.alarms.corruption import PeerHash
+from actcd.core.alarms.witness import peer_hash
 from actcd.core.errors import EtcdError, NotLeader
 from actcd.net.rpc import HttpRequest
 from actcd.services.http.peer import PeerHandler
@@ -147,12 +149,12 @@ class SimPages:
     def run(self, steps, then):
         self._scheduler.run(steps, then, READING)
 
-    def hash_kv(self, revision: int, then: Callable[[tuple[HashKv, int] | EtcdError], None]) -> None:
+    def hash_kv(self, revision: int, then: Callable[[PeerHash | EtcdError], None]) -> None:
 
         def with_view(found: tuple[View, HashKv | None]) -> None:
             view, made = found
             if made is not None:
-                then((made, view.revision))
+                then(peer_hash(made, view))
             else:
                 self._scheduler.run(hash_at_revision(view, revision), then, UPKEEP)
 

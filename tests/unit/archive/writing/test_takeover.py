@@ -29,5 +29,5 @@ def test_only_its_own_seats_succeed_a_cluster_whose_idle_writer_lives(lives_s, o
         if sum(slept) < lives_s:
             lock.keep(sum(slept), Progress())
 
-    assert predecessor_in(source.objects, on_seats, sleep) == (((OWNER,), 2) if succeeds else None)
+    assert predecessor_in(source.objects, on_seats, sleep) == (((OWNER,), 2, ()) if succeeds else None)
     assert sum(slept) <= 30

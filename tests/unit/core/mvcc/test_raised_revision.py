@@ -57,5 +57,5 @@ def test_another_member_asks_for_revision_0_only_after_a_compaction_there() -> N
     while not store.compaction_step(1):
         pass
     put(store, b"a")
-    assert finish(hash_at_revision(store.view(), 0)) == (left, 2)
+    assert finish(hash_at_revision(store.view(), 0)) == (left, 2, False)
     assert left == HashKv(google_crc32c.value(b"key"), 0, -1)

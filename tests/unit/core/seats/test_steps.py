@@ -335,3 +335,24 @@ def test_a_report_with_any_wrong_field_is_no_report():
             assert isinstance(decode_answer(200, json.dumps(fields | {name: wrong}).encode()), NoReport), (name, wrong)
     for body in (b"", b"[]", b"\xff", b"[" * 100_000, b"<html>", b"9" * 10_000):
         assert isinstance(decode_answer(200, body), NoReport)
+
+
+def test_of_seats_that_share_a_restore_only_the_first_starts_and_only_with_a_majority():
+    scene = Scene(voters="")
+    scene.change("a", state=State.STARTING, shares_restore=True)
+    assert "majority" in scene.own("a").reason
+    scene.change("b", state=State.STARTING, shares_restore=True)
+    assert (scene.own("a"), type(scene.own("b"))) == (Start(()), Wait)
+    scene.answers["c"] = NoReport("an etcd", has_no_list=True)
+    assert scene.own("a") == scene.own("b") == Start((), keeps_ids=True)
+    scene.answers["c"] = Scene(voters="c").answers["c"]
+    assert {type(scene.own(name)) for name in "ab"} == {MoveAside}
+
+
+@pytest.mark.parametrize(("copies", "diverged"), [("", "b"), ("c", ""), ("a", ""), ("b", "b")])
+def test_a_copy_outvotes_nobody(copies, diverged):
+    """41."""
+    scene = Scene()
+    hashes = {ord("a"): 1, ord("b"): 2, ord("c"): 1}
+    scene.memory.keep_hashes(hashes, 0.0, is_complete=True, copies={*map(ord, copies)})
+    assert scene.memory.diverged(scene.answers["a"]) == tuple(map(ord, diverged))

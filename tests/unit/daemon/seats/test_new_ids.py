@@ -4,6 +4,8 @@ import itertools
 import shutil
 from contextlib import closing
 
+import pytest
+
 from actcd.archive.buckets.objects import Folder
 from actcd.cli.client import program
 from actcd.core.membership.succession import are_related
@@ -13,7 +15,7 @@ from actcd.core.raft.messages import HardState
 from actcd.daemon.seats import folder as folder_module
 from actcd.daemon.seats import new_ids
 from actcd.daemon.seats.folder import SeatFolder
-from actcd.daemon.seats.new_ids import draw_ids, restored_cluster_id
+from actcd.daemon.seats.new_ids import draw_ids, provisional_cluster
 from actcd.files.filesystem import PosixFileSystem
 from actcd.storage.leveldb import open_leveldb
 from actcd.wal.log import WriteAheadLog
@@ -28,9 +30,10 @@ def restored(tmp_path, *flags):
     return SeatFolder(tmp_path / "data")
 
 
-def test_each_copy_gets_other_ids_after_a_crash_at_any_step(tmp_path, monkeypatch):
-    original, seen = restored(tmp_path), set()
-    computed_id = restored_cluster_id(original)
+@pytest.mark.parametrize("others", ["", ",b=http://localhost:2382,c=http://localhost:2384"])
+def test_each_copy_gets_other_ids_after_a_crash_at_any_step(tmp_path, monkeypatch, others):
+    original, seen = restored(tmp_path, f"--initial-cluster=default=http://localhost:2380{others}"), set()
+    computed_id = provisional_cluster(original).cluster_id
     for step in itertools.count():
         folder, calls = SeatFolder(tmp_path / str(step)), itertools.count()
         shutil.copytree(original.path, folder.path)
@@ -42,16 +45,17 @@ def test_each_copy_gets_other_ids_after_a_crash_at_any_step(tmp_path, monkeypatc
             for module, name in ((folder_module, "sync_path"), (new_ids, "write_log"), (new_ids, "_applier")):
                 patches.setattr(module, name, crashing(getattr(module, name)))
             try:
-                draw_ids(folder, computed_id)
+                draw_ids(folder, computed_id, "default")
                 break
             except ZeroDivisionError:
-                if former_id := restored_cluster_id(folder):
-                    draw_ids(folder, former_id)
-        assert not restored_cluster_id(folder)
+                if former := provisional_cluster(folder):
+                    draw_ids(folder, former.cluster_id, "default")
+        assert not provisional_cluster(folder)
         log, replay = WriteAheadLog.open(folder.wal, PosixFileSystem(), (1, 1))
         with closing(log), closing(open_leveldb(folder.member / "db")) as backend:
             store = Store.open(backend)
             assert [int(key, 16) for key, _ in store.bucket_items(Bucket.MEMBERS)] == [replay.metadata.node_id]
+            assert all(b'"default"' in member for _, member in store.bucket_items(Bucket.MEMBERS))
             assert store.revision == 2
         assert are_related(replay.metadata.cluster_id, computed_id)
         seen |= {*replay.metadata}
@@ -64,9 +68,4 @@ def test_a_member_that_has_voted_keeps_its_ids(tmp_path):
     log, replay = WriteAheadLog.open(folder.wal, PosixFileSystem(), (1, 1))
     with closing(log):
         log.append((), HardState(2, replay.metadata.node_id, 1))
-    assert not restored_cluster_id(folder)
-
-
-def test_one_of_several_restored_members_keeps_its_ids(tmp_path):
-    members = "--initial-cluster=default=http://localhost:2380,b=http://localhost:2382"
-    assert not restored_cluster_id(restored(tmp_path, members))
+    assert not provisional_cluster(folder)
