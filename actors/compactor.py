@@ -71,7 +71,7 @@ class CompactorActor(NodeActor[CompactorMessage]):
         spares_old_data: bool = False,
         is_founder: bool = False,
     ) -> None:
-        """*is_founder*: whether this member has founded an empty cluster at this start."""
+        """*is_founder*: whether this member starts as a founder of an empty cluster."""
         super().__init__(dispatcher)
         self._is_sparing = spares_old_data
         self._is_founder = is_founder

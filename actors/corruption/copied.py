@@ -25,7 +25,7 @@ POLL_S: Final = 1.0
 
 
 class CopyCheck:
-    """Raises no alarm, because a difference does not show which member is wrong."""
+    """Raises no alarm, because a difference does not show which member is wrong. The leader's seat reports it."""
 
     def __init__(
         self,
@@ -63,7 +63,8 @@ class CopyCheck:
             self._hashes.own(self._keep)
         else:
             left = self._hashes.voters().intersection(self._hashes.others()) - self._equal
-            self._hashes.request(sorted(left), self._own.revision, partial(self._judge, self._own))
+            own, is_latest = self._own, self._own.revision == self._own.compact_revision
+            self._hashes.request(sorted(left), own.revision, partial(self._judge, own), is_latest=is_latest)
 
     def _keep(self, own: HashKv) -> None:
         self._own = own

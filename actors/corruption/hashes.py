@@ -95,8 +95,8 @@ class MemberHashes:
     ) -> None:
         """Request the hashes of *members* at *revision*, and call *then* with all responses.
 
-        With *is_latest*, they hash their latest revision, and the response is an error if that is another one. None of
-        them may be an etcd then.
+        With *is_latest*, they hash their latest revision, and the response is an error if that is another one. That of
+        an etcd always is. It serves for the revision of a compaction, whose stored hash is not comparable.
         """
         asked = list(members)
         answers: dict[MemberId, Answer] = {}
@@ -105,7 +105,7 @@ class MemberHashes:
 
         def with_answer(member: MemberId, answer: object) -> None:
             answers[member] = (
-                decode_hash_response(answer.status, answer.body, revision)
+                decode_hash_response(answer.status, answer.body, revision, is_latest=is_latest)
                 if isinstance(answer, PeerResponse)
                 else PeerHashError("it does not respond", for_good=False)
             )

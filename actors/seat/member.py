@@ -10,7 +10,7 @@ from actcd.actors.messages.disk_space import ObserveDiskSpace
 from actcd.actors.messages.membership import ChangeMembers, MoveLeader, PromoteMember
 from actcd.actors.messages.peer_transport import ObserveActivity
 from actcd.actors.messages.raft_questions import CurrentPosition
-from actcd.actors.messages.state_questions import ActiveAlarms, CurrentCluster, CurrentRevision
+from actcd.actors.messages.state_questions import ActiveAlarms, CopyMark, CurrentCluster, CurrentRevision
 from actcd.core.alarms.corruption import PeerHash
 from actcd.core.errors import EtcdError
 from actcd.core.membership.change import add_member_change, remove_member_change, update_member_change
@@ -106,7 +106,10 @@ class SeatedMember:
         def with_alarms(known: Report, alarms: Sequence[tuple[MemberId, int]]) -> None:
             alarmed = tuple(member for member, alarm in alarms if alarm == AlarmType.CORRUPT)
             known = known._replace(alarmed=alarmed, is_full=any(alarm == AlarmType.NOSPACE for _, alarm in alarms))
-            self._replies.query(CurrentRevision(), partial(with_revision, known))
+            self._replies.query(CopyMark(), partial(with_mark, known))
+
+        def with_mark(known: Report, mark: bytes) -> None:
+            self._replies.query(CurrentRevision(), partial(with_revision, known._replace(is_copy=bool(mark))))
 
         def with_revision(known: Report, revision: int) -> None:
             self._replies.query_raft(self._refs.raft, CurrentPosition(), partial(with_log, known, revision))
@@ -171,7 +174,6 @@ class SeatedMember:
 
         # No round runs meanwhile, so the others get only a multiple of the time that this member has taken.
         timeout_s = HASH_TIMEOUT_S_MIN + HASH_TIME_FACTOR * (self._clock.monotonic_s() - began_s)
-        # For the revision of a compaction, members return the hash from that compaction, which is not comparable.
         is_latest = own.revision == own.compact_revision
         ask = partial(self._hashes.request, others, own.revision, with_answers, timeout_s, is_latest=is_latest)
         self._delayed = (self._clock.monotonic_s() + HASH_LAG_S, ask)

@@ -44,7 +44,12 @@ def read_backup(given: Invocation, config: Config, cluster_ids: Sequence[int], f
     path = Path(source)
 
     def unless_running(found: Predecessor | None) -> Predecessor | None:
-        return None if found is None or runs_elsewhere(found, config.seats.members) else found
+        if found is not None and runs_elsewhere(found, config.seats.members):
+            warnings.append(f"An address of the archive's cluster accepts connections: {', '.join(found.peer_urls)}.")
+            return None
+        if found is not None and not cluster_ids:
+            warnings.append("The archive's cluster counts as lost, so this one may continue its archive.")
+        return found
 
     def configured() -> Predecessor | None:
         extensions = find_extensions(config.own.extensions)

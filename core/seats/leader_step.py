@@ -131,6 +131,13 @@ class _Leader:
             yield Wait(f"healthy members: {self._describe(ailing)}")
         elif self._unlisted and not self._vacant and not learners:
             yield self._remove_unlisted(min(self._unlisted, key=lambda member: member.id == own.id))
+        elif self._has_voting_copy() and (comparison := self._unless_hashes_differ(self._voting)):
+            yield comparison
+
+    def _has_voting_copy(self) -> bool:
+        """Such a member confirms its store within seconds, unless a voter differs."""
+        reports = (self._survey.running(member, self._own.cluster_id) for member in self._voting)
+        return any(report is not None and report.is_copy for report in reports)
 
     def _replace(self, member: Member, seat: Seat) -> Iterator[LeaderStep]:
         """Yield the removal of *member* if its seat says that it is gone."""

@@ -139,7 +139,7 @@ def _start_shared_restore(own: Report, survey: Survey) -> Start | MoveAside | Wa
         return MoveAside(f"it was restored for several members, and {leader.name} leads the cluster")
     first = survey.listed[0].name
     if own.name != first:
-        return Wait(f"{first}, which starts the restored cluster. Without that seat, run `actcd cluster restore`")
+        return Wait(f"{first}, which starts the restored cluster. If it cannot, run `actcd cluster restore`")
     # Without a majority, the restored cluster may already have run on the other seats.
     if sum(report.shares_restore for report in survey.heard) < quorum(len(survey.listed)):
         return Wait("the restored data on a majority of the seats, or `actcd cluster restore`")

@@ -94,6 +94,8 @@ class Report(NamedTuple):
     commit: str = ""
     shares_restore: bool = False
     """Whether it is starting with data that was restored once for each member, and has not run since."""
+    is_copy: bool = False
+    """Whether its store is an unconfirmed copy of a leader's (core/alarms/witness.py)."""
 
     @property
     def is_leader(self) -> bool:
@@ -178,6 +180,7 @@ def _decode(fields: dict[str, Any]) -> Report:
         version=_of(str, fields.get("version", _FIRST_VERSION)),
         commit=_of(str, fields.get("commit", "")),
         shares_restore=_of(bool, fields.get("shares_restore", False)),
+        is_copy=_of(bool, fields.get("is_copy", False)),
         archives=tuple(
             ArchiveState(
                 _of(str, it["url"]),

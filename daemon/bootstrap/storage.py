@@ -28,6 +28,7 @@ from actcd.core.mvcc.key_encoding import APPLIED_INDEX
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.rebuild import needs_rebuild, rebuild_in_place
 from actcd.core.mvcc.upkeep.revived_rows import needs_check, remove_revived
+from actcd.core.raft.bootstrap import BOOTSTRAP_TERM
 from actcd.core.raft.log import RaftLog
 from actcd.core.raft.messages import NO_NODE, ConfChangeType, ConfState, HardState
 from actcd.core.raft.node import RaftConfig, RaftNode
@@ -119,7 +120,7 @@ class BootstrappedServer(NamedTuple):
     applier: Applier
     restarted: bool
     is_founder: bool
-    """Whether this start has written the first entries of a new cluster."""
+    """Whether its log has nothing but the entries that found a cluster."""
     known: Mapping[MemberId, Sequence[str]]
     """Peer URLs of the members of a new cluster, which its store does not contain yet."""
     fs: FileSystem
@@ -247,7 +248,7 @@ def _stand_up(
         raft,
         applier,
         restarted,
-        not restarted and bool(recovered.entries),
+        not recovered.snapshot[0] and raft.log.last_term == BOOTSTRAP_TERM,
         recovered.known,
         env.fs,
         directory.snap,

@@ -30,12 +30,14 @@ def runs_elsewhere(cluster: Predecessor, listed: Iterable[Seat]) -> bool:
 
 
 def _addresses(urls: Iterable[str]) -> set[tuple[str, int]]:
+    """Return their hosts and ports, also with each IP address, because a host has several names."""
     found = set()
     for url in urls:
-        with suppress(ValueError):
+        with suppress(OSError, ValueError):
             parts = urlsplit(url)
             if parts.scheme in {"http", "https"} and parts.hostname and parts.port:
                 found.add((parts.hostname, parts.port))
+                found |= {(str(it[4][0]), parts.port) for it in socket.getaddrinfo(parts.hostname, parts.port)}
     return found
 
 

@@ -126,8 +126,8 @@ def encode_hash_request(revision: int) -> bytes:
     return json.dumps({"revision": revision}).encode()
 
 
-def decode_hash_response(status: int, body: bytes, revision: int) -> Answer:
-    """Decode a member's hash at *revision*.  etcd 3.5 does not report the hash's revision."""
+def decode_hash_response(status: int, body: bytes, revision: int, *, is_latest: bool = False) -> Answer:
+    """Decode a member's hash at *revision*.  etcd 3.5 omits that, which is an error if it *is_latest*."""
     text = body[:200].decode(errors="replace").strip()
     if status == HTTPStatus.BAD_REQUEST and Compacted.text.removeprefix("etcdserver: ") in text:
         return PeerHashError("the revision is compacted there", for_good=True)
@@ -137,7 +137,7 @@ def decode_hash_response(status: int, body: bytes, revision: int) -> Answer:
         return PeerHashError(f"its response is {status} {text}", for_good=False)
     try:
         fields = json.loads(body)
-        made, at = fields.get("hash", 0), fields.get("hash_revision", revision)
+        made, at = fields.get("hash", 0), fields.get("hash_revision", 0 if is_latest else revision)
         compact_revision, current = fields.get("compact_revision", 0), fields.get("header", {}).get("revision", 0)
     except (ValueError, AttributeError, RecursionError):
         made = at = compact_revision = current = None

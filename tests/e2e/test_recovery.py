@@ -292,8 +292,26 @@ def test_a_voter_that_got_a_snapshot_is_a_witness_only_after_a_comparison(seats,
     else:
         wait_for(lambda: seats["b"].log_path.read_text().count("and not ") > 2, PATIENCE_S, "b has compared twice")
         assert not seats["b"].logged("seat-not-member")
+        seats.wait_until(lambda status: "hashes of a, b, c differ" in status["waitingFor"], "it asks for a person")
         for name in "ac":
             seats[name].kill()
         seats.wait_until(lambda status: status["leader"] is None, "b is alone")
         assert seats["b"].command("recover", "--yes").returncode == 0
+    assert seats.values("b") == values
+
+
+def test_a_quiet_compacted_cluster_repairs_a_member_with_the_help_of_a_replaced_one(seats):
+    seats.settings |= {"snapshot-count": 10, "snapshot-catchup-entries": 5}
+    before = seats.found("abc")
+    values = fill(seats)
+    compaction = ["compaction", str(len(values) + 1), "--physical", "--endpoints", seats["b"].endpoint]
+    assert run_command(compaction, {}).returncode == 0
+    seats["c"].wipe()
+    seats.launch("c")
+    seats.complete(without=[before["c"]])
+    seats["c"].wait_for_log('"copy"')
+    seats["b"].stop()
+    assert change_one_byte(seats["b"].data_dir, b"value 0003", b"VALUE 0003")
+    seats.launch("b")
+    seats.complete(without=[before["b"]])
     assert seats.values("b") == values

@@ -420,7 +420,7 @@ def test_an_archive_prevents_an_empty_cluster_or_restores_it(seats, tmp_path):
     seats.launch("a")
     seats.complete()
     assert seats.values("c") == values
-    assert seats["c"].logged("writes the archive only after its promotion")
+    wait_for(lambda: seats["c"].log_path.read_text().count("started an extension") == 2, PATIENCE_S, "c archives")
     assert not seats["c"].logged("not supported for learner")
 
 

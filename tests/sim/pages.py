@@ -15,7 +15,6 @@ from actcd.actors.peer_transport.actor import hash_at_revision
 from actcd.actors.read_index import ReadIndexQueue
 from actcd.actors.runtime.address import Delivery
 from actcd.actors.runtime.scheduler import READING, UPKEEP
-from actcd.core.alarms.corruption import PeerHash
 from actcd.core.alarms.witness import peer_hash
 from actcd.core.errors import EtcdError, NotLeader
 from actcd.net.rpc import HttpRequest
@@ -29,6 +28,7 @@ if TYPE_CHECKING:
     from actcd.actors.messages.lease import LeaseMessage
     from actcd.actors.messages.peer_transport import PeerRequest
     from actcd.actors.runtime.address import Address
+    from actcd.core.alarms.corruption import PeerHash
     from actcd.core.apply.applier import Applier
     from actcd.core.mvcc.upkeep.hashing import HashKv
     from actcd.core.mvcc.view import View

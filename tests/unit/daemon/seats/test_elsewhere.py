@@ -1,0 +1,21 @@
+"""A cluster runs elsewhere if it listens at an address that is none of the seats'."""
+
+import socket
+
+import pytest
+
+from actcd.core.seats.listed import Seat
+from actcd.core.seats.recovery import Predecessor
+from actcd.daemon.seats.elsewhere import runs_elsewhere
+
+
+@pytest.mark.parametrize(("host", "is_other"), [("127.0.0.1", False), ("localhost", False), ("127.0.0.2", True)])
+def test_a_seat_is_recognized_by_any_name(host, is_other):
+    with socket.socket() as peer:
+        peer.bind(("127.0.0.1", 0))
+        port = peer.getsockname()[1]
+        cluster = Predecessor((1,), 1, ("http://[", "unix://peer:1", f"http://127.0.0.1:{port}"))
+        listed = [Seat("a", f"https://{host}:{port}")]
+        assert not runs_elsewhere(cluster, listed)
+        peer.listen()
+        assert runs_elsewhere(cluster, listed) is is_other
