@@ -65,11 +65,6 @@ TOPICS: Final = (
         "actcd reads each key's row and record, and writes three rows and a record for it. A deletion of more than "
         "65,536 keys is written before it is answered. Status, `/metrics` and serializable reads go on meanwhile.",
     ),
-    Topic(
-        "overwrite all",
-        "overwriting very many keys",
-        "Each put reads its key's row from LevelDB, and its record from the log.",
-    ),
     Topic("^(put|txn|linearizable).*, 1 client", "some requests of a lone client"),
     Topic("^mutex", "locks"),
     Topic(

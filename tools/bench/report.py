@@ -29,8 +29,11 @@ def _number(value: float) -> str:
 
 
 def advantage(unit: str, subject: Sequence[float], reference: Sequence[float]) -> float:
-    """How many times better the subject's median is; below 1 it is worse.  Only rates are better when larger."""
-    ratio = statistics.median(subject) / statistics.median(reference)
+    """How many times better the subject is; below 1 it is worse.  Only rates are better when larger.
+
+    Rounds are compared in pairs, because the machine's speed changes between them.
+    """
+    ratio = statistics.median(ours / theirs for ours, theirs in zip(subject, reference, strict=False) if theirs)
     return ratio if unit == "/s" else 1 / ratio
 
 
