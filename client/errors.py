@@ -127,6 +127,7 @@ _BY_TEXT: Final[dict[str, type[EtcdError]]] = {
     "too many operations in txn request": RequestTooLarge,
     "too many requests": TooManyRequests,
     "raft proposal dropped": Unavailable,
+    "rpc not supported for learner": Unavailable,
     "permission denied": PermissionDenied,
     "authentication failed, invalid user ID or password": Unauthenticated,
     "user name is empty": Unauthenticated,

@@ -6,6 +6,7 @@ from contextlib import closing
 
 import pytest
 
+from actcd import Client
 from actcd.archive import Archive, ArchiveError
 from tests.e2e.corrupt import change_one_byte
 from tests.e2e.forked import ForkedProcess, run_command
@@ -180,6 +181,18 @@ def test_a_drill_gets_no_archive_whose_writer_is_down_until_its_cluster_is_gone(
             other["a"].wait_for_log("is the archive of cluster" if name == "drill" else "began a new timeline")
             assert (tmp_path / "archive/0002").exists() == (name == "recovery")
         seats["a"].kill()
+
+
+def test_a_client_whose_login_reaches_a_learner_tries_the_next_member(seats, tmp_path):
+    """Learners join after each recovery, when all clients log in again."""
+    (tmp_path / "password").write_text("secret")
+    seats.settings["initial-root-password-file"] = str(tmp_path / "password")
+    seats.found("a")
+    seats.write_list("abc")
+    seats.launch("b")
+    seats["b"].wait_for_log("ready to serve")
+    with Client([seats[name].endpoint for name in "ba"], user="root", password="secret", timeout=60.0) as client:
+        assert client.put("key", "x") == 2
 
 
 def test_an_expired_certificate_is_named(seats, tmp_path):
