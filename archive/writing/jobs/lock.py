@@ -146,6 +146,8 @@ class LockActor(Job):
             self._begin(lines, error)
             return
         check_encryption(objects, tip, world.recipients)
+        if self._is_copy and not tip.known.revision:  # any store fits a timeline that another one has just begun
+            self._wait_for_others(lines, OtherHistory("the timeline is empty"))
         self._activity = None
         if self._lock is None or self._lock.timeline != tip.line.number:
             self._lock = WriterLock(objects, tip.line.number, world.options.name, self._process, world.options.every_s)

@@ -8,6 +8,7 @@ from functools import cache
 from typing import TYPE_CHECKING, Final, final
 
 from actcd.archive.errors import BrokenTimeline, DamagedSegment, Denied, OtherHistory
+from actcd.archive.format.base import auth_version_in
 from actcd.archive.format.catalog import AUTH, BASE, Catalog, NotCovered, Timeline, changes_from
 from actcd.archive.format.joins import agree, check, sound_cover
 from actcd.archive.timelines import upkeep
@@ -69,6 +70,8 @@ class UpkeepActor(Job):
         self._denied_s: float | None = None
         self._auth: Entry | None = None
         """The newest segment with users and roles in the last round."""
+        self._mismatch: Entry | None = None
+        """The same, if they were not the store's. If that lasts, a displaced writer of another store has added it."""
 
     @override
     def setup(self) -> None:
@@ -151,9 +154,13 @@ class UpkeepActor(Job):
         if any(self._segment(each).stamp.lacks_ttls_until > cover.base.last_revision for each in cover.changes):
             reason = "the TTLs of some leases are missing"
         auth = timeline.auth_at(revision)
+        before, self._mismatch = self._mismatch, None
         with suppress(DamagedSegment):
-            self._segment(auth or cover.base)
-        self.tell(Checked("", reason, cover.base.time_ms, auth in self._damaged or self._has_lost(timeline)))
+            if order.auth not in {None, auth_version_in(self._segment(auth or cover.base))}:
+                self._mismatch = auth
+        is_foreign = before is not None and before == self._mismatch
+        is_missing = auth in self._damaged or self._has_lost(timeline) or is_foreign
+        self.tell(Checked("", reason, cover.base.time_ms, is_missing))
         self._auth = auth
         return cover
 
@@ -174,10 +181,10 @@ class UpkeepActor(Job):
     def _settle(self) -> None:
         """Store the timeline's descent, and report whether it is the default.
 
-        That lists the whole archive, so it is repeated only while there is a doubt, or a neighbour has changed.
+        That lists the whole archive, so it is repeated only while there is a doubt, or another timeline has changed.
         """
         objects, number = self.world.objects, self._timeline
-        others = read_claim(objects, number - 1), read_origin(objects, number + 1)
+        others = [read_claim(objects, each) for each in range(number)], read_origin(objects, number + 1)
         if self._origin and not self._doubt and others == self._others:
             return
         lines = lines_of(objects, Catalog.of(objects.list()))

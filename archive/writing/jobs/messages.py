@@ -213,6 +213,8 @@ class Check(NamedTuple):
 
     revision: int
     time_ms: int
+    auth: AuthVersion | None
+    """The last known version of the store's users and roles."""
 
 
 class CheckDue:
