@@ -217,7 +217,7 @@ class LockActor(Job):
                 world.logger.warning("began a new timeline", timeline=number, reason=str(reason))
             if self._broken and self._lock is not None:
                 self._lock.release(world.now_s(), Progress())
-            self._broken = 0
+            self._broken, self._activity = 0, None
         self._has_written = False
 
     # -- standing by -------------------------------------------------------------------------------------------------
