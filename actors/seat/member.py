@@ -172,7 +172,7 @@ class SeatedMember:
             )
             then("")
 
-        # No round runs meanwhile, so the others get only a multiple of the time that this member has taken.
+        # This request blocks the seat's rounds, so its timeout is a multiple of the time that the local hash took.
         timeout_s = HASH_TIMEOUT_S_MIN + HASH_TIME_FACTOR * (self._clock.monotonic_s() - began_s)
         is_latest = own.revision == own.compact_revision
         ask = partial(self._hashes.request, others, own.revision, with_answers, timeout_s, is_latest=is_latest)

@@ -1,4 +1,4 @@
-"""Before the first start of a member, its seat asks its extensions, and records whom the cluster succeeds."""
+"""Prepares a member's first start: runs the extensions' founding hooks, and stores the id of the previous cluster."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Gives a restored cluster its own ids. Every way back ends here, before the store's first start on a seat.
+"""Gives a cluster random ids after each restore or recovery, before the store's first start on a seat.
 
 A restore computes ids from addresses, as etcdutl does, so two restores on one seat would start the same ids. A member
 that was switched off meanwhile would then be accepted, and could overwrite the new cluster's log.

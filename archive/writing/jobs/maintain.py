@@ -71,7 +71,7 @@ class UpkeepActor(Job):
         self._auth: Entry | None = None
         """The newest segment with users and roles in the last round."""
         self._mismatch: Entry | None = None
-        """The same, if they were not the store's. If that lasts, a displaced writer of another store has added it."""
+        """That segment, if its version differed from the store's. After two such rounds, users are archived again."""
 
     @override
     def setup(self) -> None:
