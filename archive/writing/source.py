@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 from actcd.archive.format.layout import AuthVersion, Checkpoint, Lease
 from actcd.client.blocking.caller import Caller, Login
 from actcd.client.errors import Compacted, EtcdError, LeaseNotFound, Unavailable, error_of
-from actcd.client.methods import RANGE, TIME_TO_LIVE, WATCH, Method
+from actcd.client.methods import MEMBERS, RANGE, TIME_TO_LIVE, WATCH, Method
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
@@ -30,7 +30,6 @@ SNAPSHOT: Final = Method(
 HASH_KV: Final = Method("/etcdserverpb.Maintenance/HashKV", "hash", rpc.HashKVResponse, repeatable=True)
 AUTH_STATUS: Final = Method("/etcdserverpb.Auth/AuthStatus", "auth status", rpc.AuthStatusResponse, repeatable=True)
 STATUS: Final = Method("/etcdserverpb.Maintenance/Status", "status", rpc.StatusResponse, repeatable=True)
-MEMBERS: Final = Method("/etcdserverpb.Cluster/MemberList", "member list", rpc.MemberListResponse, repeatable=True)
 CALLS: Final[Mapping[str, tuple[type[Message], type[Message]]]] = {
     RANGE.path: (rpc.RangeRequest, rpc.RangeResponse),
     TIME_TO_LIVE.path: (rpc.LeaseTimeToLiveRequest, rpc.LeaseTimeToLiveResponse),
