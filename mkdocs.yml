@@ -66,6 +66,7 @@ nav:
           - Configure and run members: operating.md
           - Size and tune: sizing.md
           - Maintain: maintenance.md
+          - Upgrade: upgrading.md
           - Know what happens in a failure: failures.md
           - Secure: securing.md
           - Check values with schemas: schemas.md
