@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from actcd.actors.messages.apply import LocalQuery
 from actcd.actors.messages.raft import QueryRaft
 from actcd.actors.messages.worker import Work
+from actcd.actors.runtime.call_jobs import WorkerJob
+from actcd.net import supervision
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -30,9 +32,9 @@ class PendingReplies:
         self._waiting: dict[int, Callable[[Any], None]] = {}
 
     def expect(self, then: Callable[[T], None]) -> int:
-        """Return a token for a request. *then* will be called with the reply."""
+        """Return a token for a request. *then* will be called with the reply, for the client's call that asks."""
         self._last_token += 1
-        self._waiting[self._last_token] = then
+        self._waiting[self._last_token] = then if supervision.owner() is None else supervision.bound(then)
         return self._last_token
 
     def take(self, token: int, outcome: object) -> None:
@@ -53,3 +55,20 @@ class PendingReplies:
         If *job* can raise an EtcdError, *then* has to accept it.
         """
         worker.tell(Work(self.expect(then), job, self._requester))
+
+    def run_for_call(
+        self,
+        worker: Address[Work],
+        job: Callable[[], T],
+        then: Callable[[T], None],
+        release: Callable[[], None] | None = None,
+    ) -> None:
+        """Like run_in_worker, but an exception in *job* fails only the running call. *release* is always called."""
+        supervised = WorkerJob(job, then)
+
+        def end(outcome: object) -> None:
+            if release is not None:
+                release()
+            supervised.end(outcome)
+
+        self.run_in_worker(worker, supervised.work, end)

@@ -12,6 +12,8 @@ from __future__ import annotations
 import heapq
 from typing import TYPE_CHECKING, Final, Protocol
 
+from actcd.net import supervision
+
 if TYPE_CHECKING:
     from collections.abc import Callable
 
@@ -101,9 +103,8 @@ class FairQueue:
         more = False
         try:
             more = reader.proceed()
-        except Exception:
-            reader.abort()  # as asyncio does with a connection whose protocol raises
-            raise
+        except Exception as error:  # noqa: BLE001 - the boundary
+            supervision.contain(reader.abort, error)
         finally:
             took_s = self._now() - began_s
             self._spent_s += took_s * FLOOD_WEIGHT if more else took_s

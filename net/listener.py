@@ -39,7 +39,7 @@ CLOSE_TIMEOUT_S: Final = 0.25
 class NativeListener:
     """Serves gRPC calls by *routes* and other requests by *http*; without *http*, those are rejected as by grpc-go.
 
-    *fatal* is called with exceptions raised by services, which are bugs.  *on_batch_end* is called once per turn of the
+    *fatal* is called with exceptions outside of any call or connection.  *on_batch_end* is called once per turn of the
     event loop in which requests were delivered, after all of them; responses given in it are sent in the same turn.
     *take_over* may claim HTTP/1.1 connections, and must close them itself.  Without *security* there is no TLS.
     """

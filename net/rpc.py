@@ -52,6 +52,10 @@ class Status(NamedTuple):
 
 
 OK = Status(Code.OK)
+CRASHED = Status(Code.INTERNAL, "etcdserver: internal error; the outcome of the request is unknown")
+CRASHED_HEADERS = (("content-type", "application/json"),)
+CRASHED_BODY = f'{{"error":"{CRASHED.message}","code":{CRASHED.code:d},"message":"{CRASHED.message}"}}'.encode()
+"""The same over HTTP, with the status 500, in the gateway's format."""
 
 
 def message_too_large(size_bytes: int, bytes_max: int) -> Status:
@@ -181,7 +185,7 @@ class ClosedStreamHandler(StreamHandler):
 
 
 UnaryMethod = Callable[[Call, bytes], None]
-"""Handles a unary call, given the request's bytes.  Must not raise, whatever the client sends."""
+"""Handles a unary call, given the request's bytes.  An exception is a bug, and fails the call."""
 
 StreamMethod = Callable[[Stream], StreamHandler]
 """Opens a streaming call of any kind.  The single request of a server stream arrives as its first message."""

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
+from actcd.net import supervision
 from actcd.net.buffered_protocol import READ_BYTES_MAX
 from actcd.net.fair_queue import FairQueue
 
@@ -38,10 +39,13 @@ turn."""
 
 
 class Flushable(Protocol):
-    """An object with output that has not been written."""
+    """A connection with output that has not been written."""
 
     def flush(self) -> None:
         """Write the collected output."""
+
+    def abort(self) -> None:
+        """Close the connection immediately; unsent data is lost."""
 
 
 class Connection(Flushable, Protocol):
@@ -52,9 +56,6 @@ class Connection(Flushable, Protocol):
 
     def close(self) -> None:
         """Cancel the requests in flight, send the buffered output, then close."""
-
-    def abort(self) -> None:
-        """Close the connection immediately; unsent data is lost."""
 
 
 class Scheduler(Protocol):
@@ -70,7 +71,7 @@ class Scheduler(Protocol):
 class ServerState:
     """The shared state, which every connection of a listener gets.
 
-    *fatal* is called with exceptions raised by services, which are bugs.  *log* is a structlog logger.
+    *fatal* is called with an exception in the work for all connections.  *log* is a structlog logger.
     """
 
     def __init__(
@@ -113,7 +114,7 @@ class ServerState:
         self._was_alone = False
         self._turn_ended_s = 0.0
         self._unflushed: list[Flushable] = []
-        self._notices: list[Callable[[], None]] = []
+        self._notices: list[tuple[supervision.Owner, Callable[[], None]]] = []
 
     def register(self, connection: Connection) -> None:
         self.connections[connection] = None
@@ -143,7 +144,10 @@ class ServerState:
         unflushed, self._unflushed = self._unflushed, []
         until_s = self.now() + FLUSH_S
         for number, connection in enumerate(unflushed, 1):
-            connection.flush()
+            try:
+                connection.flush()
+            except Exception as error:  # noqa: BLE001 - the boundary
+                supervision.contain(connection.abort, error)
             if self.now() > until_s and number < len(unflushed):
                 self._unflushed[:0] = unflushed[number:]
                 self._schedule()
@@ -173,9 +177,9 @@ class ServerState:
         else:
             self._schedule()
 
-    def call_at_turn_end(self, notice: Callable[[], None]) -> None:
-        """Call *notice* at the end of this turn, before the batch ends."""
-        self._notices.append(notice)
+    def call_at_turn_end(self, owner: supervision.Owner, notice: Callable[[], None]) -> None:
+        """Call *notice* for *owner* at the end of this turn, before the batch ends."""
+        self._notices.append((owner, notice))
         self._schedule()
 
     def _schedule(self) -> None:
@@ -184,16 +188,18 @@ class ServerState:
             self._call_soon(self._end_turn)
 
     def _end_turn(self) -> None:
+        try:
+            self._finish_turn()
+        except Exception as error:  # noqa: BLE001 - within a read, asyncio would only close that connection
+            self.fatal(error)
+
+    def _finish_turn(self) -> None:
         notices, self._notices = self._notices, []
-        for notice in notices:
-            notice()
+        for owner, notice in notices:
+            supervision.run(owner, notice)
         if self._undelivered_end and self._on_batch_end is not None:
             self._undelivered_end = False
-            try:
-                # Its responses are added to the list below and sent in this same turn.
-                self._on_batch_end()
-            except Exception as error:  # noqa: BLE001  # a bug in the service: fatal() ends the process
-                self.fatal(error)
+            self._on_batch_end()  # its responses are sent in this same turn
         self._scheduled = False
         if self._notices:
             self._schedule()

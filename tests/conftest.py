@@ -40,6 +40,17 @@ settings.register_profile("unhurried", deadline=None)
 settings.load_profile("unhurried")
 
 
+@pytest.fixture
+def contained():
+    """The exceptions that the boundary around calls contains on this thread. Without this fixture, it contains none."""
+    from actcd.net.supervision import set_supervisor  # after the choice of the hot path
+
+    errors = []
+    set_supervisor(errors.append)
+    yield errors
+    set_supervisor(None)
+
+
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     """Do not import modules whose tests the option -m excludes, for `make check` and the other half of `make test`."""
     match config.option.markexpr.removesuffix(" and not extended"):

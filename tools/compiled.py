@@ -34,7 +34,7 @@ MODULES: Final = {
     "actors": "pending_replies read_index wal watch",
     "actors/apply": "actor background_compaction snapshot_trigger store_writer subscribers",
     "actors/raft": "actor proposals",
-    "actors/runtime": "actor_stats loop_dispatcher scheduler",
+    "actors/runtime": "actor_stats call_jobs loop_dispatcher scheduler",
     "actors/serve": "actor authenticator long_reads prefix_limits proposal_queue queries reads watch_streams writes",
     "core": "metrics request_id steps tuples types",
     "core/alarms": "alarm_store quota",
@@ -49,7 +49,7 @@ MODULES: Final = {
     " replication role tracker",
     "core/usage": "disk_usage load rates stored_versions",
     "core/wire": "tags varint",
-    "net": "fair_queue rpc_counters server_state timer_wheel",
+    "net": "fair_queue rpc_counters server_state supervision timer_wheel",
     "net/http1": "chunks parser response",
     "net/http2": "connection flood_protection frame_handler frames grpc_framing grpc_stream grpc_unary headers"
     " http_exchange huffman lifecycle open_stream request stream writer",

@@ -38,6 +38,7 @@ from actcd.actors.messages.extension import (
     WriteReceived,
     WriteRequest,
 )
+from actcd.net import supervision
 from actcd.net.rpc import Code, Routes, Status
 from actcd.override import override
 from actcd.services.extension_routes import ExtensionBackend
@@ -162,7 +163,7 @@ class SupervisorBackend(ExtensionBackend):
 
     def _expect(self, then: Callable[[Any], None]) -> Requester:
         token = next(self._tokens)
-        self._waiting[token] = then
+        self._waiting[token] = supervision.bound(then)
         return Requester(self._listener, token)
 
     # -- from the supervisor -----------------------------------------------------------------------------------------

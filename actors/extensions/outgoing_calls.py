@@ -4,16 +4,18 @@ from __future__ import annotations
 
 import socket
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING
 from weakref import WeakSet
 
 from actcd.actors.extensions.inprocess import InProcessCall, InProcessStream
 from actcd.actors.messages.extension import Outcome, TrackedMessage
 from actcd.actors.messages.watch import BATCHED
-from actcd.net.rpc import Code, Routes, Status
+from actcd.net import supervision
+from actcd.net.rpc import CRASHED, Code, Routes, Status
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Callable, Mapping
 
     from actcd.actors.messages.extension import CloseStream, MakeCall, OpenStream, SendToStream
     from actcd.actors.runtime.address import Address
@@ -45,7 +47,13 @@ class OutgoingCalls:
             return
         call = self._calls[token] = InProcessCall(message.method, message.payload, unary, then, message.caller)
         call.metadata = {**call.metadata, **self._metadata}
-        call.begin()
+
+        def crash() -> None:
+            if not call.done:
+                then(CRASHED)
+                call.drop()
+
+        supervision.run(crash, call.begin)
 
     def open(self, message: OpenStream, routes: Routes) -> None:
         """Open a stream. The extension receives each message, and finally the status."""
@@ -62,35 +70,39 @@ class OutgoingCalls:
         stream = self._streams[token] = InProcessStream(message.method, then, message.caller)
         if message.is_batched:
             stream.metadata = {**stream.metadata, BATCHED: ()}
-        stream.open(method(stream))
+        _run_for(stream, lambda: stream.open(method(stream)))
 
     def send(self, message: SendToStream) -> None:
         """Pass a message of the extension to a stream's service."""
-        if message.token in self._streams:
-            self._streams[message.token].receive(message.payload, last=message.last)
+        if (stream := self._streams.get(message.token)) is not None:
+            _run_for(stream, partial(stream.receive, message.payload, last=message.last))
 
     def close(self, message: CloseStream) -> None:
         """Cancel a stream that the extension has closed."""
         stream = self._streams.pop(message.token, None)
         if stream is not None:
-            stream.cancel()
+            _run_for(stream, stream.cancel)
 
     def acknowledge(self, token: int, size_bytes: int) -> None:
         """Record that the extension has processed *size_bytes* of a stream."""
-        if token in self._streams:
-            self._streams[token].taken(size_bytes)
+        if (stream := self._streams.get(token)) is not None:
+            _run_for(stream, partial(stream.taken, size_bytes))
 
     def cancel_all(self) -> None:
         """Cancel everything, because this life of the extension has ended."""
         for call in list(self._calls.values()):
             call.drop()
         for stream in list(self._streams.values()):
-            stream.cancel()
+            _run_for(stream, stream.cancel)
         for connected in self.sockets:
             with suppress(OSError):
                 connected.shutdown(socket.SHUT_RDWR)
         self._calls.clear()
         self._streams.clear()
+
+
+def _run_for(stream: InProcessStream, work: Callable[[], None]) -> None:
+    supervision.run(partial(stream.finish, CRASHED), work)
 
 
 def unknown(method: str) -> Status:

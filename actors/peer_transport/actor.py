@@ -37,11 +37,12 @@ from actcd.actors.pending_replies import PendingReplies
 from actcd.actors.read_index import ReadIndexQueue
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
+from actcd.actors.runtime.call_jobs import supervised_steps
 from actcd.actors.runtime.scheduler import READING, UPKEEP
 from actcd.actors.runtime.tasks import Tasks
 from actcd.actors.seat.wire import ask_seat, serve_report
 from actcd.core.alarms.witness import peer_hash
-from actcd.core.errors import EtcdError, NotLeader
+from actcd.core.errors import Canceled, EtcdError, NotLeader
 from actcd.core.membership.force_new_cluster import is_removal_credible
 from actcd.core.metrics import SYNC_BOUNDS_S, TRANSFER_BOUNDS_S, Histogram, Sample, exponential
 from actcd.core.mvcc.upkeep.hashing import hash_at_zero, hash_kv_steps
@@ -49,6 +50,7 @@ from actcd.core.raft.messages import MessageType
 from actcd.core.seats.report import REPORT_PATH
 from actcd.core.seats.survey import dialled
 from actcd.core.snapshot_metrics import SnapshotMetrics
+from actcd.net import supervision
 from actcd.net.rafthttp.client import PeerUnreachable
 from actcd.net.rafthttp.transport import RaftTransport, TransportEnv, TransportHandler
 from actcd.override import override
@@ -72,7 +74,7 @@ if TYPE_CHECKING:
     from actcd.core.mvcc.view import View
     from actcd.core.raft.messages import Message
     from actcd.core.seats.listed import Seat
-    from actcd.core.steps import Steps
+    from actcd.core.steps import Steps, T
     from actcd.core.types import LeaseId, MemberId
     from actcd.files.filesystem import FileSystem
     from actcd.net.rafthttp.client import Answer, PeerClient
@@ -370,7 +372,7 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
     @override
     def catch_up(self, then: Callable[[], None]) -> None:
         del self._reads.next[:-READS_MAX]
-        self._reads.add(then, self._clock.monotonic_s())
+        self._reads.add(supervision.bound(then), self._clock.monotonic_s())
 
     @override
     def promote(self, member: MemberId, then: Callable[[EtcdError | None], None]) -> None:
@@ -394,7 +396,16 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
 
     @override
     def run(self, steps: Steps[bytes], then: Callable[[bytes], None]) -> None:
-        self._dispatcher.scheduler.run(steps, then, READING)
+        self._run_for_page(steps, then, READING)
+
+    def _run_for_page(self, steps: Steps[T], then: Callable[[T], None], priority: int) -> None:
+        owner = supervision.owner()
+
+        def end(outcome: T) -> None:
+            if not isinstance(outcome, Canceled):  # else the page has failed already
+                supervision.run(owner, then, outcome)
+
+        self._dispatcher.scheduler.run(supervised_steps(owner, steps), end, priority)
 
     @override
     def hash_kv(self, revision: int, then: Callable[[PeerHash | EtcdError], None]) -> None:
@@ -404,7 +415,7 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
             if made is not None:
                 then(peer_hash(made, view))
             else:
-                self._dispatcher.scheduler.run(hash_at_revision(view, revision), then, UPKEEP)
+                self._run_for_page(hash_at_revision(view, revision), then, UPKEEP)
 
         self._replies.query(HashSource(revision), with_view)
 

@@ -11,6 +11,7 @@ import contextlib
 import sys
 import threading
 from collections import deque
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from pykka._envelope import Envelope
@@ -19,8 +20,10 @@ from pykka.messages import _ActorStop
 from actcd.actors.messages.common import Barrier, Tick
 from actcd.actors.runtime.actor import StartupProbe, deliver, mark_stopped, set_up
 from actcd.actors.runtime.actor_stats import ActorStats
+from actcd.actors.runtime.loop_errors import handle_loop_error
 from actcd.actors.runtime.message_trace import MessageTrace, TracedMailbox
 from actcd.actors.runtime.scheduler import Scheduler
+from actcd.net import supervision
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -151,13 +154,17 @@ class LoopDispatcher:
         name: str,
         now_s: Callable[[], float] | None = None,
         processor_s: Callable[[], float] | None = None,
+        supervisor: supervision.Supervisor | None = None,
     ) -> None:
         """*now_s* replaces the loop's monotonic clock, because calling it directly is faster.
 
         *processor_s* returns the processor time of the calling thread. Without it, the loop's clock is used.
+        Without a *supervisor*, the exceptions of single calls are fatal, too.
         """
         self.fatal = fatal
         self.loop = asyncio.new_event_loop()
+        self.loop.set_exception_handler(partial(handle_loop_error, partial(fatal, name)))
+        self._supervisor = supervisor or partial(fatal, name)
         if now_s is not None:
             self.loop.time = now_s  # type: ignore[method-assign]
         self._processor_s: Callable[[], float] = processor_s or self.loop.time
@@ -242,7 +249,9 @@ class LoopDispatcher:
         """Call *tell*, and deliver its messages to actors of this dispatcher in this turn, if that has time left."""
         if self.trace is not None:
             tell = self.trace.settling(tell)
-        if self._draining or self._yielding or threading.get_ident() != self._thread_id:
+        # Actors must not run within a call, whose boundary would contain their exceptions.
+        is_in_call = supervision.owner() is not None
+        if is_in_call or self._draining or self._yielding or threading.get_ident() != self._thread_id:
             tell()
             return
         self._draining = True  # prevents the messages from scheduling another drain
@@ -274,6 +283,7 @@ class LoopDispatcher:
     def _run_loop(self) -> None:
         self._thread_id = threading.get_ident()
         asyncio.set_event_loop(self.loop)
+        supervision.set_supervisor(self._supervisor)
         try:
             self.loop.run_forever()
         except BaseException as error:  # noqa: BLE001 - without its loop, the process would live on and never respond

@@ -58,6 +58,7 @@ from actcd.core.errors import (
 from actcd.core.metrics import Sample
 from actcd.core.types import Index, MemberId, Term
 from actcd.core.usage.load import Origin
+from actcd.net import supervision
 from actcd.net.rpc import Routes
 from actcd.override import override
 from actcd.services.errors import status_of
@@ -114,7 +115,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
     """Serves one client listener.
 
     Owns: the engine; pending calls, reads and streams. Tells: RaftActor (proposals, reads), ApplyActor (queries),
-    WatchActor, LeaseActor, WorkerActor. Fails when: a service raises an error that is not an EtcdError.
+    WatchActor, LeaseActor, WorkerActor. Fails when: code outside of a call raises (net/supervision.py).
     """
 
     needs_loop: ClassVar[bool] = True
@@ -225,7 +226,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
             refs.usage, me, self._replies, self.admission, prefix_limits, self.watches, has_rates=options.has_rates
         )
         self.exports = SnapshotExports(
-            make_export, partial(self._replies.run_in_worker, workers.exporter), self._now_s, logger
+            make_export, partial(self._replies.run_for_call, workers.exporter), self._now_s, logger
         )
         self._long_running = LongRunningStreams()
         self._hashes_waiting = 0
@@ -411,7 +412,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
     @override
     def after_election(self, then: Callable[[], None]) -> None:
         assert self._after_election is not None
-        self._after_election.append(then)
+        self._after_election.append(supervision.bound(then))
 
     @property
     @override
@@ -435,12 +436,11 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         origin = Origin("", call.peer, call.method.rpartition("/")[2], None)
         spent_s: list[float] = []
 
-        def answer(outcome: object) -> None:
+        def release() -> None:
             self._hashes_waiting -= 1
             self.admission.charge(origin, sum(spent_s))
-            then(outcome)
 
-        self._replies.run_in_worker(hasher, partial(self.admission.meter.timed_job, job, spent_s), answer)
+        self._replies.run_for_call(hasher, partial(self.admission.meter.timed_job, job, spent_s), then, release)
 
     # -- others ------------------------------------------------------------------------------------------------------
 
@@ -450,15 +450,15 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
 
     @override
     def call_later(self, timeout_s: float, then: Callable[[], None]) -> tuple[float, Callable[[], None]]:
-        timer = self._loop.call_later(timeout_s, then)
+        timer = self._loop.call_later(timeout_s, supervision.bound(then))
         return timer.when(), timer.cancel
 
     @override
     def in_flight(self) -> InFlight:
         now_s = self._now_s()
-        writes = [Waiting(call.method, call.peer, now_s - since_s) for call, since_s, _, _ in self._proposals.calls()]
+        writes = [Waiting(call.method, call.peer, now_s - since_s) for call, since_s, *_ in self._proposals.calls()]
         reads = self.reads.waiting()
-        oldest_s = max((now_s - since_s for _, _, since_s in reads), default=0.0)
+        oldest_s = max((now_s - since_s for _, _, since_s, _ in reads), default=0.0)
         return InFlight(writes, len(reads), oldest_s, self._long_running.open_streams())
 
     @override

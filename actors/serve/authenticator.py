@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 from actcd.actors.messages.serve import AuthUpdate, TokensUsed
 from actcd.core.auth.rules import ANONYMOUS, NO_RULES, AuthInfo
 from actcd.core.errors import EtcdError, InvalidAuthToken
+from actcd.net import supervision
 from actcd.services.interceptors.auth import certified_name, token_in
 
 if TYPE_CHECKING:
@@ -35,6 +36,7 @@ class _Waiting:
         self.end_s = end_s
         self.then = then
         self.refuse = refuse
+        self.owner = supervision.owner()
         self.done = False
 
     def fail(self, status: Status) -> None:
@@ -90,7 +92,7 @@ class Authenticator:
     def _end_wait(self, call: _Waiting) -> None:
         call.done = True
         del self._waiting[call]
-        self._check(call.token, call.then, call.refuse)
+        supervision.run(call.owner, self._check, call.token, call.then, call.refuse)
 
     def _check(self, token: str, then: Callable[[AuthInfo], None], refuse: Callable[[EtcdError], None]) -> None:
         identity = self.tokens.identify(token, self.rules, self._now_s())

@@ -9,8 +9,10 @@ from __future__ import annotations
 from collections import deque
 from typing import TYPE_CHECKING, Final
 
+from actcd.actors.runtime.call_jobs import supervised_steps
 from actcd.actors.runtime.scheduler import READING, RUNNING_PER_CLIENT_MAX
 from actcd.core.errors import EtcdError, TooManyRequests
+from actcd.net import supervision
 from actcd.services.errors import status_of
 
 if TYPE_CHECKING:
@@ -38,7 +40,7 @@ class LongReads:
         self._waiting_count = 0
 
     def run(self, call: LongCall, read: Callable[[View], Steps[bytes]], at_once: bool) -> None:
-        job = _Read(self, call, read)
+        job = _Read(self, call, read, supervision.owner())
         if at_once or self.place(job):
             self._begin(job, at_once)
 
@@ -50,7 +52,7 @@ class LongReads:
             job.place = peer
             return True
         if self._waiting_count < WAITING_MAX:
-            self._waiting.setdefault(peer, deque()).append(_Read(self, job.call, job.read))
+            self._waiting.setdefault(peer, deque()).append(_Read(self, job.call, job.read, job.owner))
             self._waiting_count += 1
         else:
             job.call.fail(status_of(TooManyRequests()))
@@ -75,13 +77,16 @@ class LongReads:
         return len(self._running) < RUNNING_MAX and self._running.count(peer) < RUNNING_PER_CLIENT_MAX
 
     def _begin(self, job: _Read, at_once: bool) -> None:
-        self._scheduler.run(job.steps(), job.end, READING, job, job.pause, at_once=at_once)
+        self._scheduler.run(supervised_steps(job.owner, job.steps()), job.end, READING, job, job.pause, at_once=at_once)
 
 
 class _Read:
     """One attempt at a read, and its client for the scheduler."""
 
-    def __init__(self, reads: LongReads, call: LongCall, read: Callable[[View], Steps[bytes]]) -> None:
+    def __init__(
+        self, reads: LongReads, call: LongCall, read: Callable[[View], Steps[bytes]], owner: supervision.Owner | None
+    ) -> None:
+        self.owner = owner
         self.call = call
         self.read = read
         self.done = False
@@ -117,7 +122,7 @@ class _Read:
     def end(self, outcome: bytes | EtcdError) -> None:
         if self.place is not None:
             self._reads.release(self.place)
-        answer(self.call, outcome)
+        supervision.run(self.owner, answer, self.call, outcome)
 
 
 def answer(call: ReplyTarget, outcome: bytes | EtcdError) -> None:

@@ -9,6 +9,7 @@ from actcd.core.errors import LeaderChanged
 from actcd.core.metrics import Sample
 from actcd.core.tuples import make_tuple
 from actcd.core.wire import tags
+from actcd.net import supervision
 from actcd.services.errors import status_of
 from actcd.services.interceptors.metering import MeteredCall
 
@@ -134,18 +135,18 @@ class ProposalQueue:
             waited = waiting.pop(request_id, None) or self._deferred.pop(request_id, None)
             if waited is None:
                 continue
-            call, since_s, _, proposed = waited
+            call, since_s, _, proposed, owner = waited
             if isinstance(outcome, bytes):
-                call.reply(outcome)
+                supervision.run(owner, call.reply, outcome)
             else:
-                call.fail(status_of(outcome))
+                supervision.run(owner, call.fail, status_of(outcome))
             if were_applied:
                 answered.append(waited)
             else:
                 durations.failed(waited, now_s)
             if since_s < slow_before_s:
                 answer_bytes = len(outcome) if isinstance(outcome, bytes) else 0
-                slow.note(call, now_s - since_s, now_s, proposed, answer_bytes)
+                supervision.run(owner, slow.note, call, now_s - since_s, now_s, proposed, answer_bytes)
         durations.written(answered, now_s)
 
     def drop(self, request_ids: Sequence[RequestId], error: EtcdError, now_s: float) -> None:
@@ -163,7 +164,7 @@ class ProposalQueue:
         for request_id in request_ids:
             if request_id in self._waiting:
                 self._deferred[request_id] = self._waiting.pop(request_id)
-                call, _, tag, _ = self._deferred[request_id]
+                call, _, tag, _, _ = self._deferred[request_id]
                 if isinstance(call, MeteredCall) and tag != tags.ENTRY_COMPACTION:
                     call.account(0)
                     call.is_being_applied = True
@@ -174,17 +175,17 @@ class ProposalQueue:
         Without a leader, also drop those whose clients have left.
         """
         overdue = []
-        for request_id, (_, since_s, _, _) in self._waiting.items():
+        for request_id, (_, since_s, _, _, _) in self._waiting.items():
             if since_s >= now_s - timeout_s:
                 break
             overdue.append(request_id)
         self._failed_count += len(overdue)
         for request_id in overdue:
             waited = self._waiting.pop(request_id)
-            call, since_s, _, proposed = waited
-            call.fail(status_of(self._leadership.timeout_of(since_s)))
+            call, since_s, _, proposed, owner = waited
+            supervision.run(owner, call.fail, status_of(self._leadership.timeout_of(since_s)))
             self._durations.failed(waited, now_s)
-            self._slow.note(call, now_s - since_s, now_s, proposed, 0)
+            supervision.run(owner, self._slow.note, call, now_s - since_s, now_s, proposed, 0)
         if not self._leadership.leader:
             self.forget_abandoned()
 
@@ -210,8 +211,8 @@ class ProposalQueue:
 
     def fail_all(self, status: Status) -> None:
         for waiting in (self._waiting, self._deferred):
-            for call, _, _, _ in waiting.values():
-                call.fail(status)
+            for call, _, _, _, owner in waiting.values():
+                supervision.run(owner, call.fail, status)
             waiting.clear()
 
     def calls(self) -> list[Waited]:

@@ -130,4 +130,4 @@ class ServerQueries:
         self._refs.metrics.tell(Gather(self._replies.expect(then), self._listener))
 
     def profile(self, answer: ReplyTarget, job: Callable[[], bytes]) -> None:
-        self._replies.run_in_worker(self._profiler, job, answer.reply)
+        self._replies.run_for_call(self._profiler, job, answer.reply)

@@ -8,6 +8,7 @@ from actcd.actors.read_index import ReadIndexQueue
 from actcd.actors.serve.long_reads import LongReads, answer
 from actcd.core.errors import EtcdError, MemberBehind, RequestTimeout, TooManyRequests
 from actcd.core.metrics import Sample
+from actcd.net import supervision
 from actcd.services.errors import status_of
 from actcd.services.interceptors.request_duration import RequestDurations
 
@@ -29,8 +30,8 @@ if TYPE_CHECKING:
     from actcd.services.interceptors.slow_requests import SlowRequests
     from actcd.services.server import LongCall, ReadWaiter, ReplyTarget
 
-    Read = tuple[ReadWaiter, Callable[[View], None], float]
-    """A pending read: its client, the function that answers it, and the time at which it started."""
+    Read = tuple[ReadWaiter, Callable[[View], None], float, supervision.Owner | None]
+    """A pending read: its client, the function that answers it, the time at which it started, and its owner."""
 
 WAITING_READS_MAX: Final = 50_000
 """Maximum number of this listener's reads that wait for a ReadIndex round."""
@@ -77,7 +78,7 @@ class ServerReads:
             asker.fail(status_of(MemberBehind() if self.is_behind else TooManyRequests()))
             return
         since_s = self._schedule_flush()
-        self._queue.next.append((asker, then, since_s))
+        self._queue.next.append((asker, then, since_s, supervision.owner()))
 
     def run(self, call: LongCall, read: Callable[[View], Steps[bytes]], *, at_once: bool = True) -> None:
         self._long.run(call, read, at_once)
@@ -91,15 +92,17 @@ class ServerReads:
         payer = self._meter.replying
         spent_s: list[float] = []
 
-        def end(outcome: bytes | EtcdError | None) -> None:
+        def release() -> None:
             self._jobs_bytes -= counted_bytes
             if payer is not None:
                 payer.charge(sum(spent_s))
+
+        def end(outcome: bytes | EtcdError | None) -> None:
             if outcome is not None:
                 answer(call, outcome)
 
-        self._replies.run_in_worker(
-            self._workers.formatter, lambda: None if call.done else self._meter.timed_job(job, spent_s), end
+        self._replies.run_for_call(
+            self._workers.formatter, lambda: None if call.done else self._meter.timed_job(job, spent_s), end, release
         )
 
     # -- for the listener --------------------------------------------------------------------------------------------
@@ -124,14 +127,14 @@ class ServerReads:
         """Fail the reads of the current round, and begin the next."""
         reads = self._queue.take_round()
         self._failed_rounds += bool(reads)
-        for asker, _, _ in reads:
-            asker.fail(status_of(error))
+        for asker, _, _, owner in reads:
+            supervision.run(owner, asker.fail, status_of(error))
         self._queue.begin_round(now_s)
 
     def fail_all(self, status: Status) -> None:
-        for asker, _, _ in self._queue.take_all():
+        for asker, _, _, owner in self._queue.take_all():
             if not asker.done:
-                asker.fail(status)
+                supervision.run(owner, asker.fail, status)
 
     def tick(self, now_s: float, timeout_s: float) -> None:
         """Remove the reads of clients that have disconnected, and fail a round that lasts longer than *timeout_s*."""
@@ -158,12 +161,17 @@ class ServerReads:
         if not reads:
             return
         view, times, group_s = self.view, self.times, None
-        for asker, then, since_s in reads:
+        for asker, then, since_s, owner in reads:
             if since_s != group_s:
                 group_s = since_s
                 times.answering(since_s)
             if not asker.done:
-                then(view)
+                supervision.set_owner(owner)
+                try:
+                    then(view)
+                except Exception as error:  # noqa: BLE001 - the boundary
+                    supervision.contain(owner, error)
+        supervision.set_owner(None)
         times.answering(None)
 
     def _note_read(self, call: Call, took_s: float, now_s: float, request: Message, answer_bytes: int) -> None:

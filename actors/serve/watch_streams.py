@@ -15,6 +15,7 @@ from actcd.core.mvcc.watch.budget import CROWDED_STREAM_BYTES_MAX, SLOW_STREAMS_
 from actcd.core.mvcc.watch.streams import StreamId
 from actcd.core.request_id import OWNERS_MAX
 from actcd.core.steps import joined, size_of
+from actcd.net import supervision
 from actcd.net.rpc import piece_sender
 
 if TYPE_CHECKING:
@@ -49,6 +50,7 @@ class WatchStreams:
         self._owner = owner
         self._opened_count = 0
         self._streams: dict[StreamId, Stream] = {}
+        self._owners: dict[StreamId, supervision.Owner | None] = {}
         self._scheduler = scheduler
         self._slow: set[StreamId] = set()
         """The streams that have the larger budget, until they have drained."""
@@ -63,6 +65,7 @@ class WatchStreams:
         self._opened_count += 1
         number = StreamId(self._opened_count * OWNERS_MAX + self._owner)
         self._streams[number] = stream
+        self._owners[number] = supervision.owner()
         return number
 
     def request(self, number: StreamId, request: bytes, user: str | None = None, refusal: str = "") -> None:
@@ -81,7 +84,7 @@ class WatchStreams:
 
     def close(self, number: StreamId) -> None:
         """Remove the stream, and let WatchActor remove its watchers."""
-        del self._streams[number]
+        del self._streams[number], self._owners[number]
         self._slow.discard(number)
         self._blocked.pop(number, None)
         self._watch.tell(StreamClosed(self._listener, number))
@@ -107,7 +110,10 @@ class WatchStreams:
                 send_pieces(_pieces(frame))
             elif size_bytes <= left_bytes:
                 left_bytes -= size_bytes
-                stream.send(head + b"".join(body))
+                try:
+                    stream.send(head + b"".join(body))
+                except Exception as error:  # noqa: BLE001 - the boundary: the gateway formats the message here
+                    supervision.contain(self._owners.get(number), error)
             else:
                 self._block(number, stream).append(frame)
                 self._resume(number)
@@ -139,7 +145,7 @@ class WatchStreams:
     def _unblock(self, number: StreamId) -> None:
         del self._blocked[number]
         self._watch.tell(StreamDrained(self._listener, number))
-        self._streams[number].resume_reading()
+        supervision.run(self._owners[number], self._streams[number].resume_reading)
 
     def _resume(self, number: StreamId) -> None:
         if number not in self._resuming:
@@ -153,7 +159,7 @@ class WatchStreams:
             pieces = _pieces(self._blocked[number].popleft())
             if send_pieces is None or len(pieces) == 1:
                 message = yield from joined(pieces)
-                stream.send(message)
+                supervision.run(self._owners.get(number), stream.send, message)
             else:
                 send_pieces(pieces)
             yield

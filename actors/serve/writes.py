@@ -17,6 +17,7 @@ from actcd.core.errors import MemberBehind, NoSpace, RequestTooLarge, TooManyReq
 from actcd.core.types import LeaseId, MemberId, RequestId, Term
 from actcd.core.wire import tags
 from actcd.core.wire.varint import field
+from actcd.net import supervision
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.proto.rpc_pb2 import AlarmRequest, AlarmType
 from actcd.services.extension_routes import LED_TERM, ExtensionRoutes
@@ -233,7 +234,7 @@ class ServerWrites:
             refuse(call, TooManyRequests())
         else:
             self._budget.spend(size_bytes)
-            waited = (call, self._schedule_flush(), tag, data)
+            waited = (call, self._schedule_flush(), tag, data, supervision.owner())
             if self._is_inside and LED_TERM in call.metadata:
                 self._proposals.propose_as_leader(request_id, waited, Term(int(call.metadata[LED_TERM][0])))
             else:

@@ -10,6 +10,7 @@ import os
 import time
 import traceback
 from contextlib import suppress
+from functools import partial
 from queue import Empty, SimpleQueue
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar
 
@@ -22,6 +23,7 @@ from actcd.actors.runtime.thread_dispatcher import ThreadDispatcher
 from actcd.actors.runtime.worker import WorkerActor
 from actcd.core.membership.lost_data import DataLost
 from actcd.core.metrics import Sample
+from actcd.daemon.process.call_crashes import CallCrashes
 from actcd.daemon.process.system import SYSTEM_CLOCK
 from actcd.waiting import wait_interruptibly
 
@@ -90,6 +92,7 @@ class ThreadActorSystem:
         self._refs: list[pykka.ActorRef[Any]] = []
         self._threads: list[ThreadDispatcher] = []
         self._loops: dict[str, LoopDispatcher] = {}
+        self._call_crashes = CallCrashes(logger, clock.monotonic_s, partial(self.crashed, "ServeActor"))
 
     def own_thread(self) -> ThreadDispatcher:
         """Return a dispatcher that gives one actor a thread of its own."""
@@ -99,7 +102,9 @@ class ThreadActorSystem:
     def loop(self, name: str) -> LoopDispatcher:
         """Return the loop called *name*, which is started on first use."""
         if name not in self._loops:
-            self._loops[name] = LoopDispatcher(self.crashed, name, self.clock.monotonic_s, time.thread_time)
+            self._loops[name] = LoopDispatcher(
+                self.crashed, name, self.clock.monotonic_s, time.thread_time, self._call_crashes.note
+            )
         return self._loops[name]
 
     def spawn(
@@ -129,7 +134,7 @@ class ThreadActorSystem:
 
     def samples(self) -> list[Sample]:
         """Return the load of all actors.  Can be called on any thread."""
-        found: list[Sample] = []
+        found = [self._call_crashes.sample()]
         for dispatcher in self._dispatchers():
             for load, depth in dispatcher.loads():
                 found += [

@@ -10,13 +10,14 @@ import asyncio
 import base64
 from collections import deque
 from functools import cached_property
-from typing import TYPE_CHECKING, Final, ParamSpec, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
 from urllib.parse import unquote
 
 import grpc
 import grpc.aio
 
-from actcd.net.rpc import OK, Code, Status, StreamHandler
+from actcd.net import supervision
+from actcd.net.rpc import CRASHED, OK, ClosedStreamHandler, Code, Status, StreamHandler
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -24,22 +25,16 @@ if TYPE_CHECKING:
     from actcd.net.rpc import StreamMethod, UnaryMethod
     from actcd.net.rpc_counters import RpcCounters
 
-P = ParamSpec("P")
 AioContext = grpc.aio.ServicerContext[bytes, bytes]
 
 CANCELED: Final = Status(Code.CANCELLED, "context canceled")
 DEADLINE: Final = Status(Code.DEADLINE_EXCEEDED, "context deadline exceeded")
-HANDLER_RAISED: Final = Status(Code.INTERNAL, "internal error")
 
 _CODES: Final = {code.value[0]: code for code in grpc.StatusCode}
 
 
 class Turns(Protocol):
-    """Callbacks for delivered messages and for exceptions of services."""
-
-    @property
-    def fatal(self) -> Callable[[BaseException], None]:
-        """The callback for an exception that a service raised."""
+    """The callback for delivered messages."""
 
     def delivered(self) -> None:
         """Report that a message was delivered to a service in this turn of the event loop."""
@@ -90,12 +85,12 @@ class AioContextView:
         if not self.done:
             self.done = True
             self.tally.end(status.code)
-            self._ended.set_result(status)
+            if not self._ended.cancelled():  # else the client has left in this turn
+                self._ended.set_result(status)
 
-    def raised(self, error: Exception) -> None:
-        """End the call with an internal error, and report *error*, which a service raised."""
-        self.end(HANDLER_RAISED)
-        self._turns.fatal(error)
+    def crash(self) -> None:
+        """End the call after an exception in its code (a supervision.Owner)."""
+        self.end(CRASHED)
 
     def left(self) -> Status:
         """Mark the call as ended by grpcio; return the reason, CANCELED or DEADLINE."""
@@ -105,12 +100,6 @@ class AioContextView:
             self.done = True
             self.tally.end(status.code)
         return status
-
-    def _notify(self, notice: Callable[P, None], *args: P.args, **kwargs: P.kwargs) -> None:
-        try:
-            notice(*args, **kwargs)
-        except Exception as error:  # noqa: BLE001  # a bug in the service; raised() reports it
-            self.raised(error)
 
     async def abort(self, status: Status) -> None:
         """End the call on the wire with *status*, which is not OK.  Raises grpcio's AbortError."""
@@ -135,20 +124,24 @@ class AioUnary(AioContextView):
     def when_cancelled(self, then: Callable[[], None]) -> None:
         self._on_cancelled = then
 
+    def crash(self) -> None:
+        self._notify_cancelled()
+        super().crash()
+
+    def _notify_cancelled(self) -> None:
+        if not self.done and self._on_cancelled is not None:
+            self._loop.call_soon(supervision.run, self.crash, self._on_cancelled)
+
     async def serve(self, unary: UnaryMethod, request: bytes) -> bytes:
         """Pass the request to the service and wait for the end of the call."""
         _ = self.deadline_s  # read now, because grpcio gives the time that remains
         self.tally.received_bytes += len(request)
         self._turns.delivered()
-        try:
-            unary(self, request)
-        except Exception as error:  # noqa: BLE001  # a bug in the service; raised() reports it
-            self.raised(error)
+        supervision.run(self.crash, unary, self, request)
         try:
             status = await self._ended
         except asyncio.CancelledError:
-            if not self.done and self._on_cancelled is not None:
-                self._loop.call_soon(self._notify, self._on_cancelled)
+            self._notify_cancelled()
             self.left()
             raise
         if status != OK:
@@ -159,7 +152,7 @@ class AioUnary(AioContextView):
 class AioStream(AioContextView):
     """A streaming call in flight."""
 
-    _handler: StreamHandler
+    _handler: StreamHandler = ClosedStreamHandler()
 
     def __init__(self, method: str, context: AioContext, turns: Turns, tallies: RpcCounters) -> None:
         super().__init__(method, context, turns, tallies)
@@ -195,11 +188,7 @@ class AioStream(AioContextView):
     async def serve(self, open_handler: StreamMethod) -> None:
         """Open the service's handler, then pass messages in both directions until the stream ends."""
         _ = self.deadline_s  # read now, because grpcio gives the time that remains
-        try:
-            self._handler = open_handler(self)
-        except Exception as error:  # noqa: BLE001  # a bug in the service; raised() reports it
-            self.raised(error)
-            await self.abort(HANDLER_RAISED)
+        supervision.run(self.crash, self._open, open_handler)
         reader = asyncio.create_task(self._read())
         status = CANCELED
         try:
@@ -211,9 +200,12 @@ class AioStream(AioContextView):
         finally:
             reader.cancel()
             self._queue.clear()
-            self._notify(self._handler.on_closed, status)
+            supervision.run(self.crash, self._handler.on_closed, status)
         if status != OK:
             await self.abort(status)
+
+    def _open(self, open_handler: StreamMethod) -> None:
+        self._handler = open_handler(self)
 
     async def _write(self) -> Status:
         """Send what the service queues; return the status it ends with."""
@@ -223,7 +215,7 @@ class AioStream(AioContextView):
                 await self._context.write(message)
                 self.unsent_bytes -= len(message)
                 if not self._queue and not self.done:
-                    self._notify(self._handler.on_drained)
+                    supervision.run(self.crash, self._handler.on_drained)
             if self.done:
                 return self._ended.result()
             self._wake_writer.clear()
@@ -232,17 +224,20 @@ class AioStream(AioContextView):
     async def _read(self) -> None:
         """Deliver the client's messages until it ends."""
         while True:
-            message = await self._context.read()
+            try:
+                message = await self._context.read()
+            except grpc.aio.BaseError:  # the call or the server has ended, and grpcio cancels `serve`
+                return
             await self._may_read.wait()
             if self.done:
                 return
             self._turns.delivered()
             if _is_end(message):
-                self._notify(self._handler.on_half_close)
+                supervision.run(self.crash, self._handler.on_half_close)
                 return
             self.tally.received += 1
             self.tally.received_bytes += len(message)
-            self._notify(self._handler.on_message, message)
+            supervision.run(self.crash, self._handler.on_message, message)
 
 
 def _is_end(message: object) -> bool:

@@ -99,7 +99,7 @@ class Turns:
     """Calls *on_batch_end* once per turn of the event loop in which messages were delivered."""
 
     def __init__(self, fatal: Callable[[BaseException], None], on_batch_end: Callable[[], None] | None) -> None:
-        self.fatal: Final = fatal
+        self._fatal = fatal
         self._on_batch_end = on_batch_end
         self._scheduled = False
 
@@ -114,8 +114,8 @@ class Turns:
         assert self._on_batch_end is not None, "scheduled for nothing"
         try:
             self._on_batch_end()
-        except Exception as error:  # noqa: BLE001  # a bug in the service: fatal() ends the process
-            self.fatal(error)
+        except Exception as error:  # noqa: BLE001 - the batch is the work of all calls
+            self._fatal(error)
 
 
 class _Handler(grpc.GenericRpcHandler):

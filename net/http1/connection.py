@@ -9,6 +9,7 @@ from __future__ import annotations
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Final
 
+from actcd.net import supervision
 from actcd.net.buffered_protocol import SharedBufferProtocol
 from actcd.net.fair_queue import READ_AHEAD_BYTES_MAX
 from actcd.net.http1.parser import Head, HttpFaultError, RequestParser
@@ -105,6 +106,9 @@ class Http1Connection(SharedBufferProtocol):
     def expired(self, now_s: float) -> None:
         """Close the connection: the next request did not arrive, or was not complete, in time."""
         del now_s
+        supervision.run(self.abort, self._time_out)
+
+    def _time_out(self) -> None:
         self._bucket = None
         if self._parser.begun:
             self._refuse(HttpFaultError(HTTPStatus.REQUEST_TIMEOUT))
@@ -181,7 +185,7 @@ class Http1Connection(SharedBufferProtocol):
         rest = self._parser.take_rest()
         if rest:
             # Deferred, because the caller does not have the WebSocket yet.
-            self._server.call_at_turn_end(lambda: websocket.data_received(rest))
+            self._server.call_at_turn_end(websocket.abort, lambda: websocket.data_received(rest))
         return websocket
 
     def _advance(self) -> None:
@@ -243,11 +247,7 @@ class Http1Connection(SharedBufferProtocol):
         if self._server.http is None:
             response.reply(HTTPStatus.NOT_FOUND, (), b"")
             return
-        try:
-            self._server.http(request, response)
-        except Exception as error:  # noqa: BLE001  # a bug in the service: fatal() ends the process
-            response.reply(HTTPStatus.INTERNAL_SERVER_ERROR, (), b"")
-            self._server.fatal(error)
+        supervision.run(response.crash, self._server.http, request, response)
 
     def _refuse(self, fault: HttpFaultError) -> None:
         """Reject a malformed or unsupported request and close, because the bytes after it cannot be trusted."""

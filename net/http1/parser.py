@@ -206,7 +206,7 @@ def _parse_fields(lines: list[bytes]) -> dict[str, str]:
         if len(raw_value.translate(None, _CONTROLS)) != len(raw_value):
             raise HttpFaultError(HTTPStatus.BAD_REQUEST, "invalid header value")
         name = raw_name.decode("ascii").lower()
-        value = raw_value.strip(b" \t").decode("utf-8", "surrogateescape")
+        value = raw_value.strip(b" \t").decode("utf-8", "replace")
         if name in headers:
             if name == "host":
                 raise HttpFaultError(HTTPStatus.BAD_REQUEST, "too many Host headers")

@@ -9,9 +9,11 @@ from __future__ import annotations
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Final
 
+from actcd.net import supervision
 from actcd.net.http1.chunks import LAST_CHUNK
 from actcd.net.http1.chunks import chunk as encode_chunk
 from actcd.net.http1.status_lines import PHRASES
+from actcd.net.rpc import CRASHED_BODY, CRASHED_HEADERS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -47,14 +49,24 @@ class Http1Response:
     def drained(self) -> None:
         """Notify the service that the socket accepts data again."""
         if not self.done and self._on_drained is not None:
-            self._on_drained()
+            supervision.run(self.crash, self._on_drained)
 
     def lost(self) -> None:
         """End the response because the connection is closed or closing."""
         self.done = True
         on_closed, self._on_drained, self._on_closed = self._on_closed, None, None
         if on_closed is not None:
-            on_closed()
+            supervision.run(self.crash, on_closed)
+
+    def crash(self) -> None:
+        """End the response after an exception in its code (a supervision.Owner)."""
+        if self.done:
+            return
+        if self._started:
+            self._connection.abort()
+        else:
+            self.reply(HTTPStatus.INTERNAL_SERVER_ERROR, CRASHED_HEADERS, CRASHED_BODY)
+        self.lost()
 
     @property
     def unsent_bytes(self) -> int:

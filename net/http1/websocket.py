@@ -12,9 +12,11 @@ from base64 import b64decode, b64encode
 from hashlib import sha1
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from actcd.net import supervision
 from actcd.net.buffered_protocol import SharedBufferProtocol
 from actcd.net.fair_queue import PIECE_BYTES, READ_AHEAD_BYTES_MAX
 from actcd.net.lingering_close import lingering_close
+from actcd.net.rpc import CRASHED
 from actcd.override import override
 
 if TYPE_CHECKING:
@@ -38,6 +40,7 @@ NORMAL: Final = 1000
 GOING_AWAY: Final = 1001
 PROTOCOL_ERROR: Final = 1002
 TOO_BIG: Final = 1009
+INTERNAL_ERROR: Final = 1011
 """Close codes of RFC 6455, section 7.4.  Part of the protocol: never renumber."""
 
 
@@ -248,7 +251,7 @@ class WebSocket(SharedBufferProtocol):
         piece, self._unread = self._unread[:PIECE_BYTES], self._unread[PIECE_BYTES:]
         try:
             for message in self._reader.feed(piece):
-                if not self._closed_notified:
+                if not self._closed:
                     self._take(message)
         except SocketFault as fault:
             self.finish(fault.code, fault.reason)
@@ -268,7 +271,7 @@ class WebSocket(SharedBufferProtocol):
     def resume_writing(self) -> None:
         self._paused = False
         if not self._closed:
-            self._guarded(self._on_drained)
+            supervision.run(self._crash, self._on_drained)
 
     @override
     def connection_lost(self, exc: Exception | None) -> None:
@@ -287,7 +290,7 @@ class WebSocket(SharedBufferProtocol):
 
     def _take(self, message: Message) -> None:
         if message.kind in {TEXT, BINARY}:
-            self._guarded(lambda: self._on_message(message.payload))
+            supervision.run(self._crash, self._on_message, message.payload)
         elif message.kind == PING:
             assert self._transport is not None, "not connected"
             self._transport.write(frame(PONG, message.payload))
@@ -298,10 +301,9 @@ class WebSocket(SharedBufferProtocol):
     def _notify_closed(self) -> None:
         if not self._closed_notified:
             self._closed_notified = True
-            self._guarded(self._on_closed)
+            supervision.run(self._crash, self._on_closed)
 
-    def _guarded(self, notice: Callable[[], None]) -> None:
-        try:
-            notice()
-        except Exception as error:  # noqa: BLE001  # a bug in the service: fatal() ends the process
-            self._server.fatal(error)
+    def _crash(self) -> None:
+        """End the session after an exception in its code (a supervision.Owner)."""
+        self.finish(INTERNAL_ERROR, CRASHED.message)
+        self._notify_closed()

@@ -8,19 +8,17 @@ are never called from within its own calls.
 from __future__ import annotations
 
 from struct import Struct
-from typing import TYPE_CHECKING, Final, ParamSpec
+from typing import TYPE_CHECKING, Final
 
+from actcd.net import supervision
 from actcd.net.http2.grpc_framing import MESSAGE_PREFIX, MessageFaultError, prefixed
 from actcd.net.http2.grpc_unary import TORN_MESSAGE, GrpcCall
 from actcd.net.http2.lifecycle import CANCELED
-from actcd.net.rpc import OK, Status
+from actcd.net.rpc import OK, ClosedStreamHandler, Status
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from actcd.net.rpc import StreamHandler
 
-P = ParamSpec("P")
 
 _MESSAGE: Final = Struct(">IBIBI")
 """The header of a DATA frame and the prefix of the message in it."""
@@ -40,13 +38,13 @@ class StreamCall(GrpcCall):
 
     def open(self) -> None:
         """Let the service open its handler."""
+        self.handler = ClosedStreamHandler()
+        supervision.run(self.crash, self._open_handler)
+
+    def _open_handler(self) -> None:
         open_handler = self.request.stream
         assert open_handler is not None, self.request.path
-        try:
-            self.handler = open_handler(self)
-        except Exception as error:  # noqa: BLE001  # a bug in the service; raised() reports it
-            self.closed_notified = True
-            self.raised(error)
+        self.handler = open_handler(self)
 
     def send(self, message: bytes) -> None:
         connection = self.connection
@@ -104,7 +102,7 @@ class StreamCall(GrpcCall):
         """Undo pause_reading.  Held messages are delivered at the end of this turn, not within this call."""
         if self.paused:
             self.paused = False
-            self.connection.server.call_at_turn_end(self._deliver)
+            self.connection.server.call_at_turn_end(self.crash, self._deliver)
 
     def receive(self, payload: bytes, ended: bool) -> None:
         """Add bytes and deliver the messages that are complete now, in order."""
@@ -119,7 +117,7 @@ class StreamCall(GrpcCall):
         if self.tail is not None:
             self.send_tail()
         else:
-            self._notify(self.handler.on_drained)
+            supervision.run(self.crash, self.handler.on_drained)
 
     def send_tail(self) -> None:
         """Send the final frame and notify the service of the end."""
@@ -146,23 +144,17 @@ class StreamCall(GrpcCall):
                 if reader.held_bytes:
                     self.abort(TORN_MESSAGE)
                 else:
-                    self._notify(self.handler.on_half_close)
+                    supervision.run(self.crash, self.handler.on_half_close)
                 break
             self.request.tally.received += 1
             self.request.tally.received_bytes += len(message)
-            self._notify(self.handler.on_message, message)
+            supervision.run(self.crash, self.handler.on_message, message)
         self.count_buffered(0 if self.done else reader.held_bytes)
         if not self.paused:
             self.grant()
-
-    def _notify(self, notice: Callable[P, None], *args: P.args, **kwargs: P.kwargs) -> None:
-        try:
-            notice(*args, **kwargs)
-        except Exception as error:  # noqa: BLE001  # a bug in the service; raised() reports it
-            self.raised(error)
 
     def _notify_closed(self, status: Status) -> None:
         # Deferred, because the service may be in the middle of its own call of finish.
         if not self.closed_notified:
             self.closed_notified = True
-            self.connection.server.call_at_turn_end(lambda: self._notify(self.handler.on_closed, status))
+            self.connection.server.call_at_turn_end(self.crash, lambda: self.handler.on_closed(status))

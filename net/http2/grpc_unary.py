@@ -10,6 +10,7 @@ from __future__ import annotations
 from struct import Struct
 from typing import TYPE_CHECKING, Final
 
+from actcd.net import supervision
 from actcd.net.http2 import frames
 from actcd.net.http2.grpc_framing import (
     MESSAGE_PREFIX,
@@ -21,7 +22,7 @@ from actcd.net.http2.grpc_framing import (
     trailers_frame,
 )
 from actcd.net.http2.stream import Http2Stream
-from actcd.net.rpc import OK, Code, Status
+from actcd.net.rpc import CRASHED, OK, Code, Status
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -44,7 +45,6 @@ UNCOPIED_BYTES_MIN: Final = 1 << 20
 """Larger messages are sent apart from their prefix, because copying 30 MB takes 10 ms and more."""
 
 DEADLINE: Final = Status(Code.DEADLINE_EXCEEDED, "context deadline exceeded")
-_HANDLER_RAISED: Final = Status(Code.INTERNAL, "internal error")
 _NO_MESSAGE: Final = Status(
     Code.INTERNAL, "cardinality violation: received no request message from non-client-streaming RPC"
 )
@@ -85,7 +85,6 @@ class GrpcCall(Http2Stream):
 
     @property
     def metadata(self) -> Mapping[str, Sequence[str]]:
-        """Request metadata; bytes that are not UTF-8 are decoded to lone surrogates."""
         return self.request.metadata()
 
     @property
@@ -102,10 +101,9 @@ class GrpcCall(Http2Stream):
         self.bucket = None
         self.abort(DEADLINE)
 
-    def raised(self, error: Exception) -> None:
-        """End the call with an internal error, and report *error*, which is a bug in the service."""
-        self.abort(_HANDLER_RAISED)
-        self.connection.server.fatal(error)
+    def crash(self) -> None:
+        """End the call after an exception in its code (a supervision.Owner)."""
+        self.abort(CRASHED)
 
     def abort(self, status: Status) -> None:
         """End the call with *status*; queued data is dropped."""
@@ -211,7 +209,7 @@ class UnaryCall(GrpcCall):
     def _notify_cancelled(self) -> None:
         # Deferred, because the service may be in the middle of its own call.
         if self.on_cancelled is not None and not self.done:
-            self.connection.server.call_at_turn_end(self.on_cancelled)
+            self.connection.server.call_at_turn_end(self.crash, self.on_cancelled)
 
     def receive_whole(self, message: bytes) -> None:
         """Deliver a complete request, which the client has ended."""
@@ -220,10 +218,13 @@ class UnaryCall(GrpcCall):
         unary = self.request.unary
         assert unary is not None, self.request.path
         self.request.tally.received_bytes += len(message)
+        supervision.set_owner(self.crash)
         try:
             unary(self, message)
-        except Exception as error:  # noqa: BLE001  # a bug in the service; raised() reports it
-            self.raised(error)
+        except Exception as error:  # noqa: BLE001 - the boundary
+            supervision.contain(self.crash, error)
+        finally:
+            supervision.set_owner(None)
 
     def receive(self, payload: bytes, ended: bool) -> None:
         """Collect the request's single message, and deliver it when the client has ended the request."""
@@ -250,7 +251,7 @@ class UnaryCall(GrpcCall):
         """End a call whose request is malformed, without calling its method."""
         on_refused = self.connection.server.routes.on_refused
         if on_refused is not None:
-            on_refused(self, status)
+            supervision.run(self.crash, on_refused, self, status)
         self.abort(status)
 
     def _deliver(self) -> None:

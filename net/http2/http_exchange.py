@@ -8,10 +8,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 from urllib.parse import unquote
 
+from actcd.net import supervision
 from actcd.net.http2 import frames
 from actcd.net.http2.headers import encode_literal
 from actcd.net.http2.stream import Http2Stream
-from actcd.net.rpc import HttpRequest
+from actcd.net.rpc import CRASHED, CRASHED_BODY, CRASHED_HEADERS, HttpRequest
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -91,14 +92,28 @@ class HttpExchange(Http2Stream):
         answering = not self.done
         self.done = True
         self._release()
-        if answering and self._on_closed is not None:
-            self._on_closed()
+        if answering:
+            self._notify_closed()
+
+    def crash(self) -> None:
+        """End the exchange after an exception in its code (a supervision.Owner)."""
+        if self.done:
+            return
+        if self._started:
+            self.connection.reset(self.stream_id, frames.ErrorCode.INTERNAL_ERROR, CRASHED)
+        else:
+            self.reply(500, CRASHED_HEADERS, CRASHED_BODY)
+            self._notify_closed()
+
+    def _notify_closed(self) -> None:
+        if self._on_closed is not None:
+            supervision.run(self.crash, self._on_closed)
 
     def drained(self) -> None:
         """Notify the service that its queue is empty; after the response's end, send the final frame instead."""
         super().drained()
         if not self.done and self._on_drained is not None:
-            self._on_drained()
+            supervision.run(self.crash, self._on_drained)
 
     def _deliver(self) -> None:
         path, _, query = self._request.path.partition("?")
@@ -113,11 +128,7 @@ class HttpExchange(Http2Stream):
             common_name=self.connection.common_name,
         )
         self._release()
-        try:
-            self._handler(request, self)
-        except Exception as error:  # noqa: BLE001  # a bug in the service: fatal() ends the process
-            self.reply(500, (), b"")
-            self.connection.server.fatal(error)
+        supervision.run(self.crash, self._handler, request, self)
 
     def _release(self) -> None:
         self.connection.buffered_bytes -= len(self._body)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from actcd.net import supervision
 from actcd.net.http2 import frames
 from actcd.net.http2.frames import ErrorCode
 from actcd.net.http2.writer import QUEUED_BYTES_MAX, ConnectionWriter
@@ -140,9 +141,6 @@ class ConnectionLifecycle(ConnectionWriter):
             self.transport.resume_reading()
             lingering_close(self.transport, self.server.deadlines, self.server.now)
 
-    def abort(self) -> None:
-        self.transport.abort()
-
     def end_all(self, status: Status) -> None:
         """End every stream with *status*; nothing more is sent."""
         self.ended = True
@@ -162,6 +160,9 @@ class ConnectionLifecycle(ConnectionWriter):
 
     def expired(self, now_s: float) -> None:
         """Check the timeouts.  Called by the timer wheel."""
+        supervision.run(self.abort, self._check_timeouts, now_s)
+
+    def _check_timeouts(self, now_s: float) -> None:
         limits = self.server.limits
         self._bucket = None
         if self.greeted_at_s is None:

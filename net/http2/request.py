@@ -75,7 +75,7 @@ class Request:
                 self.content_length = _content_length(value, self.content_length)
             elif name == version_field:
                 version = _text(value)
-                version_fault = version_fault or not _is_text(version)
+                version_fault = version_fault or version.encode() != value
         self.grpc: Final = _GRPC_TYPE.fullmatch(content_type) is not None
         self.tally = MethodCounters()
         """Counters of the method.  For an unknown method these are its own, which are never published."""
@@ -103,7 +103,7 @@ class Request:
             self.quick = self.unary is not None and not self.refusal and self.encoding in {"identity", "gzip"}
 
     def metadata(self) -> Mapping[str, Sequence[str]]:
-        """Return the fields as gRPC metadata; bytes that are not UTF-8 are decoded to lone surrogates."""
+        """Return the fields as gRPC metadata; bytes that are not UTF-8 become U+FFFD."""
         if self.metadata_fields is not None:
             return self.metadata_fields
         collected: dict[str, list[str]] = {}
@@ -205,13 +205,4 @@ def _malformed(reason: str) -> StreamFaultError:
 
 
 def _text(value: bytes) -> str:
-    return value.decode("utf-8", "surrogateescape")
-
-
-def _is_text(value: str) -> bool:
-    """Whether *value*, from _text, was UTF-8."""
-    try:
-        value.encode()
-    except UnicodeEncodeError:
-        return False
-    return True
+    return value.decode("utf-8", "replace")

@@ -78,6 +78,9 @@ class ConnectionWriter:
         if self.out:
             self._write()
 
+    def abort(self) -> None:
+        self.transport.abort()
+
     @property
     def peername(self) -> str:
         """The client's address, ``host:port`` or the path of a unix socket."""

@@ -12,8 +12,10 @@ import asyncio
 import socket
 import ssl
 from asyncio.sslproto import SSLProtocol
+from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from actcd.net import supervision
 from actcd.net.buffered_protocol import SharedBufferProtocol
 from actcd.net.lingering_close import lingering_close, peer_name, unmapped
 from actcd.net.mux import MuxConnection, has_room
@@ -150,7 +152,7 @@ class HandshakeConnection(SharedBufferProtocol):
     def _shake_hands(self, transport: asyncio.Transport, data: bytes) -> None:
         loop = asyncio.get_running_loop()
         ended: asyncio.Future[None] = loop.create_future()
-        ended.add_done_callback(self._ended)
+        ended.add_done_callback(partial(supervision.run, self.abort, self._ended))
         # Not by create_server(ssl=...), which does not report failed handshakes and has one context for all of them.
         tls = SSLProtocol(
             loop,
@@ -265,7 +267,7 @@ class AddressCheckProtocol(asyncio.Protocol):
                 self._serve_or_reject(transport, host, fits=future.result())
                 transport.resume_reading()
 
-        looking.add_done_callback(found)
+        looking.add_done_callback(partial(supervision.run, self._connection.abort, found))
 
     def _serve_or_reject(self, transport: asyncio.Transport, host: str, *, fits: bool) -> None:
         if fits:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 from google.protobuf.message import DecodeError
 
 from actcd.core.errors import EtcdError, InvalidAuthToken, PermissionDenied, UserEmpty
+from actcd.net import supervision
 from actcd.net.rpc import Code, Status
 from actcd.proxy.grpcproxy.errors import ABANDONED, STOPPED, malformed
 from actcd.proxy.grpcproxy.messages import CancelCall, CloseStream, Forward, OpenStream, SendMessage
@@ -192,6 +193,6 @@ class UpstreamCalls:
         then: Then,
     ) -> int:
         token = next(self._id_counter)
-        self._calls[token] = then
+        self._calls[token] = supervision.bound(then)
         self._upstream.tell(Forward(token, path, body, metadata, timeout_s, self._front))
         return token

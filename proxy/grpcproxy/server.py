@@ -18,9 +18,11 @@ from actcd.actors.messages.metrics import Collect, Collected, Gather
 from actcd.actors.messages.serve import Drain, StartServing
 from actcd.actors.messages.worker import Work
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
+from actcd.actors.runtime.call_jobs import WorkerJob
 from actcd.actors.runtime.tasks import Tasks
 from actcd.core.errors import PermissionDenied, UserEmpty
 from actcd.core.metrics import Sample
+from actcd.net import supervision
 from actcd.net.rpc import OK, ClosedStreamHandler, Code, Routes, Status
 from actcd.override import override
 from actcd.proto.rpc_pb2 import AlarmRequest, Member, MemberListRequest, MemberListResponse, RangeRequest, WatchResponse
@@ -106,7 +108,7 @@ class ProxyServerActor(NodeActor[FrontMessage], Registered, Probes):
     """Serves clients.
 
     Owns: the engine; calls and streams of clients, the cache of ranges.  Tells: UpstreamActor, WatchProxyActor,
-    LeaseProxyActor, WorkerActor, MetricsActor.  Fails when: a handler raises an unexpected exception.
+    LeaseProxyActor, WorkerActor, MetricsActor.  Fails when: code outside of a call raises.
     """
 
     def __init__(
@@ -333,7 +335,7 @@ class ProxyServerActor(NodeActor[FrontMessage], Registered, Probes):
             self._end_probe(number)
             then(there)
 
-        probe = WatchProbe(end, self._clock.monotonic_s() + timeout_s)
+        probe = WatchProbe(supervision.bound(end), self._clock.monotonic_s() + timeout_s)
         self._streams[number] = self._probes[number] = probe
         self._watches.tell(ClientOpened(number, Group("", wants_leader=False, metadata=()), self.actor_ref))
         self._watches.tell(ClientMessage(number, body))
@@ -346,14 +348,15 @@ class ProxyServerActor(NodeActor[FrontMessage], Registered, Probes):
     @override
     def gather(self, then: Callable[[Sequence[Sample]], None]) -> None:
         token = next(self._id_counter)
-        self._jobs[token] = lambda samples: then(cast("Sequence[Sample]", samples))
+        self._jobs[token] = supervision.bound(lambda samples: then(cast("Sequence[Sample]", samples)))
         self._metrics.tell(Gather(token, self.actor_ref))
 
     @override
     def run_in_worker(self, job: Callable[[], object], then: Callable[[object], None]) -> None:
         token = next(self._id_counter)
-        self._jobs[token] = then
-        self._worker.tell(Work(token, job, self.actor_ref))
+        supervised = WorkerJob(job, then)
+        self._jobs[token] = supervised.end
+        self._worker.tell(Work(token, supervised.work, self.actor_ref))
 
     def _samples(self) -> tuple[Sample, ...]:
         return (

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 from google.protobuf.message import DecodeError
 
 from actcd.core.errors import EtcdError
+from actcd.net import supervision
 from actcd.net.rpc import StreamHandler
 from actcd.override import override
 from actcd.proxy.grpcproxy.errors import malformed
@@ -141,6 +142,7 @@ class OwnStream(StreamHandler):
         self._passage = passage
         self._held = False
         self._asked = False
+        self._owner = supervision.owner()
         upstream.tell(OpenStream(number, stream.method, metadata, timeout_s, front))
 
     @override
@@ -178,6 +180,9 @@ class OwnStream(StreamHandler):
 
     def send(self, message: bytes) -> None:
         """Send a member's message to the client."""
+        supervision.run(self._owner, self._send, message)
+
+    def _send(self, message: bytes) -> None:
         if self._passage is not None:
             try:
                 answer = self._passage.response.FromString(message)

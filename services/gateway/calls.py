@@ -254,6 +254,13 @@ class GatewayStream(GatewayContext):
         self._ended = status
         self.tally.end(status.code)
         self._cancel_deadline()
+        try:
+            self._end_response(status)
+        finally:
+            if self._handler is not None:
+                self._handler.on_closed(status)
+
+    def _end_response(self, status: Status) -> None:
         if status.code is Code.OK:
             self._start(200, FORWARDED)
             self._responder.end()
@@ -262,8 +269,6 @@ class GatewayStream(GatewayContext):
         else:
             self._responder.write(stream_error(status))
             self._responder.end()
-        if self._handler is not None:
-            self._handler.on_closed(status)
 
     @property
     def unsent_bytes(self) -> int:

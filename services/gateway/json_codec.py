@@ -188,7 +188,7 @@ def _padded(text: str) -> str:
 
 def _bad_base64_position(text: str) -> int:
     """Return the position that Go reports: the first invalid character, or the start of an incomplete last group."""
-    raw = text.encode()
+    raw = text.encode(errors="replace")
     group = 0
     used = 0
     for position, byte in enumerate(raw):

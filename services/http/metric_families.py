@@ -55,6 +55,7 @@ FAMILIES: dict[str, Family] = {
         "gauge", "Whether this process writes the archive; another one may do so.", ("archive",)
     ),
     "actcd_build_info": Family("gauge", "The release of actcd itself; always 1.", ("version", "commit")),
+    "actcd_call_crashes_total": Family("counter", "Calls and connections that failed because of a bug."),
     "actcd_certificate_expiry_timestamp_seconds": Family(
         "gauge", "When the certificate in a setting's file expires, in seconds since 1970.", ("setting",)
     ),

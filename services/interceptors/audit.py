@@ -246,11 +246,13 @@ class _ObservedStream(Stream, StreamHandler):
 
     @override
     def on_closed(self, status: Status) -> None:
-        for request in self._creates:
-            self._report(request, b"", status)
-        if not self._reported:
-            self._report(self._first or b"", b"", status)
-        self._handler.on_closed(status)
+        try:
+            for request in self._creates:
+                self._report(request, b"", status)
+            if not self._reported:
+                self._report(self._first or b"", b"", status)
+        finally:
+            self._handler.on_closed(status)
 
     def _match_created(self, message: bytes) -> None:
         response = WatchResponse.FromString(message)

@@ -160,6 +160,6 @@ class _TimedHandler:
         self.on_drained = handler.on_drained
 
     def on_closed(self, status: Status) -> None:
-        """Record the duration, and pass the end on."""
-        self._histogram.observe(self._now_s() - self._since_s)
+        """Pass the end on, and record the duration."""
         self._on_closed(status)
+        self._histogram.observe(self._now_s() - self._since_s)

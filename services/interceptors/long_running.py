@@ -9,6 +9,8 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
+from actcd.net import supervision
+
 if TYPE_CHECKING:
     from collections.abc import Callable
 
@@ -23,7 +25,7 @@ class LongRunningStreams:
     """The open long-running streams, oldest first.  A stream is removed when it ends."""
 
     def __init__(self) -> None:
-        self._open: dict[int, Stream] = {}
+        self._open: dict[int, tuple[Stream, supervision.Owner | None]] = {}
         self._last = 0
 
     def followed(self, routes: Routes) -> Routes:
@@ -36,18 +38,18 @@ class LongRunningStreams:
 
     def open_streams(self) -> list[tuple[str, str]]:
         """Return the method and peer of each stream, oldest first."""
-        return [(stream.method, stream.peer) for stream in self._open.values()]
+        return [(stream.method, stream.peer) for stream, _ in self._open.values()]
 
     def finish(self, status: Status, is_chosen: Callable[[Stream], bool] = lambda _stream: True) -> None:
         """End the chosen streams with *status*."""
-        for stream in list(filter(is_chosen, self._open.values())):
-            stream.finish(status)
+        for stream, owner in [each for each in self._open.values() if is_chosen(each[0])]:
+            supervision.run(owner, stream.finish, status)
 
     def _follow(self, method: StreamMethod) -> StreamMethod:
         def opened(stream: Stream) -> StreamHandler:
             handler = method(stream)
             self._last += 1
-            self._open[self._last] = stream
+            self._open[self._last] = stream, supervision.owner()
             return _RegisteredHandler(handler, partial(self._open.pop, self._last, None))
 
         return opened

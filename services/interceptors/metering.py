@@ -113,8 +113,10 @@ class MeteredCall(CallWrapper):
         self.end(0 if self.done else len(message))
         if is_measured:
             meter.replying, began_s = self, meter.thread_s()
-            self._call.reply(message)
-            meter.replying = None
+            try:
+                self._call.reply(message)
+            finally:
+                meter.replying = None
             self.charge(meter.thread_s() - began_s)
         else:
             self._call.reply(message)
@@ -164,6 +166,6 @@ class StreamedCall:
 
     def on_closed(self, status: Status) -> None:
         self.done = True
+        self._handler.on_closed(status)
         if self._metered is not None:
             self._metered.end(0)
-        self._handler.on_closed(status)

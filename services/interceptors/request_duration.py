@@ -24,9 +24,10 @@ if TYPE_CHECKING:
     from google.protobuf.message import Message
 
     from actcd.net.rpc import Call
+    from actcd.net.supervision import Owner
 
-    Waited = tuple[Call, float, bytes, bytes]
-    """A call, the time of its request, the tag of its field in InternalRaftRequest, and the proposed bytes."""
+    Waited = tuple[Call, float, bytes, bytes, Owner | None]
+    """A call, the time of its request, its tag in InternalRaftRequest, the proposed bytes, and its owner."""
 
     LongEnded = Callable[[Call, float, float, Message, int], None]
 
@@ -61,11 +62,11 @@ class RequestDurations:
     def written(self, calls: Sequence[Waited], ended_s: float) -> None:
         """Count writes that were applied at *ended_s*."""
         if len(calls) == 1:
-            [(_, since_s, tag, _)] = calls
+            [(_, since_s, tag, _, _)] = calls
             self._histogram(METRIC_LABELS[tag], succeeded=True).observe(ended_s - since_s)
             return
-        for tag in {tag for _, _, tag, _ in calls}:
-            durations_s = [ended_s - since_s for _, since_s, each, _ in calls if each == tag]
+        for tag in {tag for _, _, tag, _, _ in calls}:
+            durations_s = [ended_s - since_s for _, since_s, each, _, _ in calls if each == tag]
             self._histogram(METRIC_LABELS[tag], succeeded=True).observe_all(durations_s)
 
     def failed(self, call: Waited, ended_s: float) -> None:

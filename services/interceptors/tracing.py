@@ -99,6 +99,6 @@ class _TracedHandler:
         self.on_drained = handler.on_drained
 
     def on_closed(self, status: Status) -> None:
-        """End the span, and pass the end on."""
-        self._span.end(status.code)
+        """Pass the end on, and end the span."""
         self._on_closed(status)
+        self._span.end(status.code)

@@ -249,6 +249,8 @@ class Server:
         self.kill()
         self.client_reservation.close()
         self.peer_reservation.close()
+        if self.log_path.exists() and "ACTCD_FAIL_STOP" not in self.environment:
+            assert b"call-crashed" not in self.log_path.read_bytes(), self.log_tail(16_000)
 
     def log_tail(self, bytes_max: int = 4000) -> str:
         """The end of the log, for failure messages."""

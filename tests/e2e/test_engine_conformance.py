@@ -21,6 +21,7 @@ import hpack
 import pytest
 import structlog
 
+from actcd.net import supervision
 from actcd.net.grpcio.engine import GrpcioListener
 from actcd.net.listener import NativeListener
 from actcd.net.rpc import OK, Call, Code, HttpRequest, HttpResponder, Limits, Routes, Status, Stream
@@ -176,6 +177,7 @@ class Engine:
         self.loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self.loop.run_forever)
         self._thread.start()
+        self.loop.call_soon_threadsafe(supervision.set_supervisor, self.faults.put)
         routes, limits, on_batch_end = self.service.routes(), limits or Limits(), self.service.on_batch_end
         self.listener: NativeListener | GrpcioListener
         if kind == "grpcio":

@@ -44,6 +44,12 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: "A {{ $labels.alarm_type }} alarm blocks writes. Remove its cause, and run `actcd alarm disarm`."
+  - alert: ActcdCallCrashes
+    expr: increase(actcd_call_crashes_total{job="actcd"}[15m]) > 0
+    for: 1m
+    labels: {severity: warning}
+    annotations:
+      summary: "A bug has failed calls at {{ $labels.instance }}. The log event call-crashed has its stack."
   - alert: ActcdDiskFull
     expr: actcd_disk_refuses_growth{job="actcd"} > 0
     for: 1m

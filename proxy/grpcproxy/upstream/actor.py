@@ -21,7 +21,8 @@ from actcd.client.drivers.aio import now
 from actcd.client.errors import reason_of
 from actcd.client.outcome import Outcome, WireError
 from actcd.core.metrics import Sample
-from actcd.net.rpc import OK, Code, Status
+from actcd.net import supervision
+from actcd.net.rpc import CRASHED, OK, Code, Status
 from actcd.override import override
 from actcd.proto.rpc_pb2 import MemberListRequest, MemberListResponse
 from actcd.proxy.grpcproxy.errors import NO_CONNECTION, STOPPED
@@ -269,6 +270,9 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
         outcome: object = STOPPED
         try:
             outcome = await self._outcome(forward)
+        except Exception as error:  # noqa: BLE001 - the boundary
+            outcome = CRASHED
+            supervision.report(error)
         finally:
             if self._calls.pop(key, None) is not None:
                 forward.reply_to.tell(Reply(forward.token, outcome))
@@ -346,6 +350,9 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
         status = STOPPED
         try:
             status = await self._carry(key, streaming, opening)
+        except Exception as error:  # noqa: BLE001 - the boundary
+            status = CRASHED
+            supervision.report(error)
         finally:
             if self._streams.get(key) is streaming:
                 del self._streams[key]

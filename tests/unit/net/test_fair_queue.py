@@ -128,7 +128,7 @@ def test_new_connections_do_not_starve_old_ones() -> None:
     assert world.served.count(greedy) >= before + 10
 
 
-def test_a_connection_whose_protocol_raises_is_cut_and_the_others_go_on() -> None:
+def test_a_connection_whose_protocol_raises_is_cut_and_the_others_go_on(contained) -> None:
     """As asyncio does with connections that it calls itself."""
 
     class Broken(Connection):
@@ -139,8 +139,8 @@ def test_a_connection_whose_protocol_raises_is_cut_and_the_others_go_on() -> Non
     broken, other = Broken(world.clock, world.served), world.connection(0.001)
     world.queue.put(broken)
     world.queue.put(other)
-    with pytest.raises(ValueError):  # noqa: PT011 - raised by the test itself
-        world.queue.go_on()
+    world.queue.go_on()
+    assert [type(error) for error in contained] == [ValueError]
     assert broken.aborted
     world.queue.go_on()
     assert world.served == [other]

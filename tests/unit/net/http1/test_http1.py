@@ -262,11 +262,11 @@ def test_without_a_handler() -> None:
     assert Browser(http=False).ask(GET).startswith(b"HTTP/1.1 404 ")
 
 
-def test_handler_that_raises() -> None:
+def test_handler_that_raises(contained) -> None:
     """The client gets 500, and the fault is reported."""
     browser = Browser()
     assert browser.ask(b"GET /raise HTTP/1.1\r\nHost: h\r\n\r\n").startswith(b"HTTP/1.1 500 ")
-    assert [type(fault) for fault in browser.world.service.faults] == [ValueError]
+    assert [type(fault) for fault in contained] == [ValueError]
 
 
 def test_timeouts() -> None:

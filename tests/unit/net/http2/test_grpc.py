@@ -11,7 +11,7 @@ import pytest
 from actcd.net.http2 import frames
 from actcd.net.http2.frames import END_HEADERS, END_STREAM, ErrorCode, frame
 from actcd.net.http2.grpc_framing import STATUS_MESSAGE_BYTES_MAX, percent_encode
-from actcd.net.rpc import OK, Code, HttpRequest, HttpResponder, Limits, Status
+from actcd.net.rpc import CRASHED, OK, Code, HttpRequest, HttpResponder, Limits, Status
 from tests.unit.net.harness import GRPC_HEADERS, FrameClient, World, data
 
 
@@ -351,7 +351,7 @@ def test_metadata_is_what_the_client_sent() -> None:
         ":authority": ["localhost"],
         "content-type": ["application/grpc"],
         "token": ["t", "u"],
-        "a": ["\udcff"],
+        "a": ["\ufffd"],
     }
     assert (call.method, call.peer, call.common_name) == ("/test.Echo/Hold", "192.0.2.1:4321", None)
 
@@ -444,12 +444,12 @@ def test_cancel() -> None:
     assert client.connection.streams == {}
 
 
-def test_handler_that_raises() -> None:
+def test_handler_that_raises(contained) -> None:
     """The client gets INTERNAL without details, and the fault is reported."""
     client = FrameClient()
     client.feed(client.headers(1, path="Raise"), data(1, b"secret"))
-    assert status_of(client) == (Code.INTERNAL, "internal error")
-    assert [type(fault) for fault in client.service.faults] == [ValueError]
+    assert status_of(client) == CRASHED
+    assert [type(fault) for fault in contained] == [ValueError]
 
 
 def answer(request: HttpRequest, responder: HttpResponder) -> None:

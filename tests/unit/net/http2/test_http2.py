@@ -125,7 +125,7 @@ def test_batch_end_comes_once_after_all_messages() -> None:
 
 
 @pytest.mark.parametrize("path", ["Echo", "Raise", "Hold"])
-def test_every_batch_of_calls_has_an_end(path: str) -> None:
+def test_every_batch_of_calls_has_an_end(contained, path: str) -> None:
     """Services rely on it instead of scheduling a turn of their own, so without an end they would hang."""
     client = FrameClient()
     commons, before = client.world.commons, client.service.batches

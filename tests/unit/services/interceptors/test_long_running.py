@@ -136,14 +136,14 @@ def test_a_stream_of_http2_is_forgotten_however_it_ends(end: Callable[[Watched],
 
 
 @pytest.mark.parametrize("method", [finishing, raising])
-def test_a_stream_that_fails_to_open_is_not_listed(method: Callable[[Stream], Recorder]) -> None:
+def test_a_stream_that_fails_to_open_is_not_listed(contained, method: Callable[[Stream], Recorder]) -> None:
     """A method may reject the stream immediately. One that fails is never notified of the end."""
     watched = Watched(method)
     watched.client.world.loop.turn()
     assert watched.endless.open_streams() == []
 
 
-def test_a_stream_is_forgotten_at_its_deadline_and_after_a_bug() -> None:
+def test_a_stream_is_forgotten_at_its_deadline_and_after_a_bug(contained) -> None:
     """In both cases the engine ends the stream, not the client or the service."""
     timed = Watched(timeout="1S")
     timed.client.world.loop.advance(2.0)

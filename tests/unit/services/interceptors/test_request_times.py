@@ -62,10 +62,14 @@ class Measured:
 def test_writes_are_counted_by_kind_with_the_time_of_each() -> None:
     """A batch may hold puts and transactions that arrived at different times."""
     measured = Measured()
-    waited = [(FakeCall(), 1.0, b"\x22", b""), (FakeCall(), 2.0, b"\x32", b""), (FakeCall(), 2.5, b"\x22", b"")]
+    waited = [
+        (FakeCall(), 1.0, b"\x22", b"", None),
+        (FakeCall(), 2.0, b"\x32", b"", None),
+        (FakeCall(), 2.5, b"\x22", b"", None),
+    ]
     measured.times.written(waited, 3.0)
     measured.times.written([], 4.0)
-    measured.times.failed((FakeCall(), 3.0, b"\x22", b""), 3.25)
+    measured.times.failed((FakeCall(), 3.0, b"\x22", b"", None), 3.25)
     assert measured.found(REQUESTS, "Put", "true") == (2, 2.5)
     assert measured.found(REQUESTS, "Txn", "true") == (1, 1.0)
     assert measured.found(REQUESTS, "Put", "false") == (1, 0.25)
@@ -173,7 +177,7 @@ def test_actcds_own_family_has_finer_buckets() -> None:
     """Nearly all requests are faster than etcd's first bound. Its family keeps its buckets for etcd's dashboards."""
     measured = Measured()
     for took_s in (0.0001, 0.0004, 0.0015):
-        measured.times.written([(FakeCall(), 1.0, b"\x22", b"")], 1.0 + took_s)
+        measured.times.written([(FakeCall(), 1.0, b"\x22", b"", None)], 1.0 + took_s)
     found = {each.family: each.value for each in measured.times.samples()}
     ours, etcds = found["actcd_request_duration_seconds"], found[REQUESTS]
     assert isinstance(ours, Distribution)

@@ -1,0 +1,72 @@
+"""The boundary around code that works for one call or connection: an exception in it ends only that one.
+
+Such code has an *owner*: a function that ends the call or connection, and lets its service release what it holds.
+Engines enter the boundary by `run`.  Code that stores a function for later wraps it by `bound`, which keeps the owner,
+so services need no ``try`` of their own.  Code without an owner works for all clients, and its exceptions are fatal.
+
+The owner and the supervisor belong to the thread, like asyncio's running loop.  A thread without a supervisor, as in
+unit tests and simulations, contains nothing.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable
+from functools import partial
+from typing import Any, Final, TypeVar, cast
+
+F = TypeVar("F", bound=Callable[..., None])
+
+Owner = Callable[[], None]
+Supervisor = Callable[[Exception], None]
+"""Receives each contained exception.  It may still end the process, as for a damaged store."""
+
+_thread: Final = threading.local()
+
+
+def set_supervisor(supervisor: Supervisor | None) -> None:
+    _thread.supervisor = supervisor
+
+
+def owner() -> Owner | None:
+    """Return the owner of the running code."""
+    found: Owner | None = getattr(_thread, "owner", None)
+    return found
+
+
+def set_owner(new: Owner | None) -> None:
+    """Replace the owner.  Only for hot paths, which write out `run` because its arguments cost time."""
+    _thread.owner = new
+
+
+def report(error: Exception) -> None:
+    """Pass *error* to the supervisor; the caller ends the call.  Without a supervisor, raise it again."""
+    supervisor = getattr(_thread, "supervisor", None)
+    if supervisor is None:
+        raise error
+    supervisor(error)
+
+
+def contain(failed: Owner | None, error: Exception) -> None:
+    """Report *error*, and end the call or connection that it belongs to.  Without an owner, raise it again."""
+    if failed is None:
+        raise error
+    report(error)
+    failed()
+
+
+def run(new: Owner | None, work: Callable[..., object], *arguments: Any) -> None:
+    """Call *work* for the owner *new*."""
+    previous = owner()
+    _thread.owner = new
+    try:
+        work(*arguments)
+    except Exception as error:  # noqa: BLE001 - the boundary
+        contain(new, error)
+    finally:
+        _thread.owner = previous
+
+
+def bound(then: F) -> F:
+    """Return a function that calls *then* for the owner of the running code."""
+    return cast("F", partial(run, owner(), then))
