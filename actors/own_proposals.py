@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import takewhile
 from typing import TYPE_CHECKING, Final
 
 from actcd.actors.messages.raft import Propose
@@ -63,9 +64,9 @@ class OwnProposals:
         ]
 
     def _forget_lost(self, now_s: float) -> None:
-        for request_id, (_, since_s) in list(self._pending.items()):
-            if now_s - since_s > FAILED_AFTER_S:
-                self._end(request_id, since_s + FAILED_AFTER_S, succeeded=False)
+        lost = takewhile(lambda pending: now_s - pending[1][1] > FAILED_AFTER_S, self._pending.items())
+        for request_id, (_, since_s) in list(lost):
+            self._end(request_id, since_s + FAILED_AFTER_S, succeeded=False)
 
     def _end(self, request_id: RequestId, ended_s: float, *, succeeded: bool) -> None:
         kind, since_s = self._pending.pop(request_id)

@@ -45,6 +45,8 @@ class ReadIndexQueue(Generic[R]):
         """Reads that wait for the current round. Empty if there is none."""
         self._context = 0
         """The number of the latest round. Responses to earlier ones are ignored."""
+        self.applied_round = 0
+        """The number of the latest round whose index is applied."""
         self._began_s = self._asked_s = 0.0
         self.confirmed_s = -inf
         """The start of the last round that was confirmed. No later leader existed then."""
@@ -55,6 +57,11 @@ class ReadIndexQueue(Generic[R]):
     def is_running(self) -> bool:
         """Whether a round waits for its confirmation."""
         return bool(self._round)
+
+    @property
+    def next_round(self) -> int:
+        """The number of the round for a read that is added now."""
+        return self._context + 1
 
     def add(self, read: R, now_s: float) -> None:
         """Add a read, and start a round if none is running."""
@@ -87,7 +94,9 @@ class ReadIndexQueue(Generic[R]):
         """Remove and return the reads that can be answered when *applied_index* is applied."""
         reads: list[R] = []
         while self._confirmed and self._confirmed[0][0] <= applied_index:
-            reads += heapq.heappop(self._confirmed)[2]
+            _, context, of_round = heapq.heappop(self._confirmed)
+            self.applied_round = max(self.applied_round, context)
+            reads += of_round
         return reads
 
     def take_round(self) -> list[R]:
@@ -108,7 +117,11 @@ class ReadIndexQueue(Generic[R]):
 
     def waiting(self) -> list[R]:
         """Return all reads: of the current round, of the next one, and those whose index is not applied yet."""
-        return [*self._round, *self.next, *(read for _, _, reads in self._confirmed for read in reads)]
+        return [*self._round, *self.next, *self.unapplied()]
+
+    def unapplied(self) -> list[R]:
+        """Return the reads whose round is confirmed, but whose index is not applied yet."""
+        return [read for _, _, reads in self._confirmed for read in reads]
 
     def keep(self, wanted: Callable[[R], bool]) -> None:
         """Remove the reads for which *wanted* returns False."""

@@ -83,6 +83,11 @@ class FutureRevision(EtcdError):
 class NoSpace(EtcdError):
     text = "etcdserver: mvcc: database space exceeded"
 
+    def __init__(self, response: bytes = b"") -> None:
+        super().__init__()
+        self.response = response
+        """Of a write that took effect, and exceeded the quota by that."""
+
 
 class LeaseNotFound(EtcdError):
     text = "etcdserver: requested lease not found"

@@ -70,7 +70,7 @@ def client_routes(node: EtcdServer, health: Health | None = None) -> Routes:
         },
     )
     composed = Routes(
-        {**routes.unary, **concurrency_methods(routes)},
-        {**routes.streams, **concurrency_streams(routes)},
+        {**routes.unary, **concurrency_methods(node, routes)},
+        {**routes.streams, **concurrency_streams(node, routes)},
     )
     return availability_interceptor(node, composed)

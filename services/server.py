@@ -186,8 +186,11 @@ class Reads(Protocol):
 class Queries(Protocol):
     """Requests to other actors.  *then* is called with the reply."""
 
-    def renew_lease(self, lease: LeaseId, then: Callable[[int | EtcdError], None]) -> None:
-        """Renew *lease*; *then* gets its TTL in seconds, 0 if the lease does not exist."""
+    def renew_lease(self, lease: LeaseId, then: Callable[[int | EtcdError], None]) -> int:
+        """Renew *lease*; *then* gets its TTL in seconds, 0 if the lease does not exist.  Return a token."""
+
+    def withdraw_renewals(self, tokens: Sequence[int]) -> None:
+        """Stop forwarding the renewals with these tokens, because their client has left."""
 
     def lease_times(self, lease: LeaseId, then: Callable[[LeaseTimes | EtcdError], None]) -> None:
         """Call *then* with the TTL and the remaining time of *lease*."""
@@ -285,7 +288,7 @@ class EtcdServer(Protocol):
 
     @property
     def is_behind(self) -> bool:
-        """Whether this member does not keep up with its cluster, and sends its clients away."""
+        """Whether this member does not keep up with its cluster, and another one does."""
 
     @property
     def is_electing(self) -> bool:

@@ -242,8 +242,12 @@ class FakeNode(EtcdServer, Writes, Reads, Queries):
     def make_lease_id(self) -> LeaseId:
         return LeaseId(77)
 
-    def renew_lease(self, lease: LeaseId, then: Callable[[int | EtcdError], None]) -> None:
+    def renew_lease(self, lease: LeaseId, then: Callable[[int | EtcdError], None]) -> int:
         self.asked.append(("renew", lease, then))
+        return len(self.asked)
+
+    def withdraw_renewals(self, tokens):
+        self.asked.append(("withdraw", tokens))
 
     def lease_times(self, lease: LeaseId, then: Callable[..., None]) -> None:
         self.asked.append(("times", lease, then))

@@ -12,10 +12,10 @@ from __future__ import annotations
 from math import inf
 from typing import TYPE_CHECKING, assert_never, final
 
-from actcd.actors.lease.forwarding import Forwarding, fail
+from actcd.actors.lease.forwarding import QUESTIONS, RENEWALS, Forwarding, put_off
 from actcd.actors.messages.apply import ObserveAuth, ObserveLeases, ObserveOutcomes, ReportApplied
 from actcd.actors.messages.common import Reply, SoftState, Tick
-from actcd.actors.messages.lease import AppliedIndex, KeepAlive, LeaseMessage, ListLeases, TimeToLive
+from actcd.actors.messages.lease import AppliedIndex, KeepAlive, LeaseMessage, ListLeases, TimeToLive, Withdraw
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.peer_transport import SetPeerClient
 from actcd.actors.messages.raft import ObserveRole, PeerGone
@@ -36,6 +36,7 @@ from actcd.core.errors import NotPrimaryLessor, RequestTimeout
 from actcd.core.lease.awake_time import AwakeTime
 from actcd.core.lease.lease_events import Checkpointed, Granted, Promote, Revoked
 from actcd.core.lease.lessor import Checkpoint
+from actcd.core.lease.ticket import NO_TICKET, Ticket
 from actcd.core.metrics import TTL_BOUNDS_S, Histogram, Sample
 from actcd.core.types import MemberId, Term
 from actcd.override import override
@@ -168,7 +169,10 @@ class LeaseActor(NodeActor[LeaseMessage]):
                 self._answer_times(message)
             case Reply():
                 assert self._forwarding is not None
-                self._forwarding.take_reply(message)
+                self._forwarding.take_reply(message, self._awake_s())
+            case Withdraw():
+                if self._forwarding is not None:
+                    self._forwarding.withdraw(message, self._awake_s())
             case SetPeerClient():
                 self._forwarding = Forwarding(message.transport, self.actor_ref, message.timeout_s, self._role)
             case ListLeases():
@@ -212,7 +216,7 @@ class LeaseActor(NodeActor[LeaseMessage]):
 
     def _tick(self, now_s: float) -> None:
         if self._forwarding is not None:
-            self._forwarding.retry(now_s)
+            self._forwarding.tick(now_s)
         if now_s >= self._next_check_s:
             self._next_check_s = now_s + EXPIRY_CHECK_S
             self._revoke_expired(now_s)
@@ -240,7 +244,7 @@ class LeaseActor(NodeActor[LeaseMessage]):
             now_s = self._awake_s()
             self._lessor.promote(now_s, max(self._extend_s, self._former_until_s - now_s))
             if self._forwarding is not None:
-                for ask in self._forwarding.take_unsent():
+                for ask in self._forwarding.take_unsent(now_s):
                     self.handle(ask)
         elif not primary and self._lessor.primary:
             self._demote()
@@ -265,8 +269,11 @@ class LeaseActor(NodeActor[LeaseMessage]):
                 self._forward(KeepAlive((ask,), message.reply_to, message.may_forward))
             return
         now_s = self._clock.monotonic_s()
+        if self._has_waited(message):
+            self._renew(message, caught_up=True)
+            return
         if not self._fast_renewals:
-            self._rounds.add(message, now_s)
+            self._catch_up(message)
             return
         age_s, age_s_max = since_s - self._rounds.confirmed_s, CONFIRMED_SHARE * self._extend_s
         if age_s > age_s_max / 2 and not self._rounds.is_running:
@@ -304,17 +311,32 @@ class LeaseActor(NodeActor[LeaseMessage]):
             elif caught_up:
                 answers.append((token, 0))
             else:
-                self._rounds.add(ask, self._clock.monotonic_s())
+                self._catch_up(ask)
         if answers:
             message.reply_to.tell(KeepAliveResults(answers))
 
     def _answer_times(self, message: TimeToLive, *, caught_up: bool = False) -> None:
         if not self._lessor.primary:
             self._forward(message)
-        elif message.lease in self._lessor or caught_up:
+        elif message.lease in self._lessor or caught_up or self._has_waited(message):
             message.reply_to.tell(Reply(message.token, self._times(message.lease)))
         else:
-            self._rounds.add(message, self._clock.monotonic_s())
+            self._catch_up(message)
+
+    def _catch_up(self, ask: KeepAlive | TimeToLive) -> None:
+        """Answer *ask* when all that is committed now is applied."""
+        self._rounds.add(ask if self._may_wait(ask) else None, self._clock.monotonic_s())
+
+    def _may_wait(self, ask: KeepAlive | TimeToLive) -> bool:
+        """Return whether *ask* may wait here. If it would delay others, reply with a ticket instead."""
+        if ask.ticket == NO_TICKET:
+            put_off(ask, Ticket(self._role.term, self._rounds.next_round))
+        return ask.ticket != NO_TICKET
+
+    def _has_waited(self, ask: KeepAlive | TimeToLive) -> bool:
+        """Whether a round that began after the first attempt of *ask* has confirmed this leader, and is applied."""
+        ticket = ask.ticket
+        return ticket is not None and ticket.term == self._role.term and ticket.round <= self._rounds.applied_round
 
     def _answer_unknown(self, message: AppliedIndex) -> None:
         for ask in self._rounds.take_applied(message.index):
@@ -325,9 +347,10 @@ class LeaseActor(NodeActor[LeaseMessage]):
 
     def _forward(self, ask: KeepAlive | TimeToLive) -> None:
         if self._forwarding is not None and ask.may_forward:
-            self._forwarding.add(ask, self._awake_s())
+            is_known = isinstance(ask, KeepAlive) and ask.asks[0][1] in self._lessor
+            self._forwarding.add(ask, RENEWALS if is_known else QUESTIONS, self._awake_s())
         else:
-            fail(ask, NotPrimaryLessor())
+            put_off(ask, NotPrimaryLessor())
 
     def _times(self, lease: LeaseId) -> LeaseTimes:
         remaining_s = self._lessor.remaining_s(lease, self._awake_s())
@@ -339,10 +362,13 @@ class LeaseActor(NodeActor[LeaseMessage]):
 
     def _clear(self, lease: LeaseId, ask: KeepAlive) -> None:
         """Reply to a renewal only when the lease's checkpoint is cleared, so that no later leader uses it."""
-        waiting = self._clearing.setdefault(lease, [])
-        waiting.append(ask)
-        if len(waiting) == 1:
+        if lease not in self._clearing:
+            self._clearing[lease] = []
             self._propose_checkpoints([Checkpoint(lease, 0)])
+            if ask.ticket is not None:  # an earlier ticket was for another wait
+                ask = ask._replace(ticket=NO_TICKET)
+        if self._may_wait(ask):
+            self._clearing[lease].append(ask)
 
     def _end_clearing(self, lease: LeaseId, ttl_s: int | EtcdError) -> None:
         asks = self._clearing.pop(lease, ())

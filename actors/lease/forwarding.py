@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from collections import Counter, deque
+from http import HTTPStatus
+from itertools import takewhile
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.actors.messages.common import Reply
 from actcd.actors.messages.lease import KeepAlive, TimeToLive
 from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse
 from actcd.actors.messages.serve import KeepAliveResults
-from actcd.core.errors import NoLeader, RequestTimeout
+from actcd.core.errors import Canceled, NoLeader, RequestTimeout
+from actcd.core.lease.ticket import NO_TICKET, Ticket, decode_ticket
 from actcd.services.http.peer_requests import (
     RENEW_PATH,
     TIMES_PATH,
@@ -20,11 +24,23 @@ from actcd.services.http.peer_requests import (
 
 if TYPE_CHECKING:
     from actcd.actors.messages.common import SoftState
+    from actcd.actors.messages.lease import Withdraw
     from actcd.actors.runtime.address import Address
     from actcd.core.errors import EtcdError
 
 FORWARD_TIMEOUT_S: Final = 5.0
 """Timeout of a request to the primary, after which it is repeated."""
+
+SENT_MAX: Final = 1024
+"""Maximum number of a lane's requests at the transport. The others wait here, where they can be withdrawn."""
+
+WITHDRAWN_S: Final = 60.0
+"""How long a withdrawal is remembered. The renewal may wait at this member as the leader before it is forwarded."""
+
+RENEWALS: Final = "renewals"
+QUESTIONS: Final = "questions"
+TICKETS: Final = "tickets"
+"""The lanes: for renewals of leases that this member knows, all other first attempts, and requests with a ticket."""
 
 
 class _Forward(NamedTuple):
@@ -32,6 +48,12 @@ class _Forward(NamedTuple):
 
     ask: KeepAlive | TimeToLive
     deadline_s: float
+    first_lane: str
+    ticket: Ticket = NO_TICKET
+
+    @property
+    def lane(self) -> str:
+        return self.first_lane if self.ticket == NO_TICKET else TICKETS
 
     def question(self) -> tuple[str, bytes]:
         """Return path and body of the request to the leader."""
@@ -53,12 +75,12 @@ class _Forward(NamedTuple):
         return times is not None
 
 
-def fail(ask: KeepAlive | TimeToLive, error: EtcdError) -> None:
-    """Reply to a request about one lease with *error*."""
+def put_off(ask: KeepAlive | TimeToLive, reason: EtcdError | Ticket) -> None:
+    """Reply to a request without a result."""
     if isinstance(ask, KeepAlive):
-        ask.reply_to.tell(KeepAliveResults([(ask.asks[0][0], error)]))
+        ask.reply_to.tell(KeepAliveResults([(token, reason) for token, _ in ask.asks]))
     else:
-        ask.reply_to.tell(Reply(ask.token, error))
+        ask.reply_to.tell(Reply(ask.token, reason))
 
 
 class Forwarding:
@@ -73,48 +95,91 @@ class Forwarding:
         self._timeout_s = timeout_s
         self._role = role
         self._sent: dict[int, _Forward] = {}
-        self._sent_count = 0
-        self._unsent: list[_Forward] = []
+        self._sent_counts: Counter[str] = Counter()
+        self._last_token = 0
+        self._queues: dict[str, deque[_Forward]] = {lane: deque() for lane in (RENEWALS, QUESTIONS, TICKETS)}
+        self._failed: list[_Forward] = []
+        """Requests to repeat at the next tick."""
+        self._withdrawn: dict[tuple[Address[KeepAliveResults], int], float] = {}
+        """The time of each withdrawal by requester and token, oldest first."""
 
-    def add(self, ask: KeepAlive | TimeToLive, now_s: float) -> None:
+    def add(self, ask: KeepAlive | TimeToLive, lane: str, now_s: float) -> None:
         """Forward a request about one lease."""
-        self._send(_Forward(ask, now_s + self._timeout_s))
+        self._queues[lane].append(_Forward(ask, now_s + self._timeout_s, lane))
+        self._send_queued(now_s)
 
-    def take_reply(self, message: Reply) -> None:
+    def withdraw(self, message: Withdraw, now_s: float) -> None:
+        for token in message.tokens:
+            self._withdrawn[message.reply_to, token] = now_s
+
+    def take_reply(self, message: Reply, now_s: float) -> None:
         answer = message.outcome
         assert answer is None or isinstance(answer, PeerResponse), answer
-        forward = self._sent.pop(message.token, None)  # None: the leader has changed since
-        if forward is not None and (answer is None or not forward.answer(answer)):
-            self._unsent.append(forward)
+        forward = self._sent.pop(message.token, None)
+        if forward is None:
+            return  # the leader has changed since
+        self._sent_counts[forward.lane] -= 1
+        if answer and answer.status == HTTPStatus.ACCEPTED and (ticket := decode_ticket(answer.body.decode("latin-1"))):
+            self._queues[TICKETS].append(forward._replace(ticket=ticket))
+        elif answer is None or not forward.answer(answer):
+            self._failed.append(forward)
+        self._send_queued(now_s)
 
     def follow(self, role: SoftState, now_s: float) -> None:
         """Send all requests to the new leader, without waiting for the former one."""
         self._role = role
-        self._unsent[:0] = self._sent.values()
-        self._sent.clear()
-        self.retry(now_s)
+        self._failed = sorted(self._take_all(), key=lambda forward: forward.deadline_s)
+        self.tick(now_s)
 
-    def retry(self, now_s: float) -> None:
-        unsent, self._unsent = self._unsent, []
-        for forward in unsent:
-            if now_s >= forward.deadline_s:
-                fail(forward.ask, RequestTimeout() if self._role.leader else NoLeader())
-            else:
-                self._send(forward)
+    def tick(self, now_s: float) -> None:
+        failed, self._failed = self._failed, []
+        for forward in failed:
+            self._queues[forward.first_lane].append(forward._replace(ticket=NO_TICKET))
+        self._send_queued(now_s)
+        for key in list(takewhile(lambda key: now_s - self._withdrawn[key] > WITHDRAWN_S, self._withdrawn)):
+            del self._withdrawn[key]
 
-    def take_unsent(self) -> list[KeepAlive | TimeToLive]:
+    def take_unsent(self, now_s: float) -> list[KeepAlive | TimeToLive]:
         """Remove and return the waiting requests, because this member has become primary."""
-        unsent, self._unsent = self._unsent, []
-        return [forward.ask for forward in unsent]
+        return [forward.ask for forward in self._take_all() if not self._end_if_unwanted(forward, now_s)]
+
+    def _take_all(self) -> list[_Forward]:
+        forwards = [*self._sent.values(), *self._failed]
+        self._sent, self._sent_counts, self._failed = {}, Counter(), []
+        for queue in self._queues.values():
+            forwards += queue
+            queue.clear()
+        return forwards
+
+    def _send_queued(self, now_s: float) -> None:
+        may_send = self._role.leader and not self._role.is_leader  # a leader is about to become primary
+        for lane, queue in self._queues.items():
+            while queue:
+                if self._end_if_unwanted(queue[0], now_s):
+                    queue.popleft()
+                elif may_send and self._sent_counts[lane] < SENT_MAX:
+                    self._send(queue.popleft())
+                else:
+                    break
+
+    def _end_if_unwanted(self, forward: _Forward, now_s: float) -> bool:
+        ask = forward.ask
+        if isinstance(ask, KeepAlive) and (ask.reply_to, ask.asks[0][0]) in self._withdrawn:
+            put_off(ask, Canceled())
+        elif now_s >= forward.deadline_s:
+            put_off(ask, RequestTimeout() if self._role.leader else NoLeader())
+        else:
+            return False
+        return True
 
     def _send(self, forward: _Forward) -> None:
-        leader = self._role.leader
-        if not leader or self._role.is_leader:  # this member is about to become primary
-            self._unsent.append(forward)
-            return
-        token = self._sent_count = self._sent_count + 1
+        token = self._last_token = self._last_token + 1
         self._sent[token] = forward
+        self._sent_counts[forward.lane] += 1
         path, body = forward.question()
+        target = f"{path}?{forward.ticket.encode()}"
         self._peers.tell(
-            PeerRequest(token, leader, "POST", path, body, self._reply_to, FORWARD_TIMEOUT_S, is_pipelined=True)
+            PeerRequest(
+                token, self._role.leader, "POST", target, body, self._reply_to, FORWARD_TIMEOUT_S, lane=forward.lane
+            )
         )

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 
     from actcd.actors.messages.serve import KeepAliveResults
     from actcd.actors.runtime.address import Address
+    from actcd.core.lease.ticket import Ticket
     from actcd.core.types import Index, LeaseId
 
 
@@ -27,6 +28,15 @@ class KeepAlive(NamedTuple):
     reply_to: Address[KeepAliveResults]
     may_forward: bool = True
     """Whether to forward the request if this member is not the primary lessor. If not, the reply is an error."""
+    ticket: Ticket | None = None
+    """Of a request on a pipelined connection. With NO_TICKET, the reply is a Ticket if the request has to wait."""
+
+
+class Withdraw(NamedTuple):
+    """The client of these renewals has left. If they would have to be forwarded, the reply is an error instead."""
+
+    tokens: Sequence[int]
+    reply_to: Address[KeepAliveResults]
 
 
 class TimeToLive(NamedTuple):
@@ -36,7 +46,8 @@ class TimeToLive(NamedTuple):
     lease: LeaseId
     reply_to: Address[Reply]
     may_forward: bool = True
-    """As in KeepAlive."""
+    ticket: Ticket | None = None
+    """Both as in KeepAlive."""
 
 
 class ListLeases(NamedTuple):
@@ -55,6 +66,7 @@ class AppliedIndex(NamedTuple):
 LeaseMessage = (
     LeaseEvent
     | KeepAlive
+    | Withdraw
     | TimeToLive
     | ListLeases
     | AuthEvent

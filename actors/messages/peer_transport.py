@@ -48,8 +48,8 @@ class PeerRequest(NamedTuple):
     reply_to: Address[Reply]
     timeout_s: float
     content_type: str = "application/protobuf"
-    is_pipelined: bool = False
-    """For small requests that come in crowds, and are safe to repeat."""
+    lane: str = ""
+    """For small requests that come in crowds, and are safe to repeat: each lane has its own pipelined connections."""
 
 
 class PeerResponse(NamedTuple):

@@ -150,7 +150,7 @@ class HandOver(NamedTuple):
 
 
 class ObserveLag(NamedTuple):
-    """Notify *observer* whenever this member falls behind its cluster or catches up."""
+    """Notify *observer* of this member's standing in its cluster, now and after each change."""
 
     observer: Address[LagUpdate]
 

@@ -15,8 +15,10 @@ if TYPE_CHECKING:
     from actcd.core.auth.rules import AuthRules
     from actcd.core.auth.tokens import TokenEvent
     from actcd.core.errors import EtcdError
+    from actcd.core.lease.ticket import Ticket
     from actcd.core.mvcc.view import View
     from actcd.core.mvcc.watch.frames import Frame
+    from actcd.core.raft.lag import Standing
     from actcd.core.types import Index, RequestId, Term
     from actcd.services.extension_routes import ExtensionRoutes
 
@@ -50,9 +52,9 @@ class ProposalsDropped(NamedTuple):
 
 
 class LagUpdate(NamedTuple):
-    """From RaftActor: whether this member is behind its cluster (core/raft/lag.py)."""
+    """From RaftActor: how well this member keeps up with its cluster (core/raft/lag.py)."""
 
-    is_behind: bool
+    standing: Standing
 
 
 class ReadIndexResult(NamedTuple):
@@ -119,7 +121,7 @@ class DiskSpaceUpdate(NamedTuple):
 class KeepAliveResults(NamedTuple):
     """From LeaseActor: the results of lease renewals, in the order of the requests."""
 
-    answers: Sequence[tuple[int, int | EtcdError]]
+    answers: Sequence[tuple[int, int | Ticket | EtcdError]]
     """Pairs of the requester's token and the granted TTL in seconds, 0 if the lease does not exist."""
 
 

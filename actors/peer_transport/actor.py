@@ -69,6 +69,7 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address
     from actcd.core.alarms.corruption import PeerHash
     from actcd.core.clock import Clock
+    from actcd.core.lease.ticket import Ticket
     from actcd.core.mvcc.index.sorted_keys import SortedKeys
     from actcd.core.mvcc.upkeep.hashing import HashKv
     from actcd.core.mvcc.view import View
@@ -383,12 +384,18 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
         self._membership.tell(PromoteMember(token, member, self.actor_ref, may_forward=False))
 
     @override
-    def renew(self, lease: LeaseId, then: Callable[[int | EtcdError], None]) -> None:
-        self._lease.tell(KeepAlive(((self._replies.expect(then), lease),), self.actor_ref, may_forward=False))
+    def renew(self, lease: LeaseId, ticket: Ticket | None, then: Callable[[int | Ticket | EtcdError], None]) -> None:
+        self._lease.tell(
+            KeepAlive(((self._replies.expect(then), lease),), self.actor_ref, may_forward=False, ticket=ticket)
+        )
 
     @override
-    def lease_times(self, lease: LeaseId, then: Callable[[LeaseTimes | EtcdError], None]) -> None:
-        self._lease.tell(TimeToLive(self._replies.expect(then), lease, self.actor_ref, may_forward=False))
+    def lease_times(
+        self, lease: LeaseId, ticket: Ticket | None, then: Callable[[LeaseTimes | Ticket | EtcdError], None]
+    ) -> None:
+        self._lease.tell(
+            TimeToLive(self._replies.expect(then), lease, self.actor_ref, may_forward=False, ticket=ticket)
+        )
 
     @override
     def lease_keys(self, lease: LeaseId, then: Callable[[SortedKeys], None]) -> None:
@@ -460,8 +467,10 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
             headers.append(("Content-Type", asked.content_type))
         if peer is None:
             _reply(asked, None)
-        elif asked.is_pipelined:
-            peer.ask_pipelined(asked.method, asked.path, headers, asked.body, asked.timeout_s, partial(_reply, asked))
+        elif asked.lane:
+            peer.ask_pipelined(
+                asked.lane, asked.method, asked.path, headers, asked.body, asked.timeout_s, partial(_reply, asked)
+            )
         else:
             self._tasks.run(_ask_alone(peer, asked, headers))
 

@@ -52,6 +52,7 @@ from actcd.core.errors import ProposalDropped
 from actcd.core.membership.lost_data import rolled_back
 from actcd.core.metrics import Sample
 from actcd.core.raft.events import CommitBeyondLog, ConfChanged, TransferAborted
+from actcd.core.raft.lag import Standing
 from actcd.core.raft.messages import MessageType
 from actcd.core.raft.role import Role
 from actcd.core.raft.tracker import ProgressState
@@ -143,7 +144,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
         self._taken: list[AnyDelivery] = []
         self._observers: list[Address[SoftState]] = []
         self._lag_observers: list[Address[LagUpdate]] = []
-        self._is_behind = False
+        self._standing = Standing.CURRENT
         self._last_leader = MemberId(0)
         self._leader_changes = 0
         self._kept_for: dict[MemberId, int] = {}
@@ -251,7 +252,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
                 return
             case ObserveLag():
                 self._lag_observers.append(message.observer)
-                message.observer.tell(LagUpdate(self._is_behind))
+                message.observer.tell(LagUpdate(self._standing))
                 return
             case ObserveRole():
                 self._observers.append(message.observer)
@@ -273,23 +274,23 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
         self._failover_log.tick()
         if self._history is not None:
             self._history.tick()
-        if self._node.is_behind is not self._is_behind:
+        if self._node.lag.standing is not self._standing:
             self._notice_lag()
 
     def _notice_lag(self) -> None:
         node = self._node
-        self._is_behind = node.is_behind
-        if self._is_behind:
+        was_behind, self._standing = self._standing >= Standing.BEHIND, node.lag.standing
+        if node.lag.is_behind and not was_behind:
             self._logger.warning(
                 "this member is behind its cluster, and sends its clients away",
                 committed_index=node.lag.commit,
                 synced_index=node.writes.stable,
                 applied_index=node.applied,
             )
-        else:
+        elif was_behind and not node.lag.is_behind:
             self._logger.info("this member has caught up with its cluster")
         for observer in self._lag_observers:
-            observer.tell(LagUpdate(self._is_behind))
+            observer.tell(LagUpdate(self._standing))
 
     def _schedule_drain(self) -> None:
         if self._drain_scheduled:

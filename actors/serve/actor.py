@@ -51,11 +51,11 @@ from actcd.core.errors import (
     EtcdError,
     MemberBehind,
     NoLeader,
-    RequestTimeout,
     Stopped,
     TooManyRequests,
 )
 from actcd.core.metrics import Sample
+from actcd.core.raft.lag import Standing
 from actcd.core.types import Index, MemberId, Term
 from actcd.core.usage.load import Origin
 from actcd.net import supervision
@@ -402,7 +402,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
     @property
     @override
     def is_behind(self) -> bool:
-        return self.reads.is_behind
+        return self.reads.standing >= Standing.BEHIND
 
     @property
     @override
@@ -487,7 +487,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         timeout_s = self._options.request_timeout_s
         self.writes.tick()
         self._authenticator.tick(now_s)
-        self._proposals.tick(now_s, timeout_s)
+        self._proposals.tick(now_s, timeout_s, is_delayed=self.reads.standing is not Standing.CURRENT)
         self._slow.tick(now_s)
         self._usage.tick(now_s)
         if not self.leader:
@@ -523,11 +523,9 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
             self._schedule_flush()
 
     def _notice_lag(self, message: LagUpdate) -> None:
-        """Send the clients away while this member is behind. Renewals stay, because they only pass through it."""
-        self.reads.is_behind = message.is_behind
-        if message.is_behind:
-            self._proposals.give_up(RequestTimeout(), self._now_s())  # the others may have applied them
-            self.reads.fail_all(status_of(MemberBehind()))
+        """Send watchers away while this member is behind. Renewals stay, because they only pass through it."""
+        self.reads.standing = message.standing
+        if self.is_behind:
             self._end_streams(EVENT_METHODS, MemberBehind())
 
     def _follow_cluster(self, message: MembershipUpdate) -> None:

@@ -8,6 +8,7 @@ from actcd.actors.messages.serve import AuthUpdate, TokensUsed
 from actcd.core.auth.rules import ANONYMOUS, NO_RULES, AuthInfo
 from actcd.core.errors import EtcdError, InvalidAuthToken
 from actcd.net import supervision
+from actcd.services.concurrency.inner import InnerContext
 from actcd.services.interceptors.auth import certified_name, token_in
 
 if TYPE_CHECKING:
@@ -75,6 +76,9 @@ class Authenticator:
         If the entry that assigns the token is not applied yet, the call waits for it, but only until all
         committed entries are applied: the token may be from before a restore, which begins a new log.
         """
+        if isinstance(context, InnerContext) and context.caller.user:
+            then(AuthInfo(context.caller.user, self.rules.revision))
+            return
         token = token_in(context.metadata)
         if token is None:
             name = certified_name(context) if self._client_cert_auth else None

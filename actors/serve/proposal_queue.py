@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 from actcd.actors.messages.raft import Propose
@@ -10,6 +11,7 @@ from actcd.core.metrics import Sample
 from actcd.core.tuples import make_tuple
 from actcd.core.wire import tags
 from actcd.net import supervision
+from actcd.services.concurrency.inner import InnerCall
 from actcd.services.errors import status_of
 from actcd.services.interceptors.metering import MeteredCall
 
@@ -28,6 +30,9 @@ if TYPE_CHECKING:
 
 WAITING_CALLS_MAX = 50_000
 """Maximum number of this listener's proposals that wait for their result."""
+
+DOUBTED_MAX = 10_000
+"""Maximum number of failed claims that are remembered. Most were never committed, so no result removes them."""
 
 HELD_BYTES_MAX = 64 << 20
 """Maximum total size of the proposals that wait for a leader: each may be as large as the largest request."""
@@ -71,6 +76,8 @@ class ProposalQueue:
         """Calls without a response, oldest first."""
         self._deferred: dict[RequestId, Waited] = {}
         """Calls whose requests are applied, but whose background work is not finished. They do not time out."""
+        self._doubted: dict[RequestId, Callable[[bytes | EtcdError], None]] = {}
+        """Claims of locks that have failed, oldest first. One that is applied after all has to be undone."""
         self._failed_count = 0
         self._call_later = call_later
         self.unwritten_bytes = 0
@@ -134,20 +141,32 @@ class ProposalQueue:
         for request_id, outcome in outcomes:
             waited = waiting.pop(request_id, None) or self._deferred.pop(request_id, None)
             if waited is None:
+                if were_applied and request_id in self._doubted:
+                    self._doubted.pop(request_id)(outcome)
                 continue
             call, since_s, _, proposed, owner = waited
             if isinstance(outcome, bytes):
                 supervision.run(owner, call.reply, outcome)
+            elif isinstance(call, InnerCall):
+                supervision.run(owner, call.complete, outcome)
             else:
                 supervision.run(owner, call.fail, status_of(outcome))
             if were_applied:
                 answered.append(waited)
             else:
+                self._doubt(request_id, waited)
                 durations.failed(waited, now_s)
             if since_s < slow_before_s:
                 answer_bytes = len(outcome) if isinstance(outcome, bytes) else 0
                 supervision.run(owner, slow.note, call, now_s - since_s, now_s, proposed, answer_bytes)
         durations.written(answered, now_s)
+
+    def _doubt(self, request_id: RequestId, waited: Waited) -> None:
+        call, _, _, _, owner = waited
+        if isinstance(call, InnerCall) and call.is_claim:
+            self._doubted[request_id] = partial(supervision.run, owner, call.complete)
+            if len(self._doubted) > DOUBTED_MAX:
+                del self._doubted[next(iter(self._doubted))]
 
     def drop(self, request_ids: Sequence[RequestId], error: EtcdError, now_s: float) -> None:
         """Fail the calls whose requests raft has rejected. Those that a change of leader has lost are repeated."""
@@ -169,21 +188,24 @@ class ProposalQueue:
                     call.account(0)
                     call.is_being_applied = True
 
-    def tick(self, now_s: float, timeout_s: float) -> None:
+    def tick(self, now_s: float, timeout_s: float, *, is_delayed: bool) -> None:
         """Fail calls that have waited for more than *timeout_s*.
 
-        Without a leader, also drop those whose clients have left.
+        While this member *is_delayed*, their results may be among its unapplied entries, so calls with a deadline wait
+        until that. Without a leader, also drop those whose clients have left.
         """
         overdue = []
-        for request_id, (_, since_s, _, _, _) in self._waiting.items():
+        for request_id, (call, since_s, _, _, _) in self._waiting.items():
             if since_s >= now_s - timeout_s:
                 break
-            overdue.append(request_id)
+            if not is_delayed or call.done or call.deadline_s is None:
+                overdue.append(request_id)
         self._failed_count += len(overdue)
         for request_id in overdue:
             waited = self._waiting.pop(request_id)
             call, since_s, _, proposed, owner = waited
             supervision.run(owner, call.fail, status_of(self._leadership.timeout_of(since_s)))
+            self._doubt(request_id, waited)
             self._durations.failed(waited, now_s)
             supervision.run(owner, self._slow.note, call, now_s - since_s, now_s, proposed, 0)
         if not self._leadership.leader:
@@ -203,11 +225,6 @@ class ProposalQueue:
                 wanted.append(proposal)
         self._next = wanted
         self._held_bytes = 0 if self._leadership.leader else sum([len(data) for _, data in wanted])
-
-    def give_up(self, error: EtcdError, now_s: float) -> None:
-        """Fail the calls whose requests are not applied yet, without waiting for their timeout."""
-        self.drop(list(self._waiting), error, now_s)
-        self.forget_abandoned()
 
     def fail_all(self, status: Status) -> None:
         for waiting in (self._waiting, self._deferred):

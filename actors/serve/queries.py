@@ -6,7 +6,7 @@ from operator import itemgetter
 from typing import TYPE_CHECKING
 
 from actcd.actors.messages.apply import Defragment
-from actcd.actors.messages.lease import KeepAlive, ListLeases, TimeToLive
+from actcd.actors.messages.lease import KeepAlive, ListLeases, TimeToLive, Withdraw
 from actcd.actors.messages.membership import ChangeMembers, MoveLeader, PromoteMember
 from actcd.actors.messages.metrics import Gather
 from actcd.actors.messages.raft_questions import RaftStatus
@@ -73,9 +73,14 @@ class ServerQueries:
 
     # -- leases ------------------------------------------------------------------------------------------------------
 
-    def renew_lease(self, lease: LeaseId, then: Callable[[int | EtcdError], None]) -> None:
-        self._renewals.append((self._replies.expect(then), lease))
+    def renew_lease(self, lease: LeaseId, then: Callable[[int | EtcdError], None]) -> int:
+        token = self._replies.expect(then)
+        self._renewals.append((token, lease))
         self._schedule_flush()
+        return token
+
+    def withdraw_renewals(self, tokens: Sequence[int]) -> None:
+        self._refs.lease.tell(Withdraw(tokens, self._listener))
 
     def lease_times(self, lease: LeaseId, then: Callable[[LeaseTimes | EtcdError], None]) -> None:
         self._refs.lease.tell(TimeToLive(self._replies.expect(then), lease, self._listener))

@@ -8,8 +8,10 @@ from actcd.actors.read_index import ReadIndexQueue
 from actcd.actors.serve.long_reads import LongReads, answer
 from actcd.core.errors import EtcdError, MemberBehind, RequestTimeout, TooManyRequests
 from actcd.core.metrics import Sample
+from actcd.core.raft.lag import Standing
 from actcd.net import supervision
 from actcd.services.errors import status_of
+from actcd.services.http.health import CheckRead
 from actcd.services.interceptors.request_duration import RequestDurations
 
 if TYPE_CHECKING:
@@ -69,13 +71,14 @@ class ServerReads:
         self._schedule_flush = schedule_flush
         self._slow_rounds = self._failed_rounds = 0
         self._jobs_bytes = 0
-        self.is_behind = False
+        self.standing = Standing.CURRENT
 
     # -- for services ------------------------------------------------------------------------------------------------
 
     def read(self, asker: ReadWaiter, then: Callable[[View], None]) -> None:
-        if self.is_behind or len(self._queue.next) >= WAITING_READS_MAX:
-            asker.fail(status_of(MemberBehind() if self.is_behind else TooManyRequests()))
+        is_far_behind = self.standing is Standing.FAR_BEHIND
+        if is_far_behind or len(self._queue.next) >= WAITING_READS_MAX:
+            asker.fail(status_of(MemberBehind() if is_far_behind else TooManyRequests()))
             return
         since_s = self._schedule_flush()
         self._queue.next.append((asker, then, since_s, supervision.owner()))
@@ -139,6 +142,8 @@ class ServerReads:
     def tick(self, now_s: float, timeout_s: float) -> None:
         """Remove the reads of clients that have disconnected, and fail a round that lasts longer than *timeout_s*."""
         self._queue.keep(_is_waited_for)
+        if self.standing is not Standing.CURRENT:
+            self._end_delayed(now_s - timeout_s)
         if self._queue.round_age_s(now_s) > timeout_s:
             self._slow_rounds += 1
             self.fail_round(RequestTimeout(), now_s)
@@ -155,6 +160,19 @@ class ServerReads:
         ]
 
     # -- steps -------------------------------------------------------------------------------------------------------
+
+    def _end_delayed(self, overdue_s: float) -> None:
+        """Answer health checks by this member's standing, and time out reads that another member would have served."""
+        if self.standing is Standing.DELAYED_WITH_ALL:
+            for asker, then, _, owner in self._queue.unapplied():
+                if isinstance(asker, CheckRead) and asker.accepts_shared_delay:
+                    supervision.run(owner, then, self.view)
+        elif self.standing >= Standing.BEHIND:
+            for asker, _, since_s, owner in self._queue.waiting():
+                if isinstance(asker, CheckRead):
+                    supervision.run(owner, asker.fail, status_of(MemberBehind()))
+                elif self.standing is Standing.FAR_BEHIND and since_s < overdue_s:
+                    supervision.run(owner, asker.fail, status_of(RequestTimeout()))
 
     def _answer(self) -> None:
         reads = self._queue.take_applied(self.view.applied_index)

@@ -13,13 +13,15 @@ from actcd.core.alarms.quota import GrowthBudget
 from actcd.core.apply.cost import deletion_cost
 from actcd.core.apply.guarded import touches
 from actcd.core.auth.rules import ANONYMOUS, AuthInfo
-from actcd.core.errors import MemberBehind, NoSpace, RequestTooLarge, TooManyRequests, UserEmpty
+from actcd.core.errors import EtcdError, MemberBehind, NoSpace, RequestTooLarge, TooManyRequests, UserEmpty
+from actcd.core.raft.lag import Standing
 from actcd.core.types import LeaseId, MemberId, RequestId, Term
 from actcd.core.wire import tags
 from actcd.core.wire.varint import field
 from actcd.net import supervision
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.proto.rpc_pb2 import AlarmRequest, AlarmType
+from actcd.services.concurrency.inner import InnerCall
 from actcd.services.extension_routes import LED_TERM, ExtensionRoutes
 from actcd.services.interceptors.auth import refuse
 
@@ -120,14 +122,9 @@ class ServerWrites:
         return False
 
     def propose(self, call: Call, tag: bytes, body: bytes, *, as_caller: bool = True) -> None:
-        if self._disk.entries_bytes <= 0:
-            refuse(call, NoSpace())
-            return
-        if self._reads.is_behind:
-            refuse(call, MemberBehind())
-            return
-        if self._unapplied_count > COMMIT_APPLY_GAP_MAX and self._unapplied_count > self._unapplied_max(tag):
-            refuse(call, TooManyRequests())
+        refusal = self._refusal(tag)
+        if refusal is not None and not (isinstance(call, InnerCall) and call.caller.is_admitted):
+            refuse(call, refusal)
             return
         if as_caller and self._authenticator.rules.enabled:
             self._authenticator.identify(call, partial(self._propose_as, call, tag, body), partial(refuse, call))
@@ -161,6 +158,16 @@ class ServerWrites:
         self._alarm_proposed = False
 
     # -- steps -------------------------------------------------------------------------------------------------------
+
+    def _refusal(self, tag: bytes) -> EtcdError | None:
+        """Return why this member accepts no new write now."""
+        if self._disk.entries_bytes <= 0:
+            return NoSpace()
+        if self._reads.standing is Standing.FAR_BEHIND:
+            return MemberBehind()
+        if self._unapplied_count > COMMIT_APPLY_GAP_MAX and self._unapplied_count > self._unapplied_max(tag):
+            return TooManyRequests()
+        return None
 
     def _refuse_growth(self, call: Call, *, raise_alarm: bool) -> None:
         def refuse_known(identity: AuthInfo) -> None:

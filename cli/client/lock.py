@@ -34,6 +34,7 @@ from actcd.services.concurrency.steps import (
     CancelWatch,
     CheckCancelled,
     Next,
+    Release,
     Send,
     Start,
     StepFailed,
@@ -156,8 +157,8 @@ def carry_out(
             case Send():
                 assert tell is not None, "only observers receive messages"
                 tell(step.message)
-            case Start() | CheckCancelled():
-                """Do nothing: the session renews the lease, and its end cancels the steps."""
+            case Start() | CheckCancelled() | Release():
+                """Do nothing: the session renews the lease, and its end cancels the steps and deletes the key."""
 
 
 def _lock(given: Invocation) -> None:
@@ -165,7 +166,7 @@ def _lock(given: Invocation) -> None:
     name, *program = given.words
     with LockSession(settings, given[_TTL]) as session, CommandClient(settings) as client:
         request = LockRequest(name=os.fsencode(name), lease=session.lease)
-        held = session.do(lambda client: carry_out(client, lock(request)))
+        held = session.do(lambda client: carry_out(client, lock(request, [])))
         if program:
             _run(program, {"ETCD_LOCK_KEY": os.fsdecode(held.key), "ETCD_LOCK_REV": str(held.header.revision)})
             if session.lost:
@@ -209,7 +210,7 @@ def _elect(given: Invocation) -> None:
                 raise CommandError("elect: observer lost")
             return
         request = CampaignRequest(name=name, lease=session.lease, value=os.fsencode(given.word(1)))
-        elected = session.do(lambda client: carry_out(client, campaign(request)))
+        elected = session.do(lambda client: carry_out(client, campaign(request, [])))
         print_response(client.call(RANGE, RangeRequest(key=elected.leader.key)), options)
         with suppress(Interrupted):
             session.wait()

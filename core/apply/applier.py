@@ -359,7 +359,7 @@ class Applier:
         # check).
         if not self._has_room(cost):
             self._effects.over_quota = True
-            raise NoSpace
+            raise NoSpace(answer)
         return answer
 
     def _compact(self, request: InternalRaftRequest) -> bytes:

@@ -128,12 +128,20 @@ class Follower(RoleBehaviour):
     def _on_heartbeat(self, message: Message) -> None:
         node = self.node
         node.record_leader_message(message.sender)
+        node.lag.best_applied = message.index
         if message.commit > node.log.last:
             node.emit(events.CommitBeyondLog(message.commit, node.log.last))
         else:
             node.commit_to(message.commit)
         node.send(
-            Message(MessageType.HEARTBEAT_RESPONSE, message.sender, node.id, term=node.term, context=message.context)
+            Message(
+                MessageType.HEARTBEAT_RESPONSE,
+                message.sender,
+                node.id,
+                term=node.term,
+                index=node.applied,
+                context=message.context,
+            )
         )
 
     def _on_snapshot(self, message: Message) -> None:

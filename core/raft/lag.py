@@ -1,11 +1,13 @@
 """Whether a member keeps up with its cluster, by what it has synced and applied of the committed entries.
 
-Time is counted in ticks, so a pause of the process is no lag.
+A member is behind only if another one does better, so that its clients gain by moving. Heartbeats carry the evidence:
+the highest applied index of the voters. Time is counted in ticks, so a pause of the process is no lag.
 """
 
 from __future__ import annotations
 
 from collections import deque
+from enum import IntEnum
 from typing import Final
 
 SYNC_TIMEOUTS_MAX: Final = 2
@@ -15,21 +17,44 @@ RECEIVE_TIMEOUTS_MAX: Final = 5
 """The same for an entry that it still had to receive. TCP delays one for seconds if a few packets are lost in a row."""
 
 APPLY_TIMEOUTS_MAX: Final = 10
-"""Election timeouts within which it must apply one in any case. This is long, because a large entry delays all members
-alike, and clients gain nothing by moving."""
+"""Election timeouts within which it must apply an entry that another voter has applied. This is long, because members
+differ by seconds in a large entry."""
+
+
+class Standing(IntEnum):
+    """How well a member keeps up, from best to worst."""
+
+    CURRENT = 0
+    DELAYED_WITH_ALL = 1
+    """Delayed, and all other voters are known to be delayed as much."""
+    DELAYED = 2
+    """It has not applied an entry within an election timeout of its commit."""
+    BEHIND = 3
+    """Delayed for longer than the limits above, while another member does better."""
+    FAR_BEHIND = 4
+    """Behind by more than the timeout of a request."""
 
 
 class Lag:
-    """Compares a member with the recent commit indexes of its cluster."""
+    """Compares a member with the recent progress of its cluster."""
 
-    def __init__(self, election_ticks: int) -> None:
-        self.is_behind = False
-        self._election_ticks = election_ticks
+    def __init__(self, election_ticks: int, request_ticks: int) -> None:
+        self.standing = Standing.CURRENT
         self.commit = 0
-        self._commits: deque[int] = deque(maxlen=APPLY_TIMEOUTS_MAX * election_ticks + 1)
+        self.best_applied = 0
+        """The highest applied index of the voters that respond; 0 if one does not report it, as etcd does not."""
+        self._election_ticks = election_ticks
+        self._request_timeouts = request_ticks / election_ticks
+        length = max(APPLY_TIMEOUTS_MAX * election_ticks, request_ticks) + 1
+        self._commits: deque[int] = deque(maxlen=length)
         """The highest known commit index at each tick, newest first."""
+        self._bests: deque[int] = deque(maxlen=length)
         self._received: deque[int] = deque(maxlen=SYNC_TIMEOUTS_MAX * election_ticks + 1)
         """The last committed entry that this member has received, likewise."""
+
+    @property
+    def is_behind(self) -> bool:
+        return self.standing >= Standing.BEHIND
 
     def note_commit(self, index: int) -> None:
         """Record that the cluster has committed *index*, which may be beyond this member's log."""
@@ -37,17 +62,27 @@ class Lag:
 
     def tick(self, received: int, synced: int, applied: int) -> None:
         self._commits.appendleft(self.commit)
+        self._bests.appendleft(self.best_applied)
         self._received.appendleft(received)
-        if self.is_behind:
-            self.is_behind = applied < self._commit_before(1.0)
-            return
+        self.standing = self._judge(synced, applied)
+
+    def _judge(self, synced: int, applied: int) -> Standing:
+        if applied >= self._before(self._commits, 1.0):
+            return Standing.CURRENT
+        if 0 < self.best_applied <= applied or 0 < self._before(self._bests, 0.5) <= applied:
+            return Standing.DELAYED_WITH_ALL
+        if not (self.is_behind or self._lacks_sync(synced) or applied < self._before(self._bests, APPLY_TIMEOUTS_MAX)):
+            return Standing.DELAYED
+        others = self._bests if self.best_applied else self._commits
+        return Standing.FAR_BEHIND if applied < self._before(others, self._request_timeouts) else Standing.BEHIND
+
+    def _lacks_sync(self, synced: int) -> bool:
         # Shared storage stops and resumes the members at slightly different moments, so only commits in the middle of
         # the period show that the other disks work.
-        others_go_on = self._commit_before(0.5) > self._commit_before(SYNC_TIMEOUTS_MAX - 0.5)
+        others_go_on = self._before(self._commits, 0.5) > self._before(self._commits, SYNC_TIMEOUTS_MAX - 0.5)
         timeouts = SYNC_TIMEOUTS_MAX if synced < self._received[-1] else RECEIVE_TIMEOUTS_MAX
-        lacks_sync = others_go_on and synced < self._commit_before(timeouts)
-        self.is_behind = lacks_sync or applied < self._commit_before(APPLY_TIMEOUTS_MAX)
+        return others_go_on and synced < self._before(self._commits, timeouts)
 
-    def _commit_before(self, timeouts: float) -> int:
-        ticks = int(timeouts * self._election_ticks)
-        return self._commits[ticks] if ticks < len(self._commits) else 0
+    def _before(self, history: deque[int], timeouts: float) -> int:
+        ticks = round(timeouts * self._election_ticks)
+        return history[ticks] if ticks < len(history) else 0

@@ -106,6 +106,7 @@ class Leader(RoleBehaviour):
             if node.disk_full:
                 self.disk_filled()
         self._check_fitness()
+        node.lag.best_applied = self._replication.best_applied()
         if self._heartbeat_elapsed >= node.config.heartbeat_ticks:
             self._heartbeat_elapsed = 0
             self._replication.owes_heartbeats = True
@@ -211,6 +212,7 @@ class Leader(RoleBehaviour):
         if progress is None:
             return
         progress.active = True
+        progress.applied = message.index
         self._replication.answered_heartbeat(message.sender, progress)
         if message.context:
             self._reads.answered(message.sender, message.context)

@@ -138,7 +138,8 @@ class Message(NamedTuple):
     with *reject*, they differ at *index*, and may match at (*reject_hint*, *log_term*). VOTE, PRE_VOTE: (*index*,
     *log_term*) is the candidate's last entry. READ_INDEX and its response: the data of the only entry identifies the
     read. TRANSFER_LEADER: *sender* is the future leader. READ_INDEX has term 0. So has a PROPOSE that any leader may
-    append; one with a term is only for the leader of that term.
+    append; one with a term is only for the leader of that term. HEARTBEAT_RESPONSE: *index* is the sender's applied
+    index, and in a HEARTBEAT the highest one of the voters (lag.py); etcd neither sets nor reads them.
     """
 
     type: MessageType

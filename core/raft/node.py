@@ -47,7 +47,8 @@ _VOTES: Final = frozenset({MessageType.VOTE, MessageType.PRE_VOTE})
 class RaftConfig:
     """Configuration of one member.
 
-    The caller defines the length of a tick. *uncommitted_bytes_max* 0 means no limit.
+    The caller defines the length of a tick. *uncommitted_bytes_max* 0 means no limit. *request_ticks* is the timeout
+    of clients' requests.
     """
 
     member_id: MemberId
@@ -60,6 +61,7 @@ class RaftConfig:
     inflight_bytes_max: int = 32 << 20
     uncommitted_bytes_max: int = 0
     committed_bytes_per_ready_max: int = 1 << 20
+    request_ticks: int = 70
 
     def __post_init__(self) -> None:
         if self.member_id == NO_NODE:
@@ -106,7 +108,7 @@ class RaftNode:
         self.room_bytes = _BOUNDLESS_BYTES
         """Bytes of log that still fit on the disk."""
         self.writes = UnstableWrites(log.last)
-        self.lag = Lag(config.election_ticks)
+        self.lag = Lag(config.election_ticks, config.request_ticks)
         self._random = random
         self._applied_conf_state = self.conf_state
         self._handed = log.last
@@ -143,14 +145,9 @@ class RaftNode:
         return self.conf_state.voters == (self.id,)
 
     @property
-    def is_behind(self) -> bool:
-        """Whether this member does not keep up with the others (lag.py)."""
-        return self.lag.is_behind and not self.is_sole_voter
-
-    @property
     def is_fit_to_lead(self) -> bool:
         """Whether this member may start an election ahead of its timeout."""
-        return not (self.disk_full or self.disk_stalled or self.is_behind)
+        return not (self.disk_full or self.disk_stalled or self.lag.is_behind)
 
     # Input.
 

@@ -48,6 +48,13 @@ class Replication:
         matches = {member: progress.match for member, progress in self.progress.items()}
         return Index(quorum.committed_index(self._node.conf_state, matches))
 
+    def best_applied(self) -> int:
+        """Return the highest applied index of the voters that respond; 0 if one of them does not report it."""
+        node = self._node
+        others = [self.progress[voter] for voter in node.conf_state.voters if voter != node.id]
+        indexes = [node.applied, *[each.applied for each in others if each.active or each.was_active]]
+        return max(indexes) if all(indexes) else 0
+
     def take_quorum_active(self) -> bool:
         """Return whether a quorum was active since the last call."""
         active = {member: progress.active or member == self._node.id for member, progress in self.progress.items()}
@@ -103,13 +110,18 @@ class Replication:
 
     def _send_heartbeats(self, context: bytes) -> None:
         node = self._node
+        best = Index(node.lag.best_applied)
         for peer, progress in self.progress.items():
             if peer != node.id:
                 # Beyond its match index, a member's log may differ from the leader's, so nothing there is committed for
                 # it.
                 commit = min(progress.match, node.commit)
                 progress.commit_sent = commit
-                node.send(Message(MessageType.HEARTBEAT, peer, node.id, term=node.term, commit=commit, context=context))
+                node.send(
+                    Message(
+                        MessageType.HEARTBEAT, peer, node.id, term=node.term, index=best, commit=commit, context=context
+                    )
+                )
 
     def _send_append(self, peer: MemberId, progress: Progress, *, even_if_empty: bool = False) -> bool:
         """Send one append if it is necessary and allowed. Return True if another one may follow immediately."""

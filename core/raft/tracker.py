@@ -25,6 +25,7 @@ class Progress:
 
     __slots__ = (
         "active",
+        "applied",
         "commit_sent",
         "in_flight",
         "match",
@@ -48,6 +49,8 @@ class Progress:
         """Whether the member has responded since the last quorum check."""
         self.was_active = False
         """Whether it did in the period before that check."""
+        self.applied = Index(0)
+        """The applied index in its last response to a heartbeat; 0 if it reports none."""
         self.snapshot_index = Index(0)
         """The index of the snapshot on its way. Invariant: it is 0 outside SNAPSHOT."""
         self.commit_sent = Index(0)

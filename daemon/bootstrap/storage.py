@@ -18,6 +18,7 @@ from actcd.core.alarms.quota import Quota
 from actcd.core.apply.applier import Applier
 from actcd.core.apply.conf_state import encode_conf_state
 from actcd.core.apply.header import ResponseHeaders
+from actcd.core.clock import request_timeout_s
 from actcd.core.lease.lease_store import minimum_ttl_s
 from actcd.core.membership import v2store
 from actcd.core.membership.cluster import Cluster, cluster_id_of
@@ -231,8 +232,14 @@ def _stand_up(
         own = Member(metadata.node_id, tuple(str(url) for url in config.clustering.initial_advertise_peer_urls))
         expect_no_majority(metadata.cluster_id, own, applier.cluster.voters, env.fetch_cluster)
         recovered = _forced(config, recovered, applier, logger)
+    timeout_s = request_timeout_s(config.member.election_timeout_ms / 1000)
     raft = RaftNode(
-        RaftConfig(member_id=MemberId(metadata.node_id), election_ticks=ticks, pre_vote=config.clustering.pre_vote),
+        RaftConfig(
+            member_id=MemberId(metadata.node_id),
+            election_ticks=ticks,
+            pre_vote=config.clustering.pre_vote,
+            request_ticks=round(timeout_s * 1000 / config.member.heartbeat_interval_ms),
+        ),
         RaftLog(recovered.entries, recovered.snapshot),
         recovered.hard_state,
         applier.conf_state,

@@ -13,6 +13,7 @@ from actcd.actors.messages.common import ConfigUpdate, Tick
 from actcd.actors.messages.metrics import Collect, RegisterCollector
 from actcd.actors.runtime.worker import WorkerActor
 from actcd.core.apply.header import ResponseHeaders
+from actcd.core.clock import request_timeout_s
 from actcd.core.request_id import COUNTER_BITS, OWNERS_MAX, RequestIds
 from actcd.core.types import MemberId
 from actcd.daemon.logging.logger import LevelFollower
@@ -180,7 +181,7 @@ class Wiring(Spawner):
         self.env = env
         self.member_id = MemberId(booted.metadata.node_id)
         self.election_timeout_s = config.member.election_timeout_ms / 1000.0
-        self.request_timeout_s = 5.0 + 2.0 * self.election_timeout_s
+        self.request_timeout_s = request_timeout_s(self.election_timeout_s)
         """Time limit of the server for its own requests, as in etcd."""
         self._owners = count()
 

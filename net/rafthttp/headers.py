@@ -20,8 +20,8 @@ SENDER_NOT_FOUND = "error sender not found"
 _RELEASE = re.compile(r"(\d{1,9})\.(\d{1,9})\.", re.ASCII)
 _OLDEST = "2.0.0"
 
-PIPELINING = "x-actcd-pipelining"
-"""Header of a response whose sender accepts further requests before it has answered the earlier ones."""
+PIPELINING = "x-actcd-tickets"
+"""Header of a response whose sender accepts pipelined requests, and lets none delay others (core/lease/ticket.py)."""
 
 
 class Identity(NamedTuple):

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections import deque
+from collections import defaultdict, deque
 from datetime import datetime
 from enum import Enum
 from http import HTTPStatus
@@ -86,7 +86,9 @@ class Peer:
         self._incoming: dict[StreamKind, IncomingStream] = {}
         self._queue: deque[Message] = deque()
         self._posting = 0
-        self._pipelined = PipelinedRequests(lambda connection: self._run(self._connect(connection)))
+        self._lanes: defaultdict[str, PipelinedRequests] = defaultdict(
+            lambda: PipelinedRequests(lambda connection: self._run(self._connect(connection)))
+        )
         self._is_present = False
         """Whether a stream from the peer was open since it was last reported as gone."""
         self._logged: set[str] = set()
@@ -141,7 +143,8 @@ class Peer:
     def _close_outgoing(self) -> None:
         for outgoing in list(self._outgoing.values()):
             outgoing.close()
-        self._pipelined.close()
+        for lane in list(self._lanes.values()):
+            lane.close()
         for url in self._urls:
             self._links.client.close_idle(url)
 
@@ -233,6 +236,7 @@ class Peer:
 
     def ask_pipelined(
         self,
+        lane: str,
         method: str,
         path: str,
         headers: Sequence[tuple[str, str]],
@@ -240,8 +244,8 @@ class Peer:
         timeout_s: float,
         then: Callable[[Answer | None], None],
     ) -> None:
-        """Send a request that is safe to repeat on a shared connection.  Without a response, *then* gets None."""
-        self._pipelined.ask(self._links.client.encode(self.url, method, path, headers, body), timeout_s, then)
+        """Send a request that is safe to repeat on a connection of *lane*.  Without a response, *then* gets None."""
+        self._lanes[lane].ask(self._links.client.encode(self.url, method, path, headers, body), timeout_s, then)
 
     async def _connect(self, connection: PipelinedConnection) -> None:
         url = self.url

@@ -17,21 +17,19 @@ from actcd.proto.election_pb2 import (
 )
 from actcd.proto.kv_pb2 import Event
 from actcd.proto.rpc_pb2 import (
-    Compare,
     DeleteRangeRequest,
     PutRequest,
-    RangeRequest,
     RequestOp,
     TxnRequest,
     WatchCreateRequest,
 )
+from actcd.services.concurrency.acquire import acquire
 from actcd.services.concurrency.steps import (
-    CallCancelled,
     CancelWatch,
-    CheckCancelled,
     Send,
     StepFailed,
     Watch,
+    created_at,
     fail,
     first_create,
     next_response,
@@ -41,11 +39,10 @@ from actcd.services.concurrency.steps import (
     session,
     session_key,
     transact,
-    wait_deletes,
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Generator
+    from collections.abc import Generator, MutableSequence
 
     from google.protobuf.message import Message
 
@@ -58,34 +55,15 @@ NOT_LEADER = "election: not leader"
 MISSING_LEADER = '"leader" field must be provided'
 
 
-def campaign(request: CampaignRequest) -> Generator[Step, Message | None, CampaignResponse]:
-    """Wait to become the leader.  A client that gives up while it waits leaves no key behind."""
+def campaign(
+    request: CampaignRequest, winners: MutableSequence[int]
+) -> Generator[Step, Message | None, CampaignResponse]:
+    """Wait to become the leader.  A call that fails or is cancelled leaves no key behind."""
     lease = yield from session(request.lease)
     key = session_key(request.name, lease)
-    answer = yield from transact(
-        TxnRequest(
-            compare=[created_at(key, 0)],
-            success=[RequestOp(request_put=PutRequest(key=key, value=request.value, lease=lease))],
-            failure=[RequestOp(request_range=RangeRequest(key=key))],
-        )
-    )
-    leader = LeaderKey(name=request.name, key=key, rev=answer.header.revision, lease=lease)
-    if not answer.succeeded:
-        present = answer.responses[0].response_range.kvs[0]
-        leader.rev = present.create_revision
-        if present.value != request.value:
-            try:
-                yield from put_value(leader, request.value)
-            except StepFailed:
-                yield from give_up(leader)
-                raise
-    try:
-        yield from wait_deletes(prefix_of(request.name), leader.rev)
-        yield CheckCancelled()
-    except CallCancelled:
-        yield from give_up(leader)
-        raise
-    return CampaignResponse(header=answer.header, leader=leader)
+    won = yield from acquire(request.name, PutRequest(key=key, value=request.value, lease=lease), winners, NOT_LEADER)
+    leader = LeaderKey(name=request.name, key=key, rev=won.create_revision, lease=lease)
+    return CampaignResponse(header=won.claimed, leader=leader)
 
 
 def proclaim(request: ProclaimRequest) -> Generator[Step, Message | None, ProclaimResponse]:
@@ -164,20 +142,7 @@ def put_value(of: LeaderKey, value: bytes) -> Generator[Step, Message | None, Tx
     return answer
 
 
-def give_up(of: LeaderKey) -> Generator[Step, Message | None, None]:
-    """Delete the key *of*.  If that fails, the key is deleted when its lease expires."""
-    try:
-        yield from transact(resignation(of))
-    except StepFailed:
-        return
-
-
 def resignation(of: LeaderKey) -> TxnRequest:
     """Return the transaction that deletes the key *of*, unless it was deleted and created again since."""
     removal = RequestOp(request_delete_range=DeleteRangeRequest(key=of.key))
     return TxnRequest(compare=[created_at(of.key, of.rev)], success=[removal])
-
-
-def created_at(key: bytes, revision: int) -> Compare:
-    """Return the condition that *key* was created at *revision*; 0 means that it does not exist."""
-    return Compare(result=Compare.EQUAL, target=Compare.CREATE, key=key, create_revision=revision)

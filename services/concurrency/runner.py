@@ -1,27 +1,33 @@
 """Executes the steps of calls that consist of other calls (services/concurrency/steps.py), on the listener's loop.
 
-The inner calls go to the same methods that clients call, with the identity of the outer caller.  Therefore they are
-checked, wait and fail as they would for any client.  There are no threads or tasks: a run is a generator that is sent
-the outcome of each step.
+The inner calls go to the same methods that clients call, with the identity of the outer caller.  Only the first can be
+refused for the state of the member: after it, writes pass its limits, and reads are repeated.  There are no threads or
+tasks: a run is a generator that is sent the outcome of each step.
 """
 
 from __future__ import annotations
 
 from collections import deque
+from functools import partial
 from typing import TYPE_CHECKING, Final, TypeVar
 
 from google.protobuf.message import DecodeError, Message
 
-from actcd.net.rpc import OK, Code, Status
+from actcd.core.errors import AuthOldRevision, MemberBehind, RequestTimeout, TooManyRequests
+from actcd.net.rpc import Code, Status
 from actcd.proto.election_pb2 import CampaignRequest, LeaderRequest, ProclaimRequest, ResignRequest
 from actcd.proto.lock_pb2 import LockRequest, UnlockRequest
-from actcd.proto.rpc_pb2 import WatchRequest, WatchResponse
+from actcd.proto.rpc_pb2 import WatchRequest
 from actcd.services.concurrency import election, lock
+from actcd.services.concurrency.inner import WATCH, Caller, IgnoredStream, InnerCall, InnerWatch
+from actcd.services.concurrency.release import release
 from actcd.services.concurrency.steps import (
+    RANGE,
     CallCancelled,
     CancelWatch,
     CheckCancelled,
     Next,
+    Release,
     Send,
     Start,
     StepFailed,
@@ -31,49 +37,73 @@ from actcd.services.concurrency.steps import (
 )
 from actcd.services.decode import decode
 from actcd.services.errors import undecodable_message
-from actcd.services.gateway.calls import CANCELED
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Mapping, Sequence
+    from collections.abc import Callable, Generator
 
-    from actcd.net.rpc import Call, Context, Routes, Stream, StreamHandler, StreamMethod, UnaryMethod
+    from actcd.net.rpc import Call, Routes, Stream, StreamMethod, UnaryMethod
     from actcd.services.concurrency.steps import Step
+    from actcd.services.server import EtcdServer
 
 M = TypeVar("M", bound=Message)
 A = TypeVar("A", bound=Message)
 
-_WATCH: Final = "/etcdserverpb.Watch/Watch"
+PASSING_ERRORS: Final = frozenset(
+    each.text for each in (AuthOldRevision, MemberBehind, RequestTimeout, TooManyRequests)
+)
+REPEAT_S: Final = 0.2
+"""Pause before a read is repeated that has failed with one of these errors."""
+
+WINNERS_MAX: Final = 1000
+"""Number of acquired keys that a listener remembers (acquire.py)."""
 
 LOST_WATCHER: Final = Status(Code.UNKNOWN, "lost watcher waiting for delete")
 
 
-def concurrency_methods(routes: Routes) -> dict[str, UnaryMethod]:
+def concurrency_methods(node: EtcdServer, routes: Routes) -> dict[str, UnaryMethod]:
     """Return the unary methods of Election and Lock.  They call the methods in *routes*."""
+    winners: deque[int] = deque(maxlen=WINNERS_MAX)
     return {
-        "/v3electionpb.Election/Campaign": _unary(routes, CampaignRequest, election.campaign),
-        "/v3electionpb.Election/Proclaim": _unary(routes, ProclaimRequest, election.proclaim),
-        "/v3electionpb.Election/Leader": _unary(routes, LeaderRequest, election.leader),
-        "/v3electionpb.Election/Resign": _unary(routes, ResignRequest, election.resign),
-        "/v3lockpb.Lock/Lock": _unary(routes, LockRequest, lock.lock),
-        "/v3lockpb.Lock/Unlock": _unary(routes, UnlockRequest, lock.unlock),
+        "/v3electionpb.Election/Campaign": _unary(
+            node, routes, CampaignRequest, partial(election.campaign, winners=winners)
+        ),
+        "/v3electionpb.Election/Proclaim": _unary(node, routes, ProclaimRequest, election.proclaim),
+        "/v3electionpb.Election/Leader": _unary(node, routes, LeaderRequest, election.leader),
+        "/v3electionpb.Election/Resign": _unary(node, routes, ResignRequest, election.resign),
+        "/v3lockpb.Lock/Lock": _unary(node, routes, LockRequest, partial(lock.lock, winners=winners)),
+        "/v3lockpb.Lock/Unlock": _unary(node, routes, UnlockRequest, lock.unlock),
     }
 
 
-def concurrency_streams(routes: Routes) -> dict[str, StreamMethod]:
+def concurrency_streams(node: EtcdServer, routes: Routes) -> dict[str, StreamMethod]:
     """Return the streaming methods of Election."""
-    return {"/v3electionpb.Election/Observe": lambda stream: ObserveStream(routes, stream)}
+    return {"/v3electionpb.Election/Observe": lambda stream: ObserveStream(node, routes, stream)}
 
 
 def _unary(
-    routes: Routes, kind: type[M], steps: Callable[[M], Generator[Step, Message | None, A]]
+    node: EtcdServer, routes: Routes, kind: type[M], steps: Callable[[M], Generator[Step, Message | None, A]]
 ) -> Callable[[Call, bytes], None]:
     def method(call: Call, payload: bytes) -> None:
         request = decode(call, kind, payload)
         if request is None:
             return
-        run = StepRunner(routes, call, lambda answer: call.reply(_encoded(answer)), call.fail)
-        call.when_cancelled(run.abandon)
-        run.begin(steps(request))
+
+        def begin(user: str) -> None:
+            if not call.done:
+                run = StepRunner(
+                    node, routes, Caller(call, user), lambda answer: call.reply(_encoded(answer)), call.fail
+                )
+                call.when_cancelled(run.abandon)
+                run.begin(steps(request))
+
+        if node.auth.enabled:  # the first inner call rejects a bad token
+            node.identify(
+                call,
+                lambda identity: begin(identity.user if identity.revision == node.auth.revision else ""),
+                lambda _error: begin(""),
+            )
+        else:
+            begin("")
 
     return method
 
@@ -88,23 +118,26 @@ class StepRunner:
 
     def __init__(
         self,
+        node: EtcdServer,
         routes: Routes,
-        context: Context,
+        caller: Caller,
         done: Callable[[Message | None], None],
         failed: Callable[[Status], None],
         send: Callable[[bytes], bool] | None = None,
     ) -> None:
-        """Run steps for the caller of *context*.
+        """Run steps for *caller*.
 
         *send* returns whether the client accepts more messages.  If not, the run waits until `resume`.
         """
+        self._node = node
         self._routes = routes
-        self._caller = _Caller(context)
+        self._caller = caller
         self._done = done
         self._failed = failed
         self._send = send
         self._steps: Generator[Step, Message | None, Message | None]
-        self._watch: _Watch | None = None
+        self._watch: InnerWatch | None = None
+        self._call: InnerCall | None = None
         self._waiting: Step | None = None
         self._outcome: list[Message | Status | None] = []
         self._advancing = False
@@ -117,9 +150,12 @@ class StepRunner:
         self._take(None)
 
     def abandon(self) -> None:
-        """Handle the client's cancellation: the current inner call completes, then the steps clean up."""
+        """Handle the client's cancellation.  The steps clean up; during a claim, only if that takes effect."""
         self._gone = True
-        if isinstance(self._waiting, Next | Send):
+        if self._call is not None:
+            self._call.done = True
+        step = self._waiting
+        if isinstance(step, Next | Send) or (isinstance(step, UnaryCall) and not step.is_claim):
             self._take(None)
 
     def resume(self) -> None:
@@ -171,13 +207,16 @@ class StepRunner:
         match step:
             case UnaryCall():
                 self._ask(step)
+            case Release():
+                release(self._node, self._routes, self._caller, step)
+                self._take(None)
             case Start():
-                _Ignored(self._caller, step.method).open(self._routes.streams[step.method], step.request)
+                IgnoredStream(self._caller, step.method).open(self._routes.streams[step.method], step.request)
                 self._take(None)
             case Watch():
                 self._unwatch()
-                self._watch = _Watch(self._caller, self._watched)
-                self._watch.open(self._routes.streams[_WATCH], WatchRequest(create_request=step.create))
+                self._watch = InnerWatch(self._caller, self._watched)
+                self._watch.open(self._routes.streams[WATCH], WatchRequest(create_request=step.create))
                 self._take(None)
             case Next():
                 self._watched()
@@ -196,10 +235,17 @@ class StepRunner:
             self._take(step.answer.FromString(message))
 
         def refused(status: Status) -> None:
-            self._take(unmapped(status))
+            if step.is_claim:
+                self._gone = True
+                self._failed(unmapped(status))
+            elif step.method == RANGE and self._caller.is_admitted and status.message in PASSING_ERRORS:
+                self._node.call_later(REPEAT_S, partial(self._ask, step))
+            else:
+                self._take(unmapped(status))
 
-        call = _InnerCall(self._caller, step.method, answered, refused)
-        self._routes.unary[step.method](call, step.request.SerializeToString())
+        if not self._gone:
+            self._call = InnerCall(self._caller, step.method, answered, refused, is_claim=step.is_claim)
+            self._routes.unary[step.method](self._call, step.request.SerializeToString())
 
     def _watched(self) -> None:
         """Pass the next response of the watch to the steps, if they wait for it and it has arrived."""
@@ -218,15 +264,15 @@ class StepRunner:
 
     def _end(self) -> None:
         self._unwatch()
-        self._waiting = None
+        self._waiting = self._call = None
 
 
 class ObserveStream:
     """One Observe call.  It has a single request, and sends responses at the pace of its client."""
 
-    def __init__(self, routes: Routes, stream: Stream) -> None:
+    def __init__(self, node: EtcdServer, routes: Routes, stream: Stream) -> None:
         self._stream = stream
-        self._run = StepRunner(routes, stream, lambda _: stream.finish(), stream.finish, self._send)
+        self._run = StepRunner(node, routes, Caller(stream), lambda _: stream.finish(), stream.finish, self._send)
         self._begun = False
 
     def on_message(self, message: bytes) -> None:
@@ -255,144 +301,3 @@ class ObserveStream:
     def _send(self, message: bytes) -> bool:
         self._stream.send(message)
         return not self._stream.unsent_bytes
-
-
-class _Caller:
-    """The identity of the outer call, copied because the clean-up may continue after that call."""
-
-    def __init__(self, context: Context) -> None:
-        self.metadata = context.metadata
-        self.peer = context.peer
-        self.common_name = context.common_name
-
-
-class _Inner:
-    """The context of inner calls and streams, with the identity of their caller and no deadline.
-
-    See net.rpc.Context.
-    """
-
-    deadline_s: float | None = None
-
-    def __init__(self, caller: _Caller, method: str) -> None:
-        self.method = method
-        self.metadata: Mapping[str, Sequence[str]] = caller.metadata
-        self.peer = caller.peer
-        self.common_name = caller.common_name
-
-
-class _InnerCall(_Inner):
-    """A unary call within another call.  See net.rpc.Call."""
-
-    def __init__(
-        self, caller: _Caller, method: str, answered: Callable[[bytes], None], refused: Callable[[Status], None]
-    ) -> None:
-        super().__init__(caller, method)
-        self.done = False
-        self._answered = answered
-        self._refused = refused
-
-    def reply(self, message: bytes) -> None:
-        """Continue with the response."""
-        if not self.done:
-            self.done = True
-            self._answered(message)
-
-    def fail(self, status: Status) -> None:
-        """Continue with the error."""
-        if not self.done:
-            self.done = True
-            self._refused(status)
-
-    def when_cancelled(self, then: Callable[[], None]) -> None:
-        """Do nothing: the run waits until the call ends."""
-
-
-class _InnerStream(_Inner):
-    """A stream within a call.  See net.rpc.Stream.  Messages are consumed immediately."""
-
-    unsent_bytes = 0
-
-    def __init__(self, caller: _Caller, method: str) -> None:
-        super().__init__(caller, method)
-        self.ended: Status | None = None
-        self._handler: StreamHandler | None = None
-
-    def open(self, method: StreamMethod, request: Message) -> None:
-        """Open the stream, and send it one message."""
-        handler = method(self)
-        if self.ended is None:
-            self._handler = handler
-            handler.on_message(request.SerializeToString())
-        else:
-            handler.on_closed(self.ended)
-
-    def half_close(self) -> None:
-        """Send no more messages."""
-        if self._handler is not None:
-            self._handler.on_half_close()
-
-    def close(self) -> None:
-        """Cancel the stream, like a client that leaves."""
-        self._end(CANCELED)
-
-    def send(self, message: bytes) -> None:
-        """Ignore the response: the request alone matters."""
-
-    def finish(self, status: Status = OK) -> None:
-        """Handle the end of the stream."""
-        self._end(status)
-
-    def pause_reading(self) -> None:
-        """Do nothing: there are no further messages."""
-
-    def resume_reading(self) -> None:
-        """Do nothing: there are no further messages."""
-
-    def _end(self, status: Status) -> None:
-        if self.ended is None:
-            self.ended = status
-            handler, self._handler = self._handler, None
-            if handler is not None:
-                handler.on_closed(status)
-
-
-class _Ignored(_InnerStream):
-    """A stream whose responses are ignored."""
-
-    def open(self, method: StreamMethod, request: Message) -> None:
-        """Open the stream, send it one message, and half-close it."""
-        super().open(method, request)
-        self.half_close()
-
-
-class _Watch(_InnerStream):
-    """The watch of a run."""
-
-    def __init__(self, caller: _Caller, notice: Callable[[], None]) -> None:
-        super().__init__(caller, _WATCH)
-        self.responses: deque[bytes] = deque()
-        self._notice = notice
-
-    def send(self, message: bytes) -> None:
-        """Queue a response until the steps ask for it.
-
-        A long queue makes the node treat the stream as a slow reader.
-        """
-        if self.ended is None:
-            self.responses.append(message)
-            self.unsent_bytes += len(message)
-            self._notice()
-
-    def take(self) -> WatchResponse:
-        """Return the oldest queued response."""
-        message = self.responses.popleft()
-        self.unsent_bytes -= len(message)
-        if not self.responses and self._handler is not None:
-            self._handler.on_drained()
-        return WatchResponse.FromString(message)
-
-    def finish(self, status: Status = OK) -> None:
-        """Handle the end of the stream, and notify the steps if they wait for a response."""
-        super().finish(status)
-        self._notice()

@@ -17,6 +17,7 @@ from actcd.core.errors import Compacted, FutureRevision
 from actcd.net.rpc import Code, Status
 from actcd.proto.kv_pb2 import Event
 from actcd.proto.rpc_pb2 import (
+    Compare,
     DeleteRangeRequest,
     DeleteRangeResponse,
     LeaseGrantRequest,
@@ -43,6 +44,16 @@ class UnaryCall(NamedTuple):
     method: str
     request: Message
     answer: type[Message]
+    is_claim: bool = False
+    """Whether it writes a key that has to be released.  Then a failure ends the call without an exception in the steps.
+    If the write takes effect after all, they get its response, and then CallCancelled."""
+
+
+class Release(NamedTuple):
+    """Delete *key* in the background, unless it was written after *revision*.  There is no outcome."""
+
+    key: bytes
+    revision: int
 
 
 class Start(NamedTuple):
@@ -76,7 +87,10 @@ class CheckCancelled(NamedTuple):
     """Do nothing, except that CallCancelled is raised if the client has given up."""
 
 
-Step = UnaryCall | Start | Watch | Next | CancelWatch | Send | CheckCancelled
+Step = UnaryCall | Release | Start | Watch | Next | CancelWatch | Send | CheckCancelled
+
+RANGE = "/etcdserverpb.KV/Range"
+TXN = "/etcdserverpb.KV/Txn"
 
 SESSION_TTL_S = 60
 """TTL of the lease for a client that provides none (etcd's value)."""
@@ -99,19 +113,19 @@ def fail(text: str) -> StepFailed:
     return StepFailed(Status(Code.UNKNOWN, text))
 
 
-def ask(method: str, request: Message, kind: type[M]) -> Generator[Step, Message | None, M]:
+def ask(method: str, request: Message, kind: type[M], *, is_claim: bool = False) -> Generator[Step, Message | None, M]:
     """Make a unary call."""
-    answer = yield UnaryCall(method, request, kind)
+    answer = yield UnaryCall(method, request, kind, is_claim)
     assert isinstance(answer, kind), answer
     return answer
 
 
 def read(request: RangeRequest) -> Generator[Step, Message | None, RangeResponse]:
-    return ask("/etcdserverpb.KV/Range", request, RangeResponse)
+    return ask(RANGE, request, RangeResponse)
 
 
-def transact(request: TxnRequest) -> Generator[Step, Message | None, TxnResponse]:
-    return ask("/etcdserverpb.KV/Txn", request, TxnResponse)
+def transact(request: TxnRequest, *, is_claim: bool = False) -> Generator[Step, Message | None, TxnResponse]:
+    return ask(TXN, request, TxnResponse, is_claim=is_claim)
 
 
 def delete(key: bytes) -> Generator[Step, Message | None, DeleteRangeResponse]:
@@ -141,6 +155,11 @@ def session_key(name: bytes, lease: int) -> bytes:
 def prefix_range_end(prefix: bytes) -> bytes:
     """Return the end of the range of all keys that begin with *prefix*, which ends with a slash."""
     return prefix[:-1] + b"0"
+
+
+def created_at(key: bytes, revision: int) -> Compare:
+    """Return the condition that *key* was created at *revision*; 0 means that it does not exist."""
+    return Compare(result=Compare.EQUAL, target=Compare.CREATE, key=key, create_revision=revision)
 
 
 def first_create(prefix: bytes) -> RangeRequest:
@@ -173,10 +192,14 @@ def wait_deletes(prefix: bytes, revision: int) -> Generator[Step, Message | None
         if not others.kvs:
             return
         yield Watch(WatchCreateRequest(key=others.kvs[0].key, start_revision=others.header.revision))
-        gone = False
-        while not gone:
-            response = yield from next_response()
-            gone = any(event.type == Event.DELETE for event in response.events)
+        try:
+            gone = False
+            while not gone:
+                response = yield from next_response()
+                gone = any(event.type == Event.DELETE for event in response.events)
+        except StepFailed as failure:
+            if failure.status.message != Compacted.text:  # after a snapshot, the next read shows what has happened
+                raise
         yield CancelWatch()
 
 

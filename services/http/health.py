@@ -30,9 +30,13 @@ TEXT: Final = (("content-type", "text/plain; charset=utf-8"), ("x-content-type-o
 
 
 class CheckRead(ReadWaiter):
-    """A linearizable read for a health check; only its success matters."""
+    """A linearizable read for a health check; only its success matters. It fails while the member is behind."""
 
-    def __init__(self, responder: HttpResponder, failed: Callable[[Status], None]) -> None:
+    def __init__(
+        self, responder: HttpResponder, failed: Callable[[Status], None], *, accepts_shared_delay: bool = False
+    ) -> None:
+        """With *accepts_shared_delay*, the read does not wait for entries that no member has applied yet."""
+        self.accepts_shared_delay = accepts_shared_delay
         self._responder = responder
         self._failed = failed
 
@@ -130,7 +134,9 @@ class HealthCheckHandler:
         if self._node.is_starting:
             report("this member does not serve clients yet")
             return
-        self._node.reads.read(CheckRead(responder, lambda status: report(status.message)), lambda _view: report(""))
+        # If a long entry made all members unready, a load balancer would pass no renewals on.
+        read = CheckRead(responder, lambda status: report(status.message), accepts_shared_delay=True)
+        self._node.reads.read(read, lambda _view: report(""))
 
     def _check_non_learner(self, _responder: HttpResponder, report: Report) -> None:
         report("not supported for learner" if self._node.is_learner else "")

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Protocol
 from google.protobuf.message import DecodeError
 
 from actcd.core.errors import ClusterIdMismatch, EtcdError
+from actcd.core.lease.ticket import Ticket, decode_ticket
 from actcd.core.membership.member import go_json
 from actcd.core.types import LeaseId, MemberId
 from actcd.core.wire.varint import field
@@ -46,6 +47,7 @@ ID_DIGITS_MAX = 20
 """Most digits of a 64-bit number.  For thousands of digits int() raises an error of its own."""
 
 PROTOBUF = ("content-type", "application/protobuf")
+PIPELINED = (PIPELINING, "true")
 
 TIMES_TAG = b"\x0a"
 """The only field of LeaseInternalResponse."""
@@ -83,10 +85,12 @@ class PeerNode(Protocol):
     def promote(self, member: MemberId, then: Callable[[EtcdError | None], None]) -> None:
         """Promote the learner *member* to a voter; only the leader can."""
 
-    def renew(self, lease: LeaseId, then: Callable[[int | EtcdError], None]) -> None:
+    def renew(self, lease: LeaseId, ticket: Ticket | None, then: Callable[[int | Ticket | EtcdError], None]) -> None:
         """Renew *lease*, if this member is primary.  Call *then* with its time to live, 0 if it does not exist."""
 
-    def lease_times(self, lease: LeaseId, then: Callable[[LeaseTimes | EtcdError], None]) -> None:
+    def lease_times(
+        self, lease: LeaseId, ticket: Ticket | None, then: Callable[[LeaseTimes | Ticket | EtcdError], None]
+    ) -> None:
         """Call *then* with the remaining time of *lease*, if this member is primary."""
 
     def lease_keys(self, lease: LeaseId, then: Callable[[SortedKeys], None]) -> None:
@@ -162,16 +166,16 @@ class PeerHandler:
             self._refuse(responder, HTTPStatus.BAD_REQUEST, "error unmarshalling request")
             return
 
-        def with_ttl(ttl_s: int | EtcdError) -> None:
-            if isinstance(ttl_s, EtcdError):
-                self._refuse(responder, HTTPStatus.BAD_REQUEST, ttl_s.text)
+        def with_ttl(ttl_s: int | Ticket | EtcdError) -> None:
+            if isinstance(ttl_s, Ticket | EtcdError):
+                self._put_off(responder, ttl_s)
             elif not ttl_s:
                 self._refuse(responder, HTTPStatus.NOT_FOUND, "lease not found")
             else:
                 answer = LeaseKeepAliveResponse(ID=lease, TTL=ttl_s)
-                responder.reply(200, [PROTOBUF, (PIPELINING, "true")], answer.SerializeToString())
+                responder.reply(200, [PROTOBUF, PIPELINED], answer.SerializeToString())
 
-        self._node.renew(lease, with_ttl)
+        self._node.renew(lease, decode_ticket(request.query), with_ttl)
 
     def _lease_times(self, request: HttpRequest, responder: HttpResponder) -> None:
         try:
@@ -184,14 +188,14 @@ class PeerHandler:
         def reply(times: LeaseTimes, encoded_keys: bytes) -> None:
             found = LeaseTimeToLiveResponse(ID=lease, TTL=times.remaining_s, grantedTTL=times.granted_s)
             found.header.SetInParent()  # etcd as a client sets fields of this header, and panics if it is missing
-            responder.reply(200, [PROTOBUF], field(TIMES_TAG, found.SerializeToString() + encoded_keys))
+            responder.reply(200, [PROTOBUF, PIPELINED], field(TIMES_TAG, found.SerializeToString() + encoded_keys))
 
         def with_keys(times: LeaseTimes, keys: SortedKeys) -> None:
             self._node.run(encode_keys(b"", keys), partial(reply, times))
 
-        def with_times(times: LeaseTimes | EtcdError) -> None:
-            if isinstance(times, EtcdError):
-                self._refuse(responder, HTTPStatus.BAD_REQUEST, times.text)
+        def with_times(times: LeaseTimes | Ticket | EtcdError) -> None:
+            if isinstance(times, Ticket | EtcdError):
+                self._put_off(responder, times)
             elif times.remaining_s is None:
                 self._refuse(responder, HTTPStatus.NOT_FOUND, "lease not found")
             elif want_keys:
@@ -199,7 +203,14 @@ class PeerHandler:
             else:
                 reply(times, b"")
 
-        self._node.lease_times(lease, with_times)
+        self._node.lease_times(lease, decode_ticket(request.query), with_times)
+
+    def _put_off(self, responder: HttpResponder, reason: Ticket | EtcdError) -> None:
+        """Respond to a request about a lease that its sender has to repeat."""
+        if isinstance(reason, Ticket):
+            responder.reply(HTTPStatus.ACCEPTED, [PLAIN, PIPELINED], reason.encode().encode())
+        else:
+            self._refuse(responder, HTTPStatus.BAD_REQUEST, reason.text)
 
     def _hash_kv(self, request: HttpRequest, responder: HttpResponder) -> None:
         if request.headers.get("x-etcd-cluster-id", self._cluster_id[1]) != self._cluster_id[1]:
@@ -231,4 +242,4 @@ class PeerHandler:
         self._node.hash_kv(revision, with_hash)
 
     def _refuse(self, responder: HttpResponder, status: HTTPStatus, text: str) -> None:
-        responder.reply(status, [PLAIN, NO_SNIFF, self._cluster_id], text.encode() + b"\n")
+        responder.reply(status, [PLAIN, NO_SNIFF, PIPELINED, self._cluster_id], text.encode() + b"\n")

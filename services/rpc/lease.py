@@ -162,11 +162,12 @@ def check_grant(request: LeaseGrantRequest) -> None:
 class _Renewal:
     """A request of a keep-alive stream, with its response once there is one."""
 
-    __slots__ = ("answer", "lease")
+    __slots__ = ("answer", "lease", "token")
 
     def __init__(self, lease: LeaseId) -> None:
         self.lease = lease
         self.answer: bytes | None = None
+        self.token: int | None = None
 
 
 class KeepAliveStream:
@@ -180,7 +181,7 @@ class KeepAliveStream:
         self._stream = stream
         self._renewals: deque[_Renewal] = deque()
         self._paused = False
-        self._half_closed = False
+        self._half_closed = self._closed = False
 
     def on_message(self, message: bytes) -> None:
         """Renew one lease."""
@@ -218,6 +219,8 @@ class KeepAliveStream:
         self._stream.finish(status_of(error))
 
     def _renew(self, renewal: _Renewal) -> None:
+        if self._closed:
+            return
         # The header is created before the renewal, as in etcd, so its revision is not newer than the state that the
         # renewal saw.
         header = self._node.header()
@@ -229,7 +232,7 @@ class KeepAliveStream:
             renewal.answer = header + LeaseKeepAliveResponse(ID=renewal.lease, TTL=ttl_s).SerializeToString()
             self._send_answers()
 
-        self._node.queries.renew_lease(renewal.lease, answer)
+        renewal.token = self._node.queries.renew_lease(renewal.lease, answer)
 
     def _send_answers(self) -> None:
         renewals = self._renewals
@@ -257,8 +260,11 @@ class KeepAliveStream:
         """Continue to read, if the stream was paused because of unsent responses."""
         self._read_or_wait()
 
-    def on_closed(self, status: Status) -> None:
-        """Do nothing: the stream ignores later responses."""
+    def on_closed(self, status: Status) -> None:  # noqa: ARG002 - the client has left in any case
+        """Withdraw the waiting renewals, which would prolong the leases of a dead client."""
+        self._closed = True
+        if tokens := [each.token for each in self._renewals if each.token is not None and each.answer is None]:
+            self._node.queries.withdraw_renewals(tokens)
 
     def _finish_when_done(self) -> None:
         if self._half_closed and not self._renewals:

@@ -45,6 +45,7 @@ from actcd.core.errors import Compacted, LeaderChanged, LeaseNotFound, ProposalD
 from actcd.core.mvcc.view import View
 from actcd.core.mvcc.watch.budget import STREAM_BYTES_MAX
 from actcd.core.mvcc.watch.frames import Frame
+from actcd.core.raft.lag import Standing
 from actcd.core.request_id import RequestIds, owner_of
 from actcd.core.types import Index, LeaseId, MemberId, Term
 from actcd.net.rpc import Code, Status
@@ -622,19 +623,27 @@ def test_a_call_that_requires_a_leader_waits_for_one_election(listener: Listener
     assert is_elected or failure(call) == (Code.UNAVAILABLE, "etcdserver: no leader")
 
 
-def test_a_member_that_is_behind_sends_its_clients_away_until_it_has_caught_up(listener: Listener) -> None:
-    """A write in flight may have been applied by the others, so its error must not invite a repetition."""
-    in_flight, *refused = (FakeCall() for _ in range(4))
-    listener.propose(in_flight)
-    listener.read(refused[0])
-    listener.tell(LagUpdate(is_behind=True))
-    listener.propose(refused[1])
-    listener.read(refused[2])
-    assert failure(in_flight) == (Code.UNAVAILABLE, "etcdserver: request timed out")
-    assert set(map(failure, refused)) == {(Code.UNAVAILABLE, "etcdserver: member is behind its cluster")}
-    listener.tell(LagUpdate(is_behind=False))
-    listener.propose(FakeCall())
-    assert len(listener.ids()) == 2
+def test_only_a_member_that_is_far_behind_refuses_calls_and_only_new_ones(listener: Listener) -> None:
+    calls = [FakeCall() for _ in range(6)]
+    for at, standing in enumerate((Standing.BEHIND, Standing.FAR_BEHIND, Standing.CURRENT)):
+        listener.tell(LagUpdate(standing))
+        listener.propose(calls[2 * at])
+        listener.read(calls[2 * at + 1])
+        listener.pass_time(0.1)
+    assert [call.done for call in calls] == [False, False, True, True, False, False]
+    assert set(map(failure, calls[2:4])) == {(Code.UNAVAILABLE, "etcdserver: member is behind its cluster")}
+
+
+def test_a_write_with_a_deadline_outlasts_the_timeout_while_its_member_is_delayed(listener: Listener) -> None:
+    patient, endless = FakeCall(), FakeCall()
+    patient.deadline_s = listener.dispatcher.clock.now_s + 60
+    listener.propose(patient, endless)
+    listener.tell(LagUpdate(Standing.DELAYED))
+    listener.pass_time(TIMEOUT_S + 1)
+    assert (patient.done, endless.done) == (False, True)
+    listener.tell(LagUpdate(Standing.CURRENT))
+    listener.pass_time(0.1)
+    assert patient.done
 
 
 def test_a_round_survives_an_election(listener: Listener) -> None:

@@ -378,7 +378,7 @@ def _message(message: Message) -> str:
         parts.append(f"term={message.term}")
     if message.type in {MessageType.APPEND, MessageType.VOTE, MessageType.PRE_VOTE}:
         parts.append(f"after={message.index}@{message.log_term}")
-    elif message.index:
+    elif message.index and message.type not in {MessageType.HEARTBEAT, MessageType.HEARTBEAT_RESPONSE}:
         parts.append(f"index={message.index}")
     if message.reject:
         parts.append("reject" + (f" hint={message.reject_hint}@{message.log_term}" if message.index else ""))

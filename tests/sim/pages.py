@@ -33,7 +33,6 @@ if TYPE_CHECKING:
     from actcd.core.mvcc.upkeep.hashing import HashKv
     from actcd.core.mvcc.view import View
     from actcd.core.types import LeaseId, MemberId
-    from actcd.services.server import LeaseTimes
     from tests.sim.network import SimPeers
 
 
@@ -90,7 +89,8 @@ class SimPages:
 
     def handle(self, asked: PeerRequest, answered: Callable[[PeerResponse], None]) -> None:
         """Answer another member's request, immediately or later."""
-        request = HttpRequest(asked.method, asked.path, "", {}, asked.body, "peer", secure=False, common_name=None)
+        path, _, query = asked.path.partition("?")
+        request = HttpRequest(asked.method, path, query, {}, asked.body, "peer", secure=False, common_name=None)
         self._pages.handle(request, Responder(answered))
 
     def tell(self, message: Any) -> None:
@@ -137,11 +137,11 @@ class SimPages:
         token = self._token(lambda outcome: then(outcome if isinstance(outcome, EtcdError) else None))
         self.judge.tell(PromoteMember(token, member, self, may_forward=False))
 
-    def renew(self, lease: LeaseId, then: Callable[[int | EtcdError], None]) -> None:
-        self._lease.tell(KeepAlive(((self._token(then), lease),), self, may_forward=False))
+    def renew(self, lease: LeaseId, ticket, then) -> None:
+        self._lease.tell(KeepAlive(((self._token(then), lease),), self, may_forward=False, ticket=ticket))
 
-    def lease_times(self, lease: LeaseId, then: Callable[[LeaseTimes | EtcdError], None]) -> None:
-        self._lease.tell(TimeToLive(self._token(then), lease, self, may_forward=False))
+    def lease_times(self, lease: LeaseId, ticket, then) -> None:
+        self._lease.tell(TimeToLive(self._token(then), lease, self, may_forward=False, ticket=ticket))
 
     def lease_keys(self, lease: LeaseId, then: Callable[..., None]) -> None:
         self._inspect(then, LeaseKeys(lease))

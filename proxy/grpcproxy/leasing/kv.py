@@ -44,7 +44,7 @@ from actcd.proxy.grpcproxy.leasing.session import CALL_TIMEOUT_S, RETRY_S, Leasi
 from actcd.proxy.grpcproxy.metadata import InvalidMetadataError, metadata_of
 from actcd.proxy.grpcproxy.methods import DELETE_RANGE, PUT, RANGE, TXN
 from actcd.proxy.grpcproxy.namespace import prefix_end
-from actcd.services.concurrency.election import created_at
+from actcd.services.concurrency.steps import created_at
 from actcd.services.interceptors.auth import token_in
 
 if TYPE_CHECKING:

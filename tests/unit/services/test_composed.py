@@ -9,14 +9,15 @@ from actcd.core.wire import tags
 from actcd.net.rpc import OK, Code
 from actcd.proto.election_pb2 import CampaignRequest, LeaderRequest, LeaderResponse
 from actcd.proto.kv_pb2 import Event, KeyValue
-from actcd.proto.rpc_pb2 import ResponseHeader, TxnRequest, TxnResponse, WatchRequest, WatchResponse
+from actcd.proto.rpc_pb2 import TxnRequest, WatchRequest, WatchResponse
 from actcd.services.errors import status_of
 from actcd.services.routes import client_routes
 from tests.fake_node import FakeNode
 from tests.fakes import FakeCall, FakeStream
+from tests.unit.services.test_steps import claimed
 
 CAMPAIGN = CampaignRequest(name=b"e", lease=7, value=b"v").SerializeToString()
-WON = TxnResponse(header=ResponseHeader(revision=9), succeeded=True).SerializeToString()
+WON = claimed(9, first=2).SerializeToString()
 
 
 def campaign(node: FakeNode) -> FakeCall:
@@ -50,7 +51,7 @@ def test_a_campaign_cancelled_before_its_put_leaves_no_key() -> None:
     assert len(node.proposed) == 1
     node.proposed[0].call.reply(WON)
     removal = proposals(node)[1]
-    assert (removal.success[0].request_delete_range.key, removal.compare[0].create_revision) == (b"e/7", 9)
+    assert (removal.success[0].request_delete_range.key, removal.compare[0].mod_revision) == (b"e/7", 9)
     node.proposed[1].call.reply(WON)
     assert call.answer is None
     assert not node.watches.told

@@ -25,6 +25,7 @@ from actcd.services.concurrency.steps import (
     CancelWatch,
     CheckCancelled,
     Next,
+    Release,
     Send,
     Start,
     StepFailed,
@@ -40,7 +41,7 @@ if TYPE_CHECKING:
 
     from actcd.services.concurrency.steps import Step
 
-TXN, RANGE = "/etcdserverpb.KV/Txn", "/etcdserverpb.KV/Range"
+TXN = "/etcdserverpb.KV/Txn"
 GONE = WatchResponse(events=[Event(type=Event.DELETE)])
 
 
@@ -53,6 +54,12 @@ def won(revision: int) -> TxnResponse:
     return TxnResponse(header=header(revision), succeeded=True)
 
 
+def claimed(revision: int, first: int) -> TxnResponse:
+    """Return the response to a claim that has written its key.  The oldest key is from the revision *first*."""
+    oldest = ResponseOp(response_range=RangeResponse(kvs=[KeyValue(create_revision=first)]))
+    return TxnResponse(header=header(revision), succeeded=True, responses=[ResponseOp(), oldest])
+
+
 def present(revision: int, value: bytes = b"v") -> TxnResponse:
     """Return the response to a transaction whose key already existed."""
     kvs = [KeyValue(key=b"e/7", create_revision=revision, value=value)]
@@ -61,7 +68,7 @@ def present(revision: int, value: bytes = b"v") -> TxnResponse:
 
 def found(*keys: bytes, revision: int = 9) -> RangeResponse:
     """Return the response to a range."""
-    return RangeResponse(header=header(revision), kvs=[KeyValue(key=key, create_revision=3) for key in keys])
+    return RangeResponse(header=header(revision), kvs=[KeyValue(key=key, mod_revision=5) for key in keys])
 
 
 def drive(steps: Generator[Step, Any, Any], *outcomes: object) -> tuple[list[Step], Any]:
@@ -96,15 +103,14 @@ REFUSED = StepFailed(Status(Code.UNKNOWN, "etcdserver: permission denied"))
 
 def test_a_single_candidate_leads_immediately() -> None:
     """The key is named after the lease and put if it is missing. The header is that of the put."""
-    steps, answer = drive(election.campaign(CAMPAIGN), None, won(5), found(), None)
-    renewal, put, look = steps[0], asked(steps[1]), asked(steps[2])
+    steps, answer = drive(election.campaign(CAMPAIGN, []), None, claimed(5, 5), None)
+    renewal, put = steps[0], asked(steps[1])
     assert isinstance(renewal, Start)
     assert (renewal.method, str(renewal.request)) == ("/etcdserverpb.Lease/LeaseKeepAlive", "ID: 7\n")
     method, txn = put
     assert method == TXN
     assert (txn.compare[0].key, txn.compare[0].create_revision) == (b"e/7", 0)
     assert (txn.success[0].request_put.lease, txn.success[0].request_put.value) == (7, b"v")
-    assert (look[1].key, look[1].range_end, look[1].max_create_revision) == (b"e/", b"e0", 4)
     assert answer.leader == LeaderKey(name=b"e", key=b"e/7", rev=5, lease=7)
     assert answer.header.revision == 5
 
@@ -112,7 +118,7 @@ def test_a_single_candidate_leads_immediately() -> None:
 def test_a_candidate_without_a_lease_gets_one_of_a_minute() -> None:
     """The server does not renew it. That is up to the client."""
     request = CampaignRequest(name=b"e", value=b"v")
-    steps, answer = drive(election.campaign(request), LeaseGrantResponse(ID=0xAB), won(5), found(), None)
+    steps, answer = drive(election.campaign(request, []), LeaseGrantResponse(ID=0xAB), claimed(5, 5), None)
     method, grant = asked(steps[0])
     assert (method, grant.TTL) == ("/etcdserverpb.Lease/LeaseGrant", 60)
     assert (answer.leader.key, answer.leader.lease) == (b"e/ab", 0xAB)
@@ -121,9 +127,9 @@ def test_a_candidate_without_a_lease_gets_one_of_a_minute() -> None:
 def test_a_candidate_waits_for_the_one_before_it() -> None:
     """It waits for the latest earlier candidate, so each end wakes only one candidate. Then it checks again."""
     steps, answer = drive(
-        election.campaign(CAMPAIGN),
+        election.campaign(CAMPAIGN, []),
         None,
-        won(5),
+        claimed(5, 3),
         found(b"e/1", revision=6),
         None,
         WatchResponse(created=True),
@@ -131,49 +137,53 @@ def test_a_candidate_waits_for_the_one_before_it() -> None:
         GONE,
         None,
         found(),
+        found(b"e/7"),
         None,
     )
-    watch = steps[3]
+    look, watch = asked(steps[2])[1], steps[3]
+    assert (look.key, look.range_end, look.max_create_revision) == (b"e/", b"e0", 4)
     assert isinstance(watch, Watch)
     assert (watch.create.key, watch.create.start_revision) == (b"e/1", 6)
-    assert [type(step) for step in steps[4:]] == [Next, Next, Next, CancelWatch, UnaryCall, CheckCancelled]
+    assert [type(step) for step in steps[4:]] == [Next, Next, Next, CancelWatch, UnaryCall, UnaryCall, CheckCancelled]
     assert answer.leader.rev == 5
 
 
-def test_a_cancelled_campaign_resigns() -> None:
-    """Otherwise the election would wait for a missing candidate until its lease expires."""
-    for at in (1, 3):  # while waiting, and at the last moment
-        outcomes = [None, won(5), found(b"e/1"), None][: at + 1] if at == 3 else [None, won(5), found()]
-        steps, end = drive(election.campaign(CAMPAIGN), *outcomes, CallCancelled(), won(6))
-        method, txn = asked(steps[-1])
-        assert method == TXN
-        assert (txn.compare[0].key, txn.compare[0].create_revision) == (b"e/7", 5)
-        assert txn.success[0].request_delete_range.key == b"e/7"
-        assert end is CallCancelled
-    _, end = drive(election.campaign(CAMPAIGN), None, won(5), found(), CallCancelled(), REFUSED)
-    assert end is CallCancelled  # there is no client to notify
+WAITS = (None, claimed(5, 3), found(b"e/1"), None, GONE, None, found(), found(b"e/7", revision=12))
+"""The outcomes for a client that waits for one other."""
 
 
-def test_a_returning_candidate_keeps_its_place() -> None:
-    """The same value causes no write. Another value is proclaimed."""
-    steps, answer = drive(election.campaign(CAMPAIGN), None, present(3), found(), None)
-    assert answer.leader.rev == 3
-    assert len(steps) == 4
-    steps, answer = drive(election.campaign(CAMPAIGN), None, present(3, b"old"), won(9), found(), None)
-    _, txn = asked(steps[2])
-    assert (txn.compare[0].create_revision, txn.success[0].request_put.value) == (3, b"v")
-    assert answer.leader.rev == 3
-    steps, status = drive(election.campaign(CAMPAIGN), None, present(3, b"old"), TxnResponse(), won(9))
-    assert asked(steps[3])[1].success[0].HasField("request_delete_range")
-    assert status.message == "election: not leader"
+@pytest.mark.parametrize("why", [CallCancelled(), REFUSED], ids=["abandoned", "failed"])
+def test_a_call_that_ends_at_any_step_after_its_claim_releases_its_key(why: Exception) -> None:
+    for outcomes in [(None, claimed(5, 5)), *[WAITS[:count] for count in range(2, len(WAITS) + 1)]]:
+        for call, key in ((election.campaign(CAMPAIGN, []), b"e/7"), (lock.lock(LOCK, []), b"l/7")):
+            steps, end = drive(call, *outcomes, why, None)
+            assert steps[-1] == Release(key, 5)
+            assert end == (REFUSED.status if why is REFUSED else CallCancelled)
 
 
-@pytest.mark.parametrize("step", [0, 1, 2, 3, 4])
-def test_a_failure_ends_the_campaign(step: int) -> None:
-    """The error is that of the failed step."""
-    outcomes: list[object] = [None, won(5), found(b"e/1"), None]
-    _, end = drive(election.campaign(CAMPAIGN), *outcomes[:step], REFUSED)
-    assert end == REFUSED.status
+def test_a_returning_candidate_keeps_its_place_and_writes_its_key() -> None:
+    """The write sets the value, and voids the release of an earlier call that has failed."""
+    for winners, value in (([], b"v"), ([3], b"old")):
+        steps, answer = drive(election.campaign(CAMPAIGN, winners), None, present(3, value), claimed(10, 3), None)
+        _, txn = asked(steps[2])
+        assert (txn.compare[0].create_revision, txn.success[0].request_put.value, answer.leader.rev) == (3, b"v", 3)
+
+
+def test_a_cancelled_call_of_the_holder_keeps_the_lock() -> None:
+    steps, end = drive(lock.lock(LOCK, []), None, present(3), claimed(10, 3), CallCancelled())
+    assert (type(steps[-1]), end) == (CheckCancelled, CallCancelled)
+
+
+def test_a_key_that_is_released_before_it_is_written_again_is_created_anew() -> None:
+    missing = TxnResponse(responses=[ResponseOp()])
+    assert drive(election.campaign(CAMPAIGN, []), None, present(3), missing, claimed(11, 11), None)[1].leader.rev == 11
+
+
+def test_a_key_that_another_call_has_written_during_the_wait_is_written_again() -> None:
+    waits = (None, claimed(4, 3), *WAITS[2:])
+    steps, answer = drive(lock.lock(LOCK, []), *waits, won(13), None)
+    assert (asked(steps[-2])[1].compare[0].create_revision, answer.key) == (4, b"l/7")
+    assert drive(lock.lock(LOCK, []), *waits, TxnResponse(), None)[1].message == "mutex: session is expired"
 
 
 def test_a_watch_that_is_cancelled_ends_the_campaign() -> None:
@@ -181,14 +191,14 @@ def test_a_watch_that_is_cancelled_ends_the_campaign() -> None:
     for response, code, text in (
         (WatchResponse(canceled=True, cancel_reason="why"), Code.FAILED_PRECONDITION, "why"),
         (WatchResponse(canceled=True), Code.UNKNOWN, "etcdserver: mvcc: required revision is a future revision"),
-        (
-            WatchResponse(canceled=True, compact_revision=3),
-            Code.UNKNOWN,
-            "etcdserver: mvcc: required revision has been compacted",
-        ),
     ):
-        _, end = drive(election.campaign(CAMPAIGN), None, won(5), found(b"e/1"), None, response)
+        _, end = drive(election.campaign(CAMPAIGN, []), *WAITS[:4], response, None)
         assert end == Status(code, text) == watch_error(response)
+
+
+def test_a_compaction_of_the_watch_does_not_end_the_wait() -> None:
+    compacted = WatchResponse(canceled=True, compact_revision=3)
+    assert drive(election.campaign(CAMPAIGN, []), *WAITS[:4], compacted, *WAITS[5:], None)[1].leader.rev == 5
 
 
 def test_only_the_leader_proclaims() -> None:
@@ -256,48 +266,24 @@ def test_observers_see_each_leader_and_value() -> None:
 LOCK = LockRequest(name=b"l", lease=7)
 
 
-def locked(revision: int, owner: int, *, made: bool = True) -> TxnResponse:
-    """Return the response to the first transaction of Lock."""
-    first = [KeyValue(create_revision=revision)]
-    ops = [RangeResponse(kvs=() if made else first), RangeResponse(kvs=[KeyValue(create_revision=owner)])]
-    return TxnResponse(
-        header=header(revision if made else 99),
-        succeeded=made,
-        responses=[ResponseOp(response_range=op) for op in ops],
-    )
-
-
 def test_a_free_lock_is_taken_immediately() -> None:
     """It takes one transaction, even if the caller already holds the lock."""
-    steps, answer = drive(lock.lock(LOCK), None, locked(5, 5), None)
+    steps, answer = drive(lock.lock(LOCK, []), None, claimed(5, 5), None)
     assert (answer.key, answer.header.revision) == (b"l/7", 5)
     assert len(steps) == 3
-    steps, answer = drive(lock.lock(LOCK), None, locked(5, 5, made=False))
-    assert (answer.key, answer.header.revision) == (b"l/7", 99)
+    steps, answer = drive(lock.lock(LOCK, [5]), None, present(5, b""))
+    assert (answer.key, answer.header.revision) == (b"l/7", 9)
     assert len(steps) == 2
 
 
 def test_a_lock_needs_a_lease_that_has_not_expired() -> None:
     """Otherwise two clients would hold it: one whose key has expired, and the next."""
-    waits = (None, locked(5, 3), found(b"l/1"), None, GONE, None, found())
-    _, answer = drive(lock.lock(LOCK), *waits, found(b"l/7", revision=12), None)
+    _, answer = drive(lock.lock(LOCK, []), *WAITS, None)
     assert (answer.key, answer.header.revision) == (b"l/7", 12)
-    steps, status = drive(lock.lock(LOCK), *waits, found())
-    assert status == Status(Code.UNKNOWN, "mutex: session is expired")
-    assert asked(steps[-1])[0] == RANGE
-
-
-@pytest.mark.parametrize("why", [CallCancelled(), REFUSED], ids=["abandoned", "failed"])
-def test_a_cancelled_lock_leaves_no_key(why: Exception) -> None:
-    """This includes a client that cancels at the moment of getting the lock."""
-    ways = [(None, locked(5, 3), found(b"l/1"), None), (None, locked(5, 3), found(b"l/1"), None, GONE, None, found())]
-    if isinstance(why, CallCancelled):
-        ways += [(None, locked(5, 5)), (*ways[1], found(b"l/7"))]
-    for outcomes in ways:
-        steps, end = drive(lock.lock(LOCK), *outcomes, why, DeleteRangeResponse())
-        method, request = asked(steps[-1])
-        assert (method, request.key) == ("/etcdserverpb.KV/DeleteRange", b"l/7")
-        assert end in (CallCancelled, REFUSED.status)
+    assert drive(lock.lock(LOCK, []), *WAITS[:-1], found(), None)[1] == Status(
+        Code.UNKNOWN, "mutex: session is expired"
+    )
+    assert drive(election.campaign(CAMPAIGN, []), *WAITS[:-1], found(), None)[1].message == "election: not leader"
 
 
 def test_unlocking_deletes_the_key() -> None:

@@ -1,16 +1,21 @@
 """When a member counts as behind its cluster."""
 
-from actcd.core.raft.lag import Lag
+from actcd.core.raft.lag import Lag, Standing
 
 
-def ticks_behind(commit, synced, applied, received=None):
-    """Return the ticks at which a member is behind.  Each argument returns an index for a tick."""
-    lag, behind = Lag(10), []
+def standings(commit, synced, applied, received=None, best=lambda _tick: 0):
+    """Return a member's standing at each tick.  Each argument returns an index for a tick."""
+    lag, found = Lag(10, 70), []
     for tick in range(200):
         lag.note_commit(commit(tick))
+        lag.best_applied = best(tick)
         lag.tick((received or commit)(tick), synced(tick), applied(tick))
-        behind += [tick] * lag.is_behind
-    return behind
+        found.append(lag.standing)
+    return found
+
+
+def ticks_behind(*indexes, **more):
+    return [tick for tick, standing in enumerate(standings(*indexes, **more)) if standing >= Standing.BEHIND]
 
 
 def steady(tick):
@@ -35,6 +40,19 @@ def test_a_stall_of_all_disks_leaves_no_member_behind():
     assert not ticks_behind(stalled(12, 80), stalled(10, 83), stalled(10, 83))
 
 
-def test_a_long_entry_may_take_ten_timeouts():
-    assert not ticks_behind(steady, steady, stalled(10, 110))
-    assert ticks_behind(steady, steady, stalled(10, 111)) == [111]
+def test_a_long_entry_may_take_ten_timeouts_more_than_at_another_member():
+    assert not ticks_behind(steady, steady, stalled(10, 150), best=stalled(10, 50))
+    assert ticks_behind(steady, steady, stalled(10, 151), best=stalled(10, 50)) == [151]
+
+
+def test_the_member_that_has_applied_most_is_never_behind():
+    for synced in (steady, stalled(10, 190)):
+        assert max(standings(steady, synced, stalled(10, 190), best=stalled(10, 190))) is Standing.DELAYED_WITH_ALL
+
+
+def test_beside_members_that_report_nothing_a_long_entry_is_only_a_delay():
+    assert max(standings(steady, steady, stalled(10, 190))) is Standing.DELAYED
+
+
+def test_a_member_is_far_behind_after_the_timeout_of_a_request():
+    assert standings(steady, stalled(10, 90), stalled(10, 90), best=steady).index(Standing.FAR_BEHIND) == 81

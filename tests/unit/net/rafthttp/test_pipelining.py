@@ -73,7 +73,7 @@ class Asker:
 
     def allow_pipelining(self):
         self.ask(1)
-        self.wires[0].protocol.data_received(b"HTTP/1.1 204 No Content\r\nX-Actcd-Pipelining: true\r\n\r\n")
+        self.wires[0].protocol.data_received(b"HTTP/1.1 204 No Content\r\nX-actcd-tickets: true\r\n\r\n")
         self.wires[0].written = b""
         self.answers.clear()
 
