@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from actcd.config.errors import BadValue
 from actcd.config.urls import Url, parse_url
+from actcd.core.membership.member import is_peer_url
 from actcd.core.seats.listed import Seat
 
 if TYPE_CHECKING:
@@ -72,6 +73,8 @@ def _seat(name: object, text: object, earlier: Sequence[Seat]) -> Seat:
     url = parse_url(text.strip().removesuffix("/"))
     if url.is_unix or not url.port or url.host in {_ALL_ADDRESSES, "::"} or not _HOST.fullmatch(url.host):
         raise BadValue(f"the other members cannot connect to {url}: name the host and the port of {name}")
+    if not is_peer_url(str(url)):
+        raise BadValue(f"{url} is not a valid URL: brackets belong only around an IPv6 address")
     if len(earlier) == SEATS_MAX:
         raise BadValue(f"the list has more than {SEATS_MAX} members")
     for seat in earlier:

@@ -11,6 +11,7 @@ import json
 import re
 from hashlib import sha1
 from typing import TYPE_CHECKING, NamedTuple
+from urllib.parse import urlsplit
 
 from actcd.core.errors import MemberBadUrls
 from actcd.core.types import MemberId
@@ -18,7 +19,7 @@ from actcd.core.types import MemberId
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-_TCP_URL = re.compile(r"https?://(\[[0-9A-Fa-f:.%]+\]|[^\s/?#@:\[\]]*):\d*", re.ASCII)
+_TCP_URL = re.compile(r"https?://(\[[0-9A-Fa-f]*:[0-9A-Fa-f:.]+(%[\w.-]+)?\]|[^\s/?#@:\[\]]*):\d*", re.ASCII)
 _SOCKET_URL = re.compile(r"unixs?:\S+", re.ASCII)
 _HTML_ESCAPES = str.maketrans({character: f"\\u{ord(character):04x}" for character in "<>&\u2028\u2029"})
 """Go's encoder escapes these characters, so that its output can be embedded in HTML."""
@@ -88,14 +89,22 @@ def first_64_bits(hashed: bytes) -> int:
 
 
 def checked_peer_urls(urls: Iterable[str]) -> tuple[str, ...]:
-    """Return the sorted peer URLs of a new member. Raises MemberBadUrls.
+    """Return the sorted peer URLs for a proposal. Raises MemberBadUrls.
 
     There must be at least one. Each has a host and a port but no path, or is a unix socket.
     """
     checked = sorted(url.strip() for url in urls)
-    if not checked or not all(_TCP_URL.fullmatch(url) or _SOCKET_URL.fullmatch(url) for url in checked):
+    if not checked or not all(map(is_peer_url, checked)):
         raise MemberBadUrls
     return tuple(checked)
+
+
+def is_peer_url(url: str) -> bool:
+    try:
+        urlsplit(url)  # the parser with which members dial it; members of 0.2.0 end if it raises
+    except ValueError:
+        return False
+    return url.isprintable() and bool(_TCP_URL.fullmatch(url) or _SOCKET_URL.fullmatch(url))
 
 
 def member_from_json(stored: bytes) -> Member:

@@ -102,14 +102,19 @@ def request_head(
     method: str, path: str, url: str, headers: Sequence[tuple[str, str]], proxies: Proxies = DIRECT
 ) -> bytes:
     """Encode the head of a request to the peer at *url*.  Without TLS, a proxy gets the whole URL, as from etcd."""
-    parts = urlsplit(url)
-    if proxies.http is not None and parts.scheme == "http":
-        with suppress(ValueError):  # an invalid port, which dial reports
-            if proxies.for_host(parts.hostname or "", parts.port or 0, secure=False) is not None:
-                path, headers = f"http://{parts.netloc}{path}", (*headers, *proxies.http.headers)
+    host = ""
+    with suppress(ValueError):  # an invalid URL, which dial reports
+        parts = urlsplit(url)
+        host = parts.netloc
+        if (
+            proxies.http is not None
+            and parts.scheme == "http"
+            and proxies.for_host(parts.hostname or "", parts.port or 0, secure=False) is not None
+        ):
+            path, headers = f"http://{host}{path}", (*headers, *proxies.http.headers)
     fields = (f"{name}: {value}" for name, value in headers)
-    lines = [f"{method} {path} HTTP/1.1", f"Host: {parts.netloc}", *fields, "", ""]
-    return "\r\n".join(lines).encode("utf-8", "surrogateescape")
+    lines = [f"{method} {path} HTTP/1.1", f"Host: {host}", *fields, "", ""]
+    return "\r\n".join(lines).encode("utf-8", "replace")
 
 
 class _Exchange(asyncio.Protocol):

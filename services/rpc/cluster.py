@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
-from actcd.core.errors import EtcdError
+from actcd.core.errors import EtcdError, MemberBadUrls, MemberNotFound
 from actcd.core.membership.change import add_member_change, remove_member_change, update_member_change
-from actcd.core.membership.member import Member
+from actcd.core.membership.member import Member, checked_peer_urls
 from actcd.core.types import MemberId
 from actcd.core.wire import tags
 from actcd.core.wire.varint import field
@@ -14,6 +15,7 @@ from actcd.proto.rpc_pb2 import Member as ClientMember
 from actcd.proto.rpc_pb2 import (
     MemberAddRequest,
     MemberListRequest,
+    MemberListResponse,
     MemberPromoteRequest,
     MemberRemoveRequest,
     MemberUpdateRequest,
@@ -81,9 +83,14 @@ class ClusterService:
     def member_update(self, call: Call, payload: bytes) -> None:
         """Change the peer URLs of a member."""
         request = decode(call, MemberUpdateRequest, payload)
-        if request is not None:
-            change = update_member_change(MemberId(request.ID), tuple(request.peerURLs))
-            self._node.queries.change_members(change, self._answer(call))
+        if request is None:
+            return
+        try:
+            change = update_member_change(MemberId(request.ID), checked_peer_urls(request.peerURLs))
+        except MemberBadUrls:
+            self._node.queries.members(partial(_refuse_update, call, request.ID))
+            return
+        self._node.queries.change_members(change, self._answer(call))
 
     def member_promote(self, call: Call, payload: bytes) -> None:
         """Promote a learner to a voter."""
@@ -114,3 +121,9 @@ class ClusterService:
                 call.reply(self._node.headers.encode(0, self._node.term) + b"".join(members))
 
         return reply
+
+
+def _refuse_update(call: Call, member_id: int, members: Sequence[bytes]) -> None:
+    """Refuse bad URLs.  etcd does not check them, so an unknown member gets the same error as there."""
+    is_member = any(member_id == each.ID for each in MemberListResponse.FromString(b"".join(members)).members)
+    call.fail(status_of(MemberBadUrls() if is_member else MemberNotFound()))

@@ -80,6 +80,12 @@ def test_good_peer_urls(urls: list[str]) -> None:
         ["http://a:1", "nonsense"],
         ["http://::1:2380"],
         ["http://a b:1"],
+        ["http://[127.0.0.1]:2380"],
+        ["http://[::1:2380"],
+        ["http://[:::]:2380"],
+        ["unix://[a"],
+        ["http://a\u2100b:1"],
+        ["http://a\x1b:1"],
         ["http://a:1\nx"],
     ],
 )
