@@ -41,6 +41,7 @@ from actcd.actors.runtime.address import Delivery
 from actcd.actors.runtime.scheduler import APPLYING
 from actcd.core.alarms.alarm_store import ALARM_NAMES
 from actcd.core.alarms.witness import COPY_MARK
+from actcd.core.apply.entry_failed import EntryFailed
 from actcd.core.apply.metrics import ApplyMetrics
 from actcd.core.auth.tokens import TokensDropped
 from actcd.core.metrics import Sample
@@ -265,13 +266,16 @@ class ApplyActor(NodeActor[_Message]):
             entry = entries.popleft()
             if not self._unannounced:
                 self._began_s = self._clock.monotonic_s()
-            steps = self._applier.begin(entry, self._latest.term)
             is_large = False
-            if steps is not None:
-                for _ in steps:
-                    self._pause_within_entry(is_first=not is_large)
-                    is_large = True
-                    yield
+            try:
+                steps = self._applier.begin(entry, self._latest.term)
+                if steps is not None:
+                    for _ in steps:
+                        self._pause_within_entry(is_first=not is_large)
+                        is_large = True
+                        yield
+            except Exception as error:
+                raise EntryFailed(entry, error) from error
             self._unannounced.append(entry)
             if is_large:
                 return

@@ -35,6 +35,7 @@ from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.hashing import CompactionHashes
 from actcd.core.raft.messages import ConfChange, ConfChangeV2, EntryType, Snapshot, SnapshotMetadata
+from actcd.core.request_id import owner_of
 from actcd.core.steps import finish
 from actcd.core.types import Index, LeaseId, MemberId, RequestId, Revision, Term
 from actcd.core.version import STORAGE_VERSION, UNNOTED_STORAGE_VERSION, keeps_checkpoints
@@ -110,6 +111,8 @@ class Applier:
         """Set by the owner while the disk has no space for the store's changes."""
         self.unfinished: RequestId | None = None
         """The request whose steps are running. The store must not be sealed until they end."""
+        self.replayed_until = (0, 0)
+        """Term and index of the log's last entry at the start. No client of this process waits for one up to it."""
         self._load(store)
 
     def restart(self) -> None:
@@ -311,6 +314,8 @@ class Applier:
 
     def _run(self, entry: Entry, request_id: RequestId, steps: Steps[bytes]) -> Steps[None]:
         self.unfinished = request_id
+        is_own = owner_of(request_id, self.headers.member_id) is not None
+        self._kv.is_awaited = is_own and (entry.term, entry.index) > self.replayed_until
         outcome: bytes | EtcdError
         try:
             outcome = yield from steps

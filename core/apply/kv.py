@@ -58,6 +58,9 @@ class KvExecutor:
         self.counts = OperationCounts()
         self.term = 0
         """The raft term in responses. The caller keeps it up to date."""
+        self.is_awaited = True
+        """Whether a client may wait here for the next transaction or deletion. If not, its response has no keys:
+        a small request can ask for gigabytes of them."""
 
     def take_changes(self) -> list[RevisionEvents]:
         """Return the changes since the last call for watchers, oldest first."""
@@ -94,7 +97,7 @@ class KvExecutor:
         """Apply a deletion and return its response."""
         self.counts.add(ranges=int(prev_kv), deletes=1)
         transaction = self._store.transaction(self._moves)
-        fields = yield from _deletion_fields(transaction, key, range_end, prev_kv)
+        fields = yield from _deletion_fields(transaction, key, range_end, prev_kv and self.is_awaited)
         return (yield from self._respond(transaction, fields))
 
     def delete_keys(self, keys: SortedKeys) -> Steps[None]:
@@ -116,7 +119,7 @@ class KvExecutor:
         transaction = self._store.transaction(self._moves)
         plan = yield from plan_txn(transaction, request)
         plan.check(transaction, self._leases.exists)
-        executor = _TransactionExecutor(transaction)
+        executor = _TransactionExecutor(transaction, self.is_awaited)
         fields = yield from plan.run(executor, transaction.meter)
         # As in etcd, the reads before the first write count as a transaction of their own.
         self.counts.add(ranges=plan.compares_count + executor.previous)
@@ -158,7 +161,8 @@ class KvExecutor:
 class _TransactionExecutor:
     """Runs the operations of a transaction that writes; implements core.apply.txn.Executor."""
 
-    def __init__(self, transaction: WriteTxn) -> None:
+    def __init__(self, transaction: WriteTxn, is_awaited: bool) -> None:
+        self._is_awaited = is_awaited
         self._transaction = transaction
         self._header = b""
         self._header_revision = -1
@@ -168,12 +172,14 @@ class _TransactionExecutor:
 
     def range(self, request: RangeRequest, /) -> Steps[list[bytes]]:
         self.ranges += 1
+        if not self._is_awaited:
+            return [self._operation_header()]  # Plan.check has raised the errors of a range
         transaction = self._transaction
-        return range_pieces(transaction.view(), request, self._operation_header(), transaction.meter)
+        return (yield from range_pieces(transaction.view(), request, self._operation_header(), transaction.meter))
 
     def get_plain(self, key: bytes, /) -> bytes:
         self.ranges += 1
-        kv = self._transaction.get(key)
+        kv = self._transaction.get(key) if self._is_awaited else None
         header = self._operation_header()
         return header if kv is None else header + tagged(kv) + COUNT_OF_ONE
 
@@ -187,13 +193,15 @@ class _TransactionExecutor:
             value, lease = _kept_fields(transaction, key, value, lease, request.ignore_value, request.ignore_lease)
         before = transaction.put(key, value, lease)
         header = self._operation_header()
-        return header + field(tags.PUT_RESPONSE_PREV_KV, before) if request.prev_kv and before is not None else header
+        prev_kv = request.prev_kv and self._is_awaited
+        return header + field(tags.PUT_RESPONSE_PREV_KV, before) if prev_kv and before is not None else header
 
     def delete_range(self, request: DeleteRangeRequest, /) -> Steps[list[bytes]]:
         self.deletes += 1
         if request.prev_kv:
             self.ranges += 1
-        fields = yield from _deletion_fields(self._transaction, request.key, request.range_end, request.prev_kv)
+        prev_kv = request.prev_kv and self._is_awaited
+        fields = yield from _deletion_fields(self._transaction, request.key, request.range_end, prev_kv)
         return [self._operation_header(), *fields]
 
     def _operation_header(self) -> bytes:

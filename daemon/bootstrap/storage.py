@@ -246,6 +246,7 @@ def _stand_up(
         Index(store.applied_index),
         env.random,
     )
+    applier.replayed_until = raft.log.last_term, raft.log.last
     return BootstrappedServer(
         metadata,
         recovered.wal,

@@ -21,6 +21,7 @@ from actcd.actors.runtime.actor_report import ActorReport, report_actors
 from actcd.actors.runtime.loop_dispatcher import LoopDispatcher
 from actcd.actors.runtime.thread_dispatcher import ThreadDispatcher
 from actcd.actors.runtime.worker import WorkerActor
+from actcd.core.apply.entry_failed import EntryFailed
 from actcd.core.membership.lost_data import DataLost
 from actcd.core.metrics import Sample
 from actcd.daemon.process.call_crashes import CallCrashes
@@ -209,10 +210,12 @@ class ThreadActorSystem:
         if isinstance(error, DataLost):
             self._logger.critical("this member stops, because it or its peers have lost data", error=str(error))
         else:
+            cause, entry = (error.__cause__, error.fields) if isinstance(error, EntryFailed) else (error, {})
             self._logger.critical(
                 "an actor crashed; the process ends, and recovers from disk when it is started again",
                 actor=actor,
-                error=repr(error),
+                error=repr(cause),
+                **entry,
                 stacktrace="".join(traceback.format_exception(error)),
             )
         self._leave(EXIT_CRASHED)
