@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 from functools import cache
+from itertools import takewhile
 from typing import TYPE_CHECKING, Any, Final
 
 from google.protobuf.message import DecodeError
@@ -16,6 +17,7 @@ from google.protobuf.message_factory import GetMessageClass
 import actcd.proto.election_pb2
 import actcd.proto.lock_pb2
 import actcd.proto.rpc_pb2  # noqa: F401 - importing it registers the descriptors that are used here
+from actcd.core.errors import NoSpace, RequestTimeout, Stopped
 from actcd.net.rpc import Code
 from actcd.proto.descriptor_pool import find
 from actcd.proto.rpc_pb2 import ResponseHeader
@@ -40,7 +42,13 @@ SHOWN: Final = frozenset(
 """Names of the recorded request fields."""
 
 KEY_CHARACTERS_MAX: Final = 1024
-"""Longer keys are cut."""
+"""Longer keys, names and errors are cut."""
+REQUEST_CHARACTERS_MAX: Final = 1 << 19
+"""Approximate size of a recorded request.  Three lists of 128 operations with the longest keys fit."""
+REFUSED_CHARACTERS_MAX: Final = 1024
+"""The same for a request without an effect, which any client can send to push other records out of the files."""
+_FIELD_CHARACTERS: Final = 16
+"""Counted for each field besides its text."""
 
 READS: Final = frozenset(
     (
@@ -67,6 +75,8 @@ READS: Final = frozenset(
 """Methods that neither change anything nor grant permissions."""
 
 DENIED: Final = frozenset((Code.PERMISSION_DENIED, Code.UNAUTHENTICATED))
+_MAY_HAVE_AN_EFFECT: Final = (RequestTimeout.text, NoSpace.text, Stopped.text)
+"""Beginnings of the errors that a write can get after it was proposed."""
 _AUTHENTICATE: Final = "/etcdserverpb.Auth/Authenticate"
 
 
@@ -77,24 +87,29 @@ def is_wanted(seen: AuditEvent, *, reads: bool) -> bool:
 
 def record(seen: AuditEvent, member: str) -> dict[str, Any]:
     """Return the record of a call, ready to be encoded as JSON."""
-    request = described(seen.method, seen.request)
+    has_effect = seen.status.code is Code.OK or seen.status.message.startswith(_MAY_HAVE_AN_EFFECT)
+    fields = _Fields(REQUEST_CHARACTERS_MAX if has_effect else REFUSED_CHARACTERS_MAX)
+    message = _decoded(seen.method, seen.request)
+    request = {} if message is None else fields.of(message)
     line: dict[str, Any] = {
         "ts": datetime.fromtimestamp(seen.ended_s, UTC).isoformat(timespec="milliseconds"),
         "member": member,
         "method": seen.method,
         # A client that authenticates has no user yet, only the name in its request.
-        "user": request.get("name", "") if seen.method == _AUTHENTICATE else seen.user,
+        "user": request.get("name", "") if seen.method == _AUTHENTICATE else _cut(seen.user),
         "peer": seen.peer,
         "code": seen.status.code.name,
         "took_ms": round(seen.took_s * 1000, 3),
         "request": request,
     }
+    if fields.is_cut:
+        line["truncated"] = True
     if seen.common_name:
-        line["common_name"] = seen.common_name
+        line["common_name"] = _cut(seen.common_name)
     if seen.by_gateway:
         line["gateway"] = True
     if seen.status.message:
-        line["error"] = seen.status.message
+        line["error"] = _cut(seen.status.message)
     revision = revision_in(seen.answer)
     if revision:
         line["revision"] = revision
@@ -103,17 +118,17 @@ def record(seen: AuditEvent, member: str) -> dict[str, Any]:
     return line
 
 
-def described(method: str, payload: bytes) -> dict[str, Any]:
-    """Return the recorded fields of a request; empty for an unknown method or a malformed message."""
+def _decoded(method: str, payload: bytes) -> Message | None:
+    """Return a request; None for an unknown method or a malformed message."""
     if not payload:
-        return {}  # also for unknown methods, whose types must not be looked up
+        return None  # also for unknown methods, whose types must not be looked up
     kind = _request_of(method)
     if kind is None:
-        return {}
+        return None
     try:
-        return shown(kind.FromString(payload))
+        return kind.FromString(payload)
     except DecodeError:
-        return {}
+        return None
 
 
 @cache
@@ -128,27 +143,42 @@ def _request_of(method: str) -> type[Message] | None:
     return kind
 
 
-def shown(message: Message) -> dict[str, Any]:
-    """Return the fields of *message* that are in SHOWN."""
-    return {field.name: _plain(field, value) for field, value in message.ListFields() if field.name in SHOWN}
+class _Fields:
+    """Converts the fields that are in SHOWN.  After *characters_max*, lists get no further items."""
+
+    def __init__(self, characters_max: int) -> None:
+        self._room = characters_max
+        self.is_cut = False
+
+    def of(self, message: Message) -> dict[str, Any]:
+        return {
+            field.name: self._list(field, value) if field.is_repeated else self._single(field, value)
+            for field, value in message.ListFields()
+            if field.name in SHOWN
+        }
+
+    def _list(self, field: Any, values: Any) -> list[Any]:
+        items = [self._single(field, each) for each in takewhile(lambda _: self._room > 0, values)]
+        self.is_cut |= len(items) < len(values)
+        return items
+
+    def _single(self, field: Any, value: Any) -> Any:
+        self._room -= _FIELD_CHARACTERS
+        if field.message_type is not None:
+            return self.of(value)
+        if field.enum_type is not None:
+            named: Mapping[int, Any] = field.enum_type.values_by_number
+            return named[value].name if value in named else value
+        if isinstance(value, bytes):
+            value = value[: KEY_CHARACTERS_MAX * 4].decode("utf-8", "backslashreplace")
+        if isinstance(value, str):
+            value = _cut(value)
+            self._room -= len(value)
+        return value
 
 
-def _plain(field: Any, value: Any) -> Any:
-    if field.is_repeated:
-        return [_single(field, each) for each in value]
-    return _single(field, value)
-
-
-def _single(field: Any, value: Any) -> Any:
-    if field.message_type is not None:
-        return shown(value)
-    if field.enum_type is not None:
-        named: Mapping[int, Any] = field.enum_type.values_by_number
-        return named[value].name if value in named else value
-    if isinstance(value, bytes):
-        text = value[: KEY_CHARACTERS_MAX * 4].decode("utf-8", "backslashreplace")
-        return text if len(text) <= KEY_CHARACTERS_MAX else text[:KEY_CHARACTERS_MAX] + "..."
-    return value
+def _cut(text: str) -> str:
+    return text if len(text) <= KEY_CHARACTERS_MAX else text[:KEY_CHARACTERS_MAX] + "..."
 
 
 def revision_in(answer: bytes) -> int:

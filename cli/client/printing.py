@@ -6,6 +6,7 @@ Keys and values are bytes, so the output is written as bytes, too.
 from __future__ import annotations
 
 import json
+import re
 import sys
 from base64 import b64encode
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
@@ -15,6 +16,7 @@ from google.protobuf.message import Message
 from actcd.cli.client.errors import EXIT_BAD_FEATURE, CommandError
 from actcd.cli.client.quoting import quote
 from actcd.cli.tools.output import human_size, table
+from actcd.core.printable import printable
 from actcd.proto import rpc_pb2
 
 if TYPE_CHECKING:
@@ -77,9 +79,19 @@ def print_response(answer: Response, options: PrintOptions) -> None:
     """Print *answer* and flush the output.  Raises CommandError if the format does not support it."""
     lines = list(_FORMATS[options.how](answer, options))
     out, end = sys.stdout.buffer, b"" if options.how == "protobuf" else b"\n"
+    encode = _for_terminal if out.isatty() else _for_programs
     for line in lines:
-        out.write((line.encode(errors="surrogateescape") if isinstance(line, str) else line) + end)
+        out.write((encode(line) if isinstance(line, str) else line) + end)
     out.flush()
+
+
+def _for_programs(text: str) -> bytes:
+    return text.encode(errors="surrogateescape")
+
+
+def _for_terminal(text: str) -> bytes:
+    """Escape control characters: other users have chosen the names in *text*.  Keys and values stay as they are."""
+    return re.sub(r"[^\t\n]+", lambda found: printable(found[0]), text).encode()
 
 
 def _simple(answer: Response, options: PrintOptions) -> Iterator[Line]:
@@ -150,7 +162,7 @@ def _time_to_live(answer: rpc_pb2.LeaseTimeToLiveResponse, options: PrintOptions
 
 
 def _alarm(alarm: rpc_pb2.AlarmMember) -> str:
-    return rpc_pb2.AlarmType.Name(alarm.alarm)
+    return rpc_pb2.AlarmType.Name(alarm.alarm) if alarm.alarm in rpc_pb2.AlarmType.values() else str(alarm.alarm)
 
 
 def _member_rows(answer: rpc_pb2.MemberListResponse) -> Iterator[tuple[str, ...]]:

@@ -46,6 +46,8 @@ Fields = Mapping[str, Any]
 NEWEST_MAX = 500
 FIELD_LENGTH_MAX = 4000
 """Longer texts lose their middle: a client chooses some of them."""
+ITEMS_MAX = 64
+"""Longer lists lose their end."""
 
 _SEARCHED_LENGTH_MAX = 4 * FIELD_LENGTH_MAX
 """Limits the time of the search for secrets. A key with its certificates is shorter."""
@@ -204,7 +206,7 @@ class _Shape:
             "level": event.pop("_level", None) or _LEVEL_OF_METHOD[method],
             "ts": _timestamp(self._clock()),
             "caller": event.pop("_caller", None) or _caller(),
-            "msg": without_secrets(str(event.pop("event", ""))),
+            "msg": _text(str(event.pop("event", ""))),
         }
         if "_event" in event:
             line["event"] = _text(str(event.pop("_event")))
@@ -218,7 +220,7 @@ class _Shape:
             error = sys.exc_info()[1] if failure is True else failure[1] if isinstance(failure, tuple) else failure
             if isinstance(error, BaseException):
                 line.setdefault("error", _describe(error))
-                line["stacktrace"] = without_secrets("".join(traceback.format_exception(error)).rstrip())
+                line["stacktrace"] = _stack("".join(traceback.format_exception(error)).rstrip())
         return line
 
 
@@ -274,7 +276,7 @@ def _plain(key: str, value: Any) -> Any:
         case None | bool() | int():
             return value
         case str():
-            return without_secrets(value) if key == "stacktrace" else _text(value)
+            return _stack(value) if key == "stacktrace" else _text(value)
         case float():
             return value if math.isfinite(value) else str(value)
         case bytes():
@@ -284,11 +286,12 @@ def _plain(key: str, value: Any) -> Any:
         case Mapping():
             return {str(name): _plain(str(name), each) for name, each in value.items()}
         case list() | tuple():
-            return [_plain(key, each) for each in value]
+            more = [f"({len(value) - ITEMS_MAX} more)"] if len(value) > ITEMS_MAX else []
+            return [_plain(key, each) for each in value[:ITEMS_MAX]] + more
         case AbstractSet():
-            return sorted(str(each) for each in value)
+            return _plain(key, sorted(map(str, value)))
         case _:
-            return without_secrets(str(value))
+            return _text(str(value))
 
 
 def _text(text: str) -> str:
@@ -297,8 +300,12 @@ def _text(text: str) -> str:
     return shortened(without_secrets(text), FIELD_LENGTH_MAX)
 
 
+def _stack(text: str) -> str:
+    return without_secrets(shortened(text, _SEARCHED_LENGTH_MAX))
+
+
 def _describe(error: BaseException) -> str:
-    return without_secrets(str(error)) or type(error).__name__
+    return _text(str(error)) or type(error).__name__
 
 
 class _Routed(logging.Handler):

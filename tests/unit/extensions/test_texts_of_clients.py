@@ -1,0 +1,57 @@
+"""Texts that clients choose can neither fill the logs nor control a terminal."""
+
+import io
+import json
+import sys
+
+import pytest
+
+from actcd.cli.client.printing import PrintOptions, print_response
+from actcd.config.schema import Logging
+from actcd.daemon.logging.logger import make_logger
+from actcd.extensions.audit_record import record
+from actcd.net.rpc import OK, Code, Status
+from actcd.proto import rpc_pb2
+from actcd.services.interceptors.audit import AuditEvent
+
+LONG = "\0" * 200_000
+FULL_TXN = rpc_pb2.TxnRequest(success=[{"request_put": {"key": b"k" * 1000}}] * 128)
+
+
+def recorded(method, request, status):
+    event = AuditEvent(
+        0, 0, f"/etcdserverpb.{method}", "", False, "", "", request.SerializeToString(), b"", status, False
+    )
+    return record(event, "a")
+
+
+@pytest.mark.parametrize(
+    ("method", "refused"),
+    [
+        ("Auth/Authenticate", rpc_pb2.AuthenticateRequest(name=LONG)),
+        ("Cluster/MemberAdd", rpc_pb2.MemberAddRequest(peerURLs=[""] * 50_000)),
+        ("KV/Txn", rpc_pb2.TxnRequest(success=[{"request_txn": FULL_TXN}] * 5)),
+    ],
+)
+def test_the_record_of_a_refused_call_is_small(method, refused):
+    assert len(json.dumps(recorded(method, refused, Status(Code.INVALID_ARGUMENT, LONG)))) < 20_000
+
+
+def test_an_ordinary_transaction_is_recorded_whole_and_a_cut_one_says_so():
+    assert "truncated" not in recorded("KV/Txn", FULL_TXN, OK)
+    assert recorded("KV/Txn", rpc_pb2.TxnRequest(success=[{"request_txn": FULL_TXN}] * 9), OK)["truncated"]
+
+
+def test_each_field_of_a_log_line_is_bounded():
+    out = io.BytesIO()
+    logger = make_logger(Logging(), lambda *_: out)
+    logger.error(LONG, urls=["u"] * 50_000, names={LONG}, other=ValueError(LONG), exc_info=ValueError(LONG))
+    assert len(out.getvalue()) < len(LONG)
+
+
+@pytest.mark.parametrize(("is_terminal", "shown"), [(True, "\\x1b[2Jé\n"), (False, "\x1b[2Jé\n")])
+def test_names_are_escaped_only_for_a_terminal(monkeypatch, is_terminal, shown):
+    out = type("Output", (io.BytesIO,), {"isatty": lambda _: is_terminal})()
+    monkeypatch.setattr(sys, "stdout", io.TextIOWrapper(out))
+    print_response(None, PrintOptions(said=("\x1b[2Jé",)))
+    assert out.getvalue().decode() == shown
