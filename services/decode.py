@@ -9,6 +9,7 @@ from google.protobuf.message_factory import GetMessageClass
 
 from actcd.core.apply.entry_kinds import ENTRY_FIELDS
 from actcd.core.errors import TXN_LEVELS_MAX, EtcdError, NestedTooDeeply
+from actcd.core.gil import allow_switch
 from actcd.core.wire.varint import field
 from actcd.proto.descriptor_pool import find
 from actcd.proto.nesting_pb2 import TxnLevel
@@ -78,6 +79,7 @@ def _discard_unknown_fields(request: Message) -> None:
     if isinstance(request, TxnRequest):
         for op in request.success[:] + request.failure[:]:
             if op.HasField("request_txn"):
+                allow_switch()
                 _discard_unknown_fields(op.request_txn)
 
 

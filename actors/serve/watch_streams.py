@@ -110,10 +110,7 @@ class WatchStreams:
                 send_pieces(_pieces(frame))
             elif size_bytes <= left_bytes:
                 left_bytes -= size_bytes
-                try:
-                    stream.send(head + b"".join(body))
-                except Exception as error:  # noqa: BLE001 - the boundary: the gateway formats the message here
-                    supervision.contain(self._owners.get(number), error)
+                supervision.run(self._owners[number], stream.send, head + b"".join(body))
             else:
                 self._block(number, stream).append(frame)
                 self._resume(number)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from actcd.core.gil import allow_switch
 from actcd.proto.rpc_pb2 import DeleteRangeRequest
 
 if TYPE_CHECKING:
@@ -58,6 +59,18 @@ def deletion_cost(request: DeleteRangeRequest | TxnRequest, keys: SortedKeys) ->
     return max(_branch_deletion_cost(request.success, keys), _branch_deletion_cost(request.failure, keys))
 
 
+def range_deletions(request: TxnRequest) -> list[RequestOp]:
+    """Return the operations that deletion_cost counts, from all branches and levels."""
+    found: list[RequestOp] = []
+    for op in request.success[:] + request.failure[:]:
+        if op.HasField("request_txn"):
+            allow_switch()
+            found += range_deletions(op.request_txn)
+        elif op.request_delete_range.range_end:
+            found.append(op)
+    return found
+
+
 def _branch_deletion_cost(ops: Iterable[RequestOp], keys: SortedKeys) -> int:
     cost = 0
     for op in ops:
@@ -74,5 +87,6 @@ def _branch_cost(ops: Iterable[RequestOp]) -> int:
         if op.HasField("request_put"):
             cost += put_cost(op.request_put)
         elif op.HasField("request_txn"):
+            allow_switch()
             cost += txn_cost(op.request_txn)
     return cost

@@ -17,6 +17,7 @@ from actcd.core.errors import (
     TooManyOps,
     ValueProvided,
 )
+from actcd.core.gil import allow_switch
 from actcd.proto.rpc_pb2 import RangeRequest
 
 if TYPE_CHECKING:
@@ -72,6 +73,11 @@ def is_read_only(request: TxnRequest) -> bool:
     return True
 
 
+def is_nested(request: TxnRequest, max_ops: int) -> bool:
+    """Return whether one of the first *max_ops* operations of a branch is a transaction."""
+    return any(op.HasField("request_txn") for op in request.success[:max_ops] + request.failure[:max_ops])
+
+
 def is_serializable(request: TxnRequest) -> bool:
     """Return whether the local state may answer a read-only transaction: all its ranges are serializable."""
     return all(op.request_range.serializable for ops in (request.success, request.failure) for op in ops)
@@ -102,6 +108,7 @@ def _check_operation(op: RequestOp, max_ops: int) -> None:
         case "request_delete_range":
             check_delete(op.request_delete_range)
         case "request_txn":
+            allow_switch()  # a worker checks large nested transactions
             _check_operations(op.request_txn, max_ops)
         case _:
             raise KeyNotFound
@@ -124,6 +131,7 @@ class _Deletes:
     def update(self, other: _Deletes) -> None:
         self._points |= other._points
         for start, end in zip(other._starts, other._ends, strict=True):
+            allow_switch()
             self._add_interval(start, end)
 
     def covers(self, key: bytes) -> bool:
@@ -171,6 +179,7 @@ def _check_overlaps(ops: Iterable[RequestOp]) -> tuple[set[bytes], _Deletes]:
 
 
 def _add_nested(request: TxnRequest, puts: set[bytes], deletes: _Deletes) -> None:
+    allow_switch()
     success_puts, success_deletes = _check_overlaps(request.success)
     failure_puts, failure_deletes = _check_overlaps(request.failure)
     for key in success_puts:

@@ -7,6 +7,7 @@ net/rpc.py.
 from __future__ import annotations
 
 import asyncio
+import logging
 from typing import TYPE_CHECKING, Any, Final
 
 import grpc
@@ -22,6 +23,9 @@ if TYPE_CHECKING:
     from actcd.net.rpc import Limits, Routes
 
 PING_STRIKES_MAX: Final = 2
+
+# grpcio logs each header that is not UTF-8 as an error, with a stack and the value, which may be a token.
+logging.getLogger("grpc._cython.cygrpc").addFilter(lambda record: record.msg != "Invalid encoding on %s")
 
 
 class GrpcioListener:

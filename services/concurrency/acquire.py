@@ -10,10 +10,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.proto.rpc_pb2 import PutRequest, RangeRequest, RequestOp, TxnRequest
 from actcd.services.concurrency.steps import (
-    CallCancelled,
     CheckCancelled,
     Release,
-    StepFailed,
     created_at,
     fail,
     first_create,
@@ -74,12 +72,12 @@ def acquire(
             held = yield from read(own)
             header = held.header
             if not held.kvs:
-                raise fail(lost_text)
+                raise fail(lost_text)  # noqa: TRY301 - with the clean-up below
             # The release of another call that has written the key may be on its way.
             if held.kvs[0].mod_revision != written and not (yield from write(created)).succeeded:
-                raise fail(lost_text)
+                raise fail(lost_text)  # noqa: TRY301 - with the clean-up below
         yield CheckCancelled()
-    except (CallCancelled, StepFailed):
+    except Exception:  # a cancellation, a failed step, or a bug
         if first != existing:  # otherwise an earlier call may have acquired the key
             yield Release(key, written)
         raise

@@ -173,6 +173,9 @@ class StepRunner:
         try:
             while self._outcome:
                 self._advance(self._outcome.pop())
+        except Exception:
+            self._waiting = Next()  # the call fails, and `abandon` then lets the steps clean up
+            raise
         finally:
             self._advancing = False
 

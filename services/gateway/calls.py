@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
     from google.protobuf.message import Message
 
-    from actcd.net.rpc import HttpRequest, HttpResponder, StreamHandler
+    from actcd.net.rpc import HttpRequest, HttpResponder, StreamHandler, StreamMethod
     from actcd.net.rpc_counters import MethodCounters
     from actcd.services.server import EtcdServer
 
@@ -214,15 +214,15 @@ class GatewayStream(GatewayContext):
         """Called when all received messages of a live stream are delivered."""
         super().__init__(node, method, metadata, request, timeout_s, tally)
 
-    def open(self, handler: StreamHandler, messages: Sequence[bytes], *, live: bool = False) -> None:
-        """Deliver *messages* to *handler*, followed by the end of the client's half.
+    def open(self, method: StreamMethod, messages: Sequence[bytes], *, live: bool = False) -> None:
+        """Deliver *messages* to the handler that *method* opens, followed by the end of the client's half.
 
         A *live* stream stays open for further messages; see `more`.
         """
-        self._handler = handler
         self._half_closed = live
         self._waiting = deque(messages)
         self._responder.follow(self._drained, self._client_left)
+        handler = self._handler = method(self)
         if self._ended is not None:
             handler.on_closed(self._ended)
         else:

@@ -17,15 +17,15 @@ import actcd.proto.lock_pb2
 import actcd.proto.rpc_pb2  # noqa: F401 - these register the descriptors that are looked up here
 from actcd.net.http1.websocket import wants_websocket
 from actcd.net.rpc import Code, RejectedCall, Status, message_too_large
-from actcd.override import override
 from actcd.proto.descriptor_pool import find
 from actcd.proto.rpc_pb2 import TxnRequest
+from actcd.services.costly import CostlyWork
 from actcd.services.gateway.calls import DEADLINE, GatewayCall, GatewayStream, refuse
 from actcd.services.gateway.json_codec import fill
 from actcd.services.gateway.json_values import JsonFault, values
 from actcd.services.gateway.txn_limits import check_txn_limits
 from actcd.services.gateway.websocket import GatewaySession, token_in_protocols
-from actcd.services.server import ReplyTarget
+from actcd.services.http.health import CheckRead
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -217,7 +217,7 @@ class Gateway:
             return None
         metadata, tally = metadata_in(request.headers), self._tallies.find(route.method)
         stream = self._stream(route, metadata, request, timeout_s, tally, session)
-        stream.open(self._streams[route.method](stream), [message], live=True)
+        stream.open(self._streams[route.method], [message], live=True)
         return stream
 
     def _stream(
@@ -241,18 +241,22 @@ class Gateway:
             message_bytes_max=self._message_bytes_max,
         )
 
-    def decode(self, route: _Route, text: bytes, session: GatewaySession, then: Callable[[Outcome], None]) -> None:
+    def decode(
+        self,
+        route: _Route,
+        request: HttpRequest,
+        text: bytes,
+        responder: HttpResponder,
+        then: Callable[[Outcome], None],
+    ) -> None:
         """Parse *text* and call *then* with its messages: immediately, or from a worker if it is large."""
+        parse = partial(outcome, route, text, self._node.limits.txn_ops_max)
         if len(text) <= INLINE_BYTES_MAX:
-            then(outcome(route, text, self._node.limits.txn_ops_max))
+            then(parse())
             return
-        found: list[Outcome] = []
-
-        def job() -> bytes:
-            found.append(outcome(route, text, self._node.limits.txn_ops_max))
-            return b""
-
-        self._node.reads.run_in_worker(_Decoded(session, lambda: then(found[0])), job)
+        waiter = CheckRead(responder, partial(self.refuse, route, request, responder))
+        caller = RejectedCall(route.method, metadata_in(request.headers), request.peer)
+        CostlyWork(self._node, waiter, parse, then).begin(caller)
 
     def _call(self, route: _Route, request: HttpRequest, responder: HttpResponder) -> None:
         timeout_s = timeout_in(request.headers)
@@ -263,21 +267,7 @@ class Gateway:
         if 0 < timeout_s < TIMEOUT_MIN_S:
             self.refuse(route, request, responder, DEADLINE)
             return
-        if len(request.body) <= INLINE_BYTES_MAX:
-            self._begin(
-                route, request, responder, timeout_s, outcome(route, request.body, self._node.limits.txn_ops_max)
-            )
-            return
-        found: list[Outcome] = []
-
-        def job() -> bytes:
-            found.append(outcome(route, request.body, self._node.limits.txn_ops_max))
-            return b""
-
-        def then() -> None:
-            self._begin(route, request, responder, timeout_s, found[0])
-
-        self._node.reads.run_in_worker(_Decoded(responder, then), job)
+        self.decode(route, request, request.body, responder, partial(self._begin, route, request, responder, timeout_s))
 
     def _begin(
         self, route: _Route, request: HttpRequest, responder: HttpResponder, timeout_s: float, messages: Outcome
@@ -297,7 +287,7 @@ class Gateway:
             unary(call, messages[0])
         else:
             stream = self._stream(route, metadata, request, timeout_s, tally, responder)
-            stream.open(self._streams[route.method](stream), messages)
+            stream.open(self._streams[route.method], messages)
 
     def refuse(self, route: _Route, request: HttpRequest, responder: HttpResponder, status: Status) -> None:
         """Reject a request before it reaches its method."""
@@ -332,7 +322,7 @@ class _SessionCall:
             if text is None:
                 break
             self._decoding = True
-            self._gateway.decode(route, text, session, partial(self._decoded, route, session))
+            self._gateway.decode(route, self._request, text, session, partial(self._decoded, route, session))
         self._forwarding = False
 
     def _accepts_message(self) -> bool:
@@ -359,27 +349,6 @@ class _SessionCall:
                 if self._stream is not None:
                     self._stream.on_delivered = partial(self.go_on, session)
         self.go_on(session)
-
-
-class _Decoded(ReplyTarget):
-    """Continues on the event loop when a worker has parsed a body."""
-
-    def __init__(self, responder: HttpResponder, then: Callable[[], None]) -> None:
-        self._responder = responder
-        self._then = then
-
-    @property
-    @override
-    def done(self) -> bool:
-        return self._responder.done
-
-    @override
-    def reply(self, _nothing: bytes) -> None:
-        self._then()
-
-    @override
-    def fail(self, status: Status) -> None:
-        refuse(self._responder, status)
 
 
 def invalid_json_status(route: _Route, fault: JsonFault) -> Status:

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from google.protobuf.descriptor import FieldDescriptor
 
+from actcd.core.gil import allow_switch
 from actcd.core.printable import shortened
 from actcd.services.gateway.json_values import JsonFault, Number, Repeating, unquoted
 
@@ -36,6 +37,7 @@ _INTEGERS: Final[Mapping[int, tuple[str, int, int]]] = {
 }
 """Integer types in etcd's messages: Go's name, minimum and maximum."""
 
+_NOT_BASE64: Final = re.compile(r"[^A-Za-z0-9+/_\r\n-]")
 _TO_STANDARD: Final = str.maketrans("-_", "+/", "\r\n")
 _HTML: Final = {"<": "\\u003c", ">": "\\u003e", "&": "\\u0026", "\u2028": "\\u2028", "\u2029": "\\u2029"}
 _HTML_CHARACTERS: Final = re.compile("[<>&\u2028\u2029]")
@@ -99,6 +101,7 @@ def _fill_list(message: Message, field: FieldDescriptor, given: object) -> None:
         raise _mismatch(given, "[]json.RawMessage")
     container = getattr(message, field.name)
     for each in given:
+        allow_switch()  # a worker parses large bodies
         if field.type == FieldDescriptor.TYPE_MESSAGE:
             added = container.add()
             if each != {}:  # the shortest item, of which a body can have a million
@@ -116,7 +119,7 @@ def _scalar(field: FieldDescriptor, given: object) -> bool | int | str | bytes |
         if given is None:
             return b""
         if isinstance(given, list):  # Go also accepts a list of numbers for bytes
-            return bytes(_integer(each, "uint8", 0, 255) for each in map(_not_quoted, given))
+            return bytes([_byte(each) for each in given])
         if not isinstance(given, str) or isinstance(given, Number):
             raise _mismatch(given, "[]uint8")
         return _bytes(given)
@@ -154,11 +157,11 @@ def _integer(given: object, go_name: str, least: int, greatest: int) -> int:
     raise JsonFault(f"json: cannot unmarshal number {shortened(given, 100)} into Go value of type {go_name}")
 
 
-def _not_quoted(given: object) -> object:
-    """Return *given*; raise JsonFault if it is a string."""
+def _byte(given: object) -> int:
+    allow_switch()
     if isinstance(given, str) and not isinstance(given, Number):
         raise _mismatch(given, "uint8")
-    return given
+    return _integer(given, "uint8", 0, 255)
 
 
 def _enum(field: FieldDescriptor, given: object) -> int | None:
@@ -188,18 +191,13 @@ def _padded(text: str) -> str:
 
 def _bad_base64_position(text: str) -> int:
     """Return the position that Go reports: the first invalid character, or the start of an incomplete last group."""
-    raw = text.encode(errors="replace")
-    group = 0
-    used = 0
-    for position, byte in enumerate(raw):
-        if byte in b"\r\n":
-            continue
-        if used % 4 == 0:
-            group = position
-        if not (byte in b"+/-_" or chr(byte).isalnum()) or byte > 0x7F:
-            return position
-        used += 1
-    return group
+    invalid = _NOT_BASE64.search(text)
+    if invalid is not None:
+        return invalid.start()  # only ASCII is before it
+    used = len(text) - text.count("\r") - text.count("\n")
+    for _ in range((used - 1) % 4 + 1):
+        text = text.rstrip("\r\n")[:-1]
+    return len(text)
 
 
 def _mismatch(value: object, go_name: str) -> JsonFault:

@@ -25,6 +25,11 @@ class Number(str):
     __slots__ = ()
 
 
+def _number(text: str) -> Number:
+    """Convert in interpreted code, where threads switch: the parser would hold the GIL for a million numbers."""
+    return Number(text)
+
+
 def _refuse_constant(name: str) -> NoReturn:
     raise ValueError(name)
 
@@ -44,7 +49,7 @@ def _object(pairs: Sequence[tuple[str, Any]]) -> dict[str, Any]:
 
 _ESCAPED_BYTE: Final = re.compile("[\udc80-\udcff]")
 _DECODER: Final = json.JSONDecoder(
-    object_pairs_hook=_object, parse_float=Number, parse_int=Number, parse_constant=_refuse_constant
+    object_pairs_hook=_object, parse_float=_number, parse_int=_number, parse_constant=_refuse_constant
 )
 
 

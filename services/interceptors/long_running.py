@@ -47,10 +47,10 @@ class LongRunningStreams:
 
     def _follow(self, method: StreamMethod) -> StreamMethod:
         def opened(stream: Stream) -> StreamHandler:
-            handler = method(stream)
             self._last += 1
+            handler = _RegisteredHandler(method(stream), partial(self._open.pop, self._last, None))
             self._open[self._last] = stream, supervision.owner()
-            return _RegisteredHandler(handler, partial(self._open.pop, self._last, None))
+            return handler
 
         return opened
 

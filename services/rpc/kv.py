@@ -7,20 +7,31 @@ steps.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from functools import partial
+from typing import TYPE_CHECKING, Final
 
 from actcd.core.apply.auth import check_txn as check_txn_permission
-from actcd.core.apply.cost import put_cost, txn_cost
+from actcd.core.apply.cost import put_cost, range_deletions, txn_cost
 from actcd.core.apply.fast_path import parse_get, parse_put, parse_txn
 from actcd.core.apply.range import get_response, range_response
 from actcd.core.apply.txn import read_only_txn_response
-from actcd.core.apply.validation import check_delete, check_put, check_range, check_txn, is_read_only, is_serializable
+from actcd.core.apply.validation import (
+    check_delete,
+    check_put,
+    check_range,
+    check_txn,
+    is_nested,
+    is_read_only,
+    is_serializable,
+)
 from actcd.core.auth.permissions import READ
+from actcd.core.errors import EtcdError
 from actcd.core.steps import finish
 from actcd.core.wire import tags
 from actcd.proto.rpc_pb2 import CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest
+from actcd.services.costly import CostlyWork
 from actcd.services.decode import decode, decode_entry, reencode
-from actcd.services.interceptors.auth import admit_read
+from actcd.services.interceptors.auth import admit_read, refuse
 from actcd.services.interceptors.request_keys import first_key
 
 if TYPE_CHECKING:
@@ -28,6 +39,9 @@ if TYPE_CHECKING:
     from actcd.core.types import LeaseId
     from actcd.net.rpc import Call
     from actcd.services.server import EtcdServer
+
+NESTED_INLINE_BYTES_MAX: Final = 4096
+"""Larger nested transactions are checked by a worker, because max-txn-ops allows them 500,000 operations."""
 
 
 class KvService:
@@ -84,8 +98,17 @@ class KvService:
         if plain is not None and plain.ops_count <= self._txn_ops_max:
             self._writes.propose(call, tags.ENTRY_TXN, payload)
             return
-        request = decode_entry(call, TxnRequest, tags.ENTRY_TXN, payload, self._check_txn)
+        request = decode_entry(call, TxnRequest, tags.ENTRY_TXN, payload)
         if request is None:
+            return
+        if size_bytes > NESTED_INLINE_BYTES_MAX and is_nested(request, self._txn_ops_max):
+            check = partial(_checked_txn, payload, self._txn_ops_max)
+            CostlyWork(self._node, call, check, partial(self._propose_checked, call)).begin(call)
+            return
+        try:
+            check_txn(request, self._txn_ops_max)
+        except EtcdError as error:
+            refuse(call, error)
             return
         if not is_read_only(request):
             if self._writes.check_quota(call, txn_cost(request)) and self._writes.check_deletions(call, request):
@@ -95,8 +118,10 @@ class KvService:
         else:
             self._reads.read(call, lambda _view: self._read_only_txn(call, request))
 
-    def _check_txn(self, request: TxnRequest) -> None:
-        check_txn(request, self._txn_ops_max)
+    def _propose_checked(self, call: Call, checked: tuple[bytes, int, TxnRequest]) -> None:
+        body, cost, deletions = checked
+        if self._writes.check_quota(call, cost) and self._writes.check_deletions(call, deletions):
+            self._writes.propose(call, tags.ENTRY_TXN, body)
 
     def _get(self, call: Call, key: bytes, payload: bytes) -> None:
         times = self._reads.times
@@ -161,6 +186,13 @@ class KvService:
 
     def _header(self, view: View) -> bytes:
         return self._node.headers.encode(view.revision, self._node.term)
+
+
+def _checked_txn(payload: bytes, ops_max: int) -> tuple[bytes, int, TxnRequest]:
+    """Return a transaction for its entry, its cost, and its deletions of ranges.  Raises the errors of check_txn."""
+    request = TxnRequest.FromString(payload)  # again, because it takes many times its size while it waits
+    check_txn(request, ops_max)
+    return reencode(request), txn_cost(request), TxnRequest(success=range_deletions(request))
 
 
 def no_lease(_lease: LeaseId) -> tuple[bytes, ...]:

@@ -11,6 +11,7 @@ from google.protobuf.message import DecodeError
 from actcd.core.auth.permissions import READ
 from actcd.core.auth.rules import ANONYMOUS
 from actcd.core.errors import EtcdError
+from actcd.core.mvcc.watch.streams import StreamId
 from actcd.proto.rpc_pb2 import WatchRequest
 from actcd.services.errors import go_text, status_of, undecodable_message
 
@@ -28,7 +29,8 @@ class WatchStream:
         self._node = node
         self._stream = stream
         self._watches = node.watches
-        self._number = self._watches.open(stream)
+        self._number = StreamId(0)
+        """0 before the first request: if an interceptor raises while the stream opens, on_closed is not called."""
         self._closed = False
         self._judging = False
         self._is_forwarding = False
@@ -42,6 +44,7 @@ class WatchStream:
         except DecodeError as error:
             self._stream.finish(undecodable_message(error))
             return
+        self._number = self._number or self._watches.open(self._stream)
         if self._node.auth.enabled or self._judging:
             self._later.append((message, request))
             self._go_on()
@@ -59,7 +62,8 @@ class WatchStream:
         """Remove the stream's watchers."""
         self._closed = True
         self._later.clear()
-        self._watches.close(self._number)
+        if self._number:
+            self._watches.close(self._number)
 
     def _go_on(self) -> None:
         """Forward requests in their order.  A create request waits until the caller is identified."""

@@ -198,7 +198,7 @@ def test_a_stream_of_the_gateway_is_forgotten_however_it_ends(way: str) -> None:
         WatchResponse,
         message_bytes_max=100,
     )
-    stream.open(method(stream), [b"message"], live=True)
+    stream.open(method, [b"message"], live=True)
     assert len(endless.open_streams()) == 1
     ways: dict[str, Callable[[], None]] = {
         "finish": lambda: stream.finish(OK),

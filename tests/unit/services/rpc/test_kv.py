@@ -6,7 +6,7 @@ from itertools import count
 
 import pytest
 
-from actcd.core.auth.rules import AuthInfo, AuthRules, Role, User
+from actcd.core.auth.rules import ANONYMOUS, AuthInfo, AuthRules, Role, User
 from actcd.core.mvcc.index.past_keys import IDLE_AGES_MAX
 from actcd.core.wire.varint import field
 from actcd.net.rpc import OK, Code
@@ -365,3 +365,34 @@ def test_later_gets_of_a_turn_are_answered_and_counted_like_the_first(serializab
     node.times.answering(None)
     counts = [sum(each.value.counts) for each in node.times.samples() if each.family.startswith("actcd_request")]
     assert counts == [3]
+
+
+def large_nested(last_key=b"last"):
+    inner = [{"success": [{"request_put": {"key": b"%d/%d" % (a, b)}} for b in range(30)]} for a in range(30)]
+    return TxnRequest(success=[*({"request_txn": each} for each in inner), {"request_put": {"key": last_key}}])
+
+
+@pytest.mark.parametrize(
+    ("last_key", "error"), [(b"last", ""), (b"3/4", "duplicate key"), (b"", "key is not provided")]
+)
+def test_a_large_nested_transaction_is_checked_by_a_worker(last_key, error):
+    node, call, payload = FakeNode(), FakeCall(), large_nested(last_key).SerializeToString()
+    KvService(node).txn(call, payload)
+    assert not node.proposed
+    assert call.status is None
+    node.run_jobs()
+    assert [each.body for each in node.proposed] == ([] if error else [payload])
+    assert error in call.status.message if error else node.costs[0] > 900 * 256
+
+
+@pytest.mark.parametrize("stays_on", [True, False])
+def test_a_large_nested_transaction_without_a_login_gets_no_worker(stays_on):
+    node, call = FakeNode(), FakeCall()
+    off = node.auth
+    node.auth, node.identity = AuthRules(enabled=True, revision=1, users={}, roles={}), ANONYMOUS
+    KvService(node).txn(call, large_nested().SerializeToString())
+    if not stays_on:
+        node.auth = off
+    node.waiting_reads.pop()[1](node.view)
+    assert len(node.jobs) == (not stays_on)
+    assert "user name is empty" in call.status.message if stays_on else call.status is None
