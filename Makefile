@@ -12,7 +12,7 @@ COMPILE_BEHIND = $(BIN)/python -m tools.compiled background
 # Earlier versions put compiled modules next to their sources, where Python prefers them even if they are outdated.
 REMOVE_OLD = find $(addprefix actcd/,actors/ core/ net/ services/ storage/ wal/) -name '*.so' -delete
 
-.PHONY: run cluster pure compiled test test-busy test-archive test-client test-console test-deploy test-extended test-lives test-programs test-pythons test-threads test-torchrun check docs lint types fast proto lock reference interop examples bench bench-faults bench-page profile fuzz fuzz-decoders fuzz-wire sim sim-seats sim-service nemesis nemesis-extensions clean
+.PHONY: run cluster pure compiled test test-busy test-archive test-client test-console test-deploy test-extended test-lives test-programs test-pythons test-threads test-torchrun check docs lint types fast proto lock reference interop examples bench bench-faults bench-page profile fuzz fuzz-decoders fuzz-odd fuzz-wire sim sim-seats sim-service nemesis nemesis-extensions clean
 
 # ACTCD_PURE skips compiling during the installation; "make run" and "make test" compile later (tools/compiled.py).
 $(VENV)/run.stamp: pyproject.toml constraints.txt
@@ -220,7 +220,7 @@ profile: $(VENV)/dev.stamp
 
 # Sends new random requests and watches to both actcd and etcd: make fuzz ROUNDS=500. A failure prints its seed.
 ROUNDS ?= 50
-fuzz: $(VENV)/dev.stamp fuzz-decoders
+fuzz: $(VENV)/dev.stamp fuzz-decoders fuzz-odd
 	ACTCD_FUZZ_ROUNDS=$(ROUNDS) ACTCD_FUZZ_BASE=$$(date +%s) $(BIN)/pytest -x -q -n 2 -m e2e tests/e2e/test_differential_kv.py tests/e2e/test_differential_watch.py tests/e2e/test_bad_input.py tests/e2e/test_bad_tokens.py tests/e2e/test_store_against_etcd.py
 
 # Compares the decoders that are written by hand with protobuf's, on inputs from atheris: make fuzz-decoders FUZZ_S=600.
@@ -228,6 +228,12 @@ FUZZ_S ?= 60
 fuzz-decoders: $(VENV)/dev.stamp
 	$(BIN)/uv pip install --quiet --python $(BIN)/python --group fuzz
 	ACTCD_PURE=1 $(BIN)/python -m tests.fuzz -max_total_time=$(FUZZ_S)
+
+# Sends odd values to every method and page, with both engines, both dispatchers and the proxy; any stack trace fails it:
+# make fuzz-odd ODD_MINUTES=1 SEED=7.
+ODD_MINUTES ?= 30
+fuzz-odd: compiled
+	$(BIN)/python -m tests.fuzz.odd $(ODD_MINUTES) $(SEED)
 
 # Sends random bytes and frames to the engine, to HTTP and to the connections between members, for some minutes.
 EXAMPLES ?= 20000
