@@ -9,16 +9,18 @@ more than that time, so no lease ends early, however soon it is elected.
 
 from __future__ import annotations
 
+from itertools import count
 from math import inf
 from typing import TYPE_CHECKING, assert_never, final
 
+from actcd.actors.lease.etcd_members import EtcdMembers
 from actcd.actors.lease.forwarding import QUESTIONS, RENEWALS, Forwarding, put_off
 from actcd.actors.messages.apply import ObserveAuth, ObserveLeases, ObserveOutcomes, ReportApplied
-from actcd.actors.messages.common import Reply, SoftState, Tick
+from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply, SoftState, Tick
 from actcd.actors.messages.lease import AppliedIndex, KeepAlive, LeaseMessage, ListLeases, TimeToLive, Withdraw
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.peer_transport import SetPeerClient
-from actcd.actors.messages.raft import ObserveRole, PeerGone
+from actcd.actors.messages.raft import LeaderUnreached, ObserveRole, PeerGone
 from actcd.actors.messages.serve import (
     AuthUpdate,
     Completed,
@@ -31,6 +33,7 @@ from actcd.actors.own_proposals import OwnProposals
 from actcd.actors.read_index import ReadIndexQueue
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
+from actcd.actors.runtime.scheduler import UPKEEP
 from actcd.core.auth.rules import NO_RULES, ROOT_USER
 from actcd.core.errors import NotPrimaryLessor, RequestTimeout
 from actcd.core.lease.awake_time import AwakeTime
@@ -56,6 +59,7 @@ if TYPE_CHECKING:
     from actcd.core.errors import EtcdError
     from actcd.core.lease.lessor import Lessor
     from actcd.core.request_id import RequestIds
+    from actcd.core.steps import Steps
     from actcd.core.types import LeaseId, RequestId
 
 EXPIRY_CHECK_S = 0.5
@@ -68,7 +72,10 @@ REVOKES_PER_CHECK_MAX = 500
 """Maximum number of leases that are revoked at a time (etcd's limit)."""
 
 CHECKPOINTS_PER_ENTRY_MAX = 1000
-"""Maximum number of checkpoints in one entry (etcd's limit)."""
+"""Maximum number of checkpoints in one entry (etcd's limit). At most one such entry is proposed per tick."""
+
+CLEARING_RETRY_S = 2.0
+"""Time after which the same checkpoints are cleared again, because the proposal may be lost."""
 
 
 @final
@@ -122,6 +129,12 @@ class LeaseActor(NodeActor[LeaseMessage]):
         self._checkpoints: dict[RequestId, Sequence[Checkpoint]] = {}
         """Checkpoints that are proposed, but neither applied nor rejected yet."""
         self._forwarding: Forwarding | None = None
+        self._tokens = count(1)
+        self._etcds = EtcdMembers(self.actor_ref, self._tokens)
+        self._leader_checkpoints = False
+        """Whether the current leader has written a checkpoint. An etcd that does so also clears them."""
+        self._cleared: tuple[Sequence[Checkpoint], float] = (), -inf
+        """The last checkpoints that were cleared because of an etcd, and when."""
         query: Delivery[ReportApplied] = Delivery(apply, ReportApplied(self.actor_ref))
         self._rounds: ReadIndexQueue[KeepAlive | TimeToLive | None] = ReadIndexQueue(raft, self.actor_ref, query)
         """Requests that wait until everything committed is applied. None stands for a confirmation alone."""
@@ -163,6 +176,7 @@ class LeaseActor(NodeActor[LeaseMessage]):
             case Checkpointed():
                 for lease, remaining_s in message.leases:
                     self._lessor.checkpoint(lease, remaining_s)
+                    self._leader_checkpoints |= remaining_s > 0
                     if not remaining_s:
                         self._end_clearing(lease, self._lessor.ttl_s(lease) or 0)
             case TimeToLive():
@@ -170,16 +184,23 @@ class LeaseActor(NodeActor[LeaseMessage]):
             case Reply():
                 assert self._forwarding is not None
                 self._forwarding.take_reply(message, self._awake_s())
+                self._etcds.take_reply(message)
+            case MembershipUpdate():
+                self._etcds.members = frozenset(member.id for member in message.members)
+            case PeerActivityUpdate():
+                self._etcds.set_connected(message.since_s)
             case Withdraw():
                 if self._forwarding is not None:
                     self._forwarding.withdraw(message, self._awake_s())
             case SetPeerClient():
-                self._forwarding = Forwarding(message.transport, self.actor_ref, message.timeout_s, self._role)
+                self._forwarding = Forwarding(
+                    message.transport, self.actor_ref, self._tokens, message.timeout_s, self._role
+                )
             case ListLeases():
                 message.reply_to.tell(Reply(message.token, self._lessor.expiries()))
             case Promote():
                 self._introduced = True  # the leases before this message existed at the start
-                self._led_term = message.term
+                self._led_term, self._leader_checkpoints = message.term, False
                 self._update_primary()
             case SoftState():
                 self._role = message
@@ -217,10 +238,13 @@ class LeaseActor(NodeActor[LeaseMessage]):
     def _tick(self, now_s: float) -> None:
         if self._forwarding is not None:
             self._forwarding.tick(now_s)
+            self._etcds.tick(self._forwarding.peers, now_s)
+            if self._forwarding.unreached_s >= self._extend_s:
+                self._raft.tell(LeaderUnreached(self._role.term))
         if now_s >= self._next_check_s:
             self._next_check_s = now_s + EXPIRY_CHECK_S
             self._revoke_expired(now_s)
-            self._checkpoint(now_s)
+        self._checkpoint(now_s)
 
     def _count_granted(self, message: Granted) -> None:
         self._granted_count += len(message.leases)
@@ -242,12 +266,18 @@ class LeaseActor(NodeActor[LeaseMessage]):
         primary = self._role.is_leader and self._role.term == self._led_term
         if primary and not self._lessor.primary:
             now_s = self._awake_s()
-            self._lessor.promote(now_s, max(self._extend_s, self._former_until_s - now_s))
+            extend_s = max(self._extend_s, self._former_until_s - now_s)
+            self._lessor.promote(now_s, extend_s, uses_checkpoints=not self._etcds)
+            self._dispatcher.scheduler.run(self._inherit(), lambda _: None, UPKEEP)
             if self._forwarding is not None:
                 for ask in self._forwarding.take_unsent(now_s):
                     self.handle(ask)
         elif not primary and self._lessor.primary:
             self._demote()
+
+    def _inherit(self) -> Steps[None]:
+        while self._lessor.inherit():
+            yield
 
     def _demote(self) -> None:
         """Pass all waiting requests on. The new leader may still renew leases that have expired here."""
@@ -377,16 +407,25 @@ class LeaseActor(NodeActor[LeaseMessage]):
         _answer_all(asks, ttl_s)
 
     def _checkpoint(self, now_s: float) -> None:
-        while due := self._lessor.due_checkpoints(now_s, CHECKPOINTS_PER_ENTRY_MAX):
-            self._propose_checkpoints(due)
+        leader = self._role.leader
+        if self._lessor.primary and self._etcds.are_ruled_out(leader):
+            if due := self._lessor.due_checkpoints(now_s, CHECKPOINTS_PER_ENTRY_MAX):
+                self._propose_checkpoints(due)
+        elif (self._lessor.primary and self._etcds) or (leader in self._etcds and not self._leader_checkpoints):
+            self._clear_for_etcd(now_s)
+
+    def _clear_for_etcd(self, now_s: float) -> None:
+        """Clear some more checkpoints. A follower may do so, too, because it never shortens a lease."""
+        clearings = self._lessor.clearings(CHECKPOINTS_PER_ENTRY_MAX)
+        last, last_s = self._cleared
+        if clearings and (clearings != last or now_s - last_s >= CLEARING_RETRY_S):
+            self._cleared = clearings, now_s
+            self._proposals.propose(_checkpoint_request(clearings))
 
     def _propose_checkpoints(self, checkpoints: Sequence[Checkpoint]) -> None:
-        batch = LeaseCheckpointRequest(
-            checkpoints=[LeaseCheckpoint(ID=lease, remaining_TTL=remaining_s) for lease, remaining_s in checkpoints]
-        )
         # Propose it only in this term: after a change of leader, it would shorten a lease that the next leader has
         # renewed.
-        request_id = self._proposals.propose(InternalRaftRequest(lease_checkpoint=batch), led_term=self._role.term)
+        request_id = self._proposals.propose(_checkpoint_request(checkpoints), led_term=self._role.term)
         self._checkpoints[request_id] = checkpoints
 
     def _revoke_expired(self, now_s: float) -> None:
@@ -402,6 +441,11 @@ class LeaseActor(NodeActor[LeaseMessage]):
         # Propose it only in this term: after a change of leader, it would revoke leases that the next leader has
         # renewed.
         self._proposals.propose(*requests, led_term=self._role.term)
+
+
+def _checkpoint_request(checkpoints: Sequence[Checkpoint]) -> InternalRaftRequest:
+    listed = [LeaseCheckpoint(ID=lease, remaining_TTL=remaining_s) for lease, remaining_s in checkpoints]
+    return InternalRaftRequest(lease_checkpoint=LeaseCheckpointRequest(checkpoints=listed))
 
 
 def _answer_all(asks: Sequence[KeepAlive], ttl_s: int | EtcdError) -> None:

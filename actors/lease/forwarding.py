@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter, deque
 from http import HTTPStatus
 from itertools import takewhile
+from math import inf
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.actors.messages.common import Reply
@@ -23,6 +24,8 @@ from actcd.services.http.peer_requests import (
 )
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from actcd.actors.messages.common import SoftState
     from actcd.actors.messages.lease import Withdraw
     from actcd.actors.runtime.address import Address
@@ -87,16 +90,24 @@ class Forwarding:
     """Belongs to LeaseActor's thread. Requests can be repeated freely, because a second renewal does no harm."""
 
     def __init__(
-        self, peers: Address[PeerRequest], reply_to: Address[Reply], timeout_s: float, role: SoftState
+        self,
+        peers: Address[PeerRequest],
+        reply_to: Address[Reply],
+        tokens: Iterator[int],
+        timeout_s: float,
+        role: SoftState,
     ) -> None:
         """Each request is repeated for *timeout_s* in total."""
-        self._peers = peers
+        self.peers = peers
         self._reply_to = reply_to
         self._timeout_s = timeout_s
         self._role = role
         self._sent: dict[int, _Forward] = {}
         self._sent_counts: Counter[str] = Counter()
-        self._last_token = 0
+        self._tokens = tokens
+        self._unreached_since_s = inf
+        self.unreached_s = 0.0
+        """The time from the first to the last of the requests that have failed since this leader last responded."""
         self._queues: dict[str, deque[_Forward]] = {lane: deque() for lane in (RENEWALS, QUESTIONS, TICKETS)}
         self._failed: list[_Forward] = []
         """Requests to repeat at the next tick."""
@@ -117,8 +128,11 @@ class Forwarding:
         assert answer is None or isinstance(answer, PeerResponse), answer
         forward = self._sent.pop(message.token, None)
         if forward is None:
-            return  # the leader has changed since
+            return  # not a forwarded request, or the leader has changed since
         self._sent_counts[forward.lane] -= 1
+        is_unreached = answer is None or answer.status >= HTTPStatus.BAD_GATEWAY  # from a proxy
+        self._unreached_since_s = min(self._unreached_since_s, now_s) if is_unreached else inf
+        self.unreached_s = max(0.0, now_s - self._unreached_since_s)
         if answer and answer.status == HTTPStatus.ACCEPTED and (ticket := decode_ticket(answer.body.decode("latin-1"))):
             self._queues[TICKETS].append(forward._replace(ticket=ticket))
         elif answer is None or not forward.answer(answer):
@@ -127,7 +141,7 @@ class Forwarding:
 
     def follow(self, role: SoftState, now_s: float) -> None:
         """Send all requests to the new leader, without waiting for the former one."""
-        self._role = role
+        self._role, self._unreached_since_s, self.unreached_s = role, inf, 0.0
         self._failed = sorted(self._take_all(), key=lambda forward: forward.deadline_s)
         self.tick(now_s)
 
@@ -136,6 +150,8 @@ class Forwarding:
         for forward in failed:
             self._queues[forward.first_lane].append(forward._replace(ticket=NO_TICKET))
         self._send_queued(now_s)
+        if not self._sent:
+            self._unreached_since_s, self.unreached_s = inf, 0.0
         for key in list(takewhile(lambda key: now_s - self._withdrawn[key] > WITHDRAWN_S, self._withdrawn)):
             del self._withdrawn[key]
 
@@ -173,12 +189,12 @@ class Forwarding:
         return True
 
     def _send(self, forward: _Forward) -> None:
-        token = self._last_token = self._last_token + 1
+        token = next(self._tokens)
         self._sent[token] = forward
         self._sent_counts[forward.lane] += 1
         path, body = forward.question()
         target = f"{path}?{forward.ticket.encode()}"
-        self._peers.tell(
+        self.peers.tell(
             PeerRequest(
                 token, self._role.leader, "POST", target, body, self._reply_to, FORWARD_TIMEOUT_S, lane=forward.lane
             )

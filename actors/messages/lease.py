@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.actors.messages.common import Reply, SoftState, Tick
+from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply, SoftState, Tick
 from actcd.actors.messages.metrics import Collect
 from actcd.actors.messages.peer_transport import SetPeerClient
 from actcd.actors.messages.raft import PeerGone
@@ -72,6 +72,8 @@ LeaseMessage = (
     | AuthEvent
     | SoftState
     | PeerGone
+    | MembershipUpdate
+    | PeerActivityUpdate
     | Tick
     | Completed
     | ProposalsDropped

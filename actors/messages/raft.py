@@ -149,6 +149,12 @@ class HandOver(NamedTuple):
     """Transfer leadership to the best voter, because this member is about to stop."""
 
 
+class LeaderUnreached(NamedTuple):
+    """Forwarded renewals have failed to reach the leader of *term* for an election timeout."""
+
+    term: Term
+
+
 class ObserveLag(NamedTuple):
     """Notify *observer* of this member's standing in its cluster, now and after each change."""
 
@@ -181,6 +187,7 @@ RaftMessage = (
     | ConfChangeApplied
     | TransferLeader
     | HandOver
+    | LeaderUnreached
     | ObserveLag
     | ObserveRole
     | MembershipUpdate

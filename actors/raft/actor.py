@@ -20,6 +20,7 @@ from actcd.actors.messages.raft import (
     ConfChangeApplied,
     DiskStallUpdate,
     HandOver,
+    LeaderUnreached,
     LogSpaceUpdate,
     ObserveLag,
     ObserveRole,
@@ -54,6 +55,7 @@ from actcd.core.metrics import Sample
 from actcd.core.raft.events import CommitBeyondLog, ConfChanged, TransferAborted
 from actcd.core.raft.lag import Standing
 from actcd.core.raft.messages import MessageType
+from actcd.core.raft.reach import Reach
 from actcd.core.raft.role import Role
 from actcd.core.raft.tracker import ProgressState
 from actcd.core.tuples import make_tuple
@@ -152,6 +154,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
         self._tick_s = tick_s
         self._tick_count = 0
         self._punctuality = Punctuality(node, tick_s, clock.monotonic_s)
+        self._reach = Reach(node)
         self._failover_log = FailoverLog(node, tick_s, clock.monotonic_s, logger)
         self._role = SoftState(node.term, MemberId(0), is_leader=False)
 
@@ -227,7 +230,9 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
             case MembershipUpdate():
                 self._failover_log.members = message.members
             case PeerActivityUpdate():
-                self._failover_log.connected = frozenset(message.since_s)
+                self._failover_log.connected = self._reach.dialled = frozenset(message.since_s)
+            case LeaderUnreached():
+                self._reach.note_unreached(message.term)
             case SetTransport():
                 self._transport = message.transport
                 if self._cluster_id:
@@ -272,6 +277,11 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
         self._punctuality.tick()
         self._proposals.tick()
         self._failover_log.tick()
+        if self._reach.tick():
+            self._logger.warning(
+                "the leader cannot be dialled, and is asked to hand over", leader_id=f"{self._node.leader_id:x}"
+            )
+            self._node.transfer_leader(self._node.id)
         if self._history is not None:
             self._history.tick()
         if self._node.lag.standing is not self._standing:

@@ -11,6 +11,7 @@ lease may live longer than its TTL, but never shorter.
 from __future__ import annotations
 
 from heapq import heapify, heappop, heappush
+from itertools import islice
 from math import ceil, inf
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -21,6 +22,9 @@ if TYPE_CHECKING:
 
 EXPIRIES_PER_S_MAX = 750
 """Maximum number of leases that a new primary lets expire per second. etcd revokes at most 1000 per second."""
+
+STEP_LEASES_MAX = 3000
+"""Maximum number of leases that one step visits. A million at once would delay heartbeats, and depose the leader."""
 
 _STALE_ENTRIES_MAX = 1000
 """A heap is rebuilt when it has this many more entries than twice the number of leases."""
@@ -34,13 +38,13 @@ class Checkpoint(NamedTuple):
 
 
 class _Lease:
-    """The times of one lease.
+    """The TTL of one lease, and its times, which are valid only during the promotion with the number `promotion`.
 
     `queued_s` and `checkpoint_queued_s` identify its valid heap entries; all others are stale.
 
-    `remaining_s` is from the last applied checkpoint, and the next primary uses only this value. `on_their_way` counts
-    the checkpoints that this primary has proposed and that are not applied yet; proposals may be lost. The former
-    primary, unaware of this one, may have renewed the lease until `former_until_s`, if the lease existed by then.
+    `on_their_way` counts the checkpoints that this primary has proposed and that are not applied yet; proposals may be
+    lost. The former primary, unaware of this one, may have renewed the lease until `former_until_s`, if the lease
+    existed by then.
     """
 
     __slots__ = (
@@ -49,19 +53,42 @@ class _Lease:
         "expiry_s",
         "former_until_s",
         "on_their_way",
+        "promotion",
         "queued_s",
-        "remaining_s",
         "ttl_s",
     )
 
-    def __init__(self, ttl_s: int) -> None:
+    def __init__(self, ttl_s: int, promotion: int) -> None:
         self.ttl_s = ttl_s
-        self.remaining_s = self.on_their_way = 0
+        self.promotion = promotion
+        self.on_their_way = 0
         self.former_until_s = 0.0
         self.expiry_s = inf
         self.queued_s = inf
         self.checkpoint_due_s = inf
         self.checkpoint_queued_s = inf
+
+
+class _Spreading:
+    """Hands out whole seconds, each to at most EXPIRIES_PER_S_MAX leases."""
+
+    def __init__(self) -> None:
+        self._counts: dict[int, int] = {}
+        self._later: dict[int, int] = {}
+        """For each full second a later one, before which all are full."""
+
+    def take(self, second: int) -> int:
+        """Return the first free second from *second* on."""
+        full = []
+        while second in self._later:
+            full.append(second)
+            second = self._later[second]
+        for each in full:
+            self._later[each] = second
+        count = self._counts[second] = self._counts.get(second, 0) + 1
+        if count >= EXPIRIES_PER_S_MAX:
+            self._later[second] = second + 1
+        return second
 
 
 class Lessor:
@@ -82,6 +109,14 @@ class Lessor:
         self._checkpoint_interval_s = checkpoint_interval_s
         self._primary = False
         self._leases: dict[LeaseId, _Lease] = {}
+        self._checkpoints: dict[LeaseId, int] = {}
+        """The remaining seconds in the last applied checkpoint, which is all that the next primary knows."""
+        self._promotion = 0
+        self._inherited: list[LeaseId] = []
+        """Leases from before the promotion that may have no times yet, the oldest last."""
+        self._promoted_s = self._inherited_from_s = 0.0
+        self._uses_checkpoints = True
+        self._spreading = _Spreading()
         self._heap: list[tuple[float, LeaseId]] = []
         self._checkpoint_heap: list[tuple[float, LeaseId]] = []
         # Time of the next attempt for each lease. Insertion order is also the order of the times.
@@ -100,7 +135,8 @@ class Lessor:
 
     def granted(self, lease_id: LeaseId, ttl_s: int, now_s: float) -> None:
         """Add a lease that was granted, or that the store contained at the start."""
-        lease = self._leases[lease_id] = _Lease(ttl_s)
+        lease = self._leases[lease_id] = _Lease(ttl_s, self._promotion)
+        self._checkpoints.pop(lease_id, None)
         if self._primary:
             lease.expiry_s = now_s + ttl_s
             self._queue(lease_id, lease)
@@ -109,15 +145,22 @@ class Lessor:
     def revoked(self, lease_id: LeaseId) -> None:
         """Remove a lease. An unknown one has no effect."""
         self._leases.pop(lease_id, None)
+        self._checkpoints.pop(lease_id, None)
         self._in_flight.pop(lease_id, None)
 
     def checkpoint(self, lease_id: LeaseId, remaining_s: int) -> None:
         """Record an applied checkpoint: promote will give the lease only this much time. 0 means its whole TTL."""
         lease = self._leases.get(lease_id)
-        if lease is not None:
-            lease.remaining_s = remaining_s
-            if remaining_s and lease.on_their_way:
-                lease.on_their_way -= 1
+        if lease is None or not remaining_s:
+            self._checkpoints.pop(lease_id, None)
+            return
+        self._checkpoints[lease_id] = remaining_s
+        if lease.on_their_way:
+            lease.on_their_way -= 1
+
+    def clearings(self, limit: int) -> list[Checkpoint]:
+        """Return a checkpoint of 0 for at most *limit* of the leases that have one applied."""
+        return [Checkpoint(lease_id, 0) for lease_id in islice(self._checkpoints, limit)]
 
     def checkpoint_refused(self, lease_id: LeaseId) -> None:
         """Record that a checkpoint from `due_checkpoints` was not proposed."""
@@ -129,16 +172,14 @@ class Lessor:
         """Return whether a checkpoint of 0 must be applied before a renewal of this lease may be acknowledged.
 
         Without it, the next leader would use the remaining time from before the renewal, and the lease would expire
-        early.
+        early. Raises NotPrimaryLessor.
         """
-        lease = self._leases.get(lease_id)
-        return lease is not None and (lease.remaining_s > 0 or lease.on_their_way > 0)
+        lease = self._timed(lease_id)
+        return lease is not None and (lease_id in self._checkpoints or lease.on_their_way > 0)
 
     def renew(self, lease_id: LeaseId, now_s: float) -> int | None:
         """Renew the lease and return its TTL, or None if it is unknown or expired. Raises NotPrimaryLessor."""
-        if not self._primary:
-            raise NotPrimaryLessor
-        lease = self._leases.get(lease_id)
+        lease = self._timed(lease_id)
         if lease is None or lease.expiry_s <= now_s:
             return None
         lease.expiry_s = max(now_s, lease.former_until_s) + lease.ttl_s
@@ -155,9 +196,7 @@ class Lessor:
 
         Raises NotPrimaryLessor.
         """
-        if not self._primary:
-            raise NotPrimaryLessor
-        lease = self._leases.get(lease_id)
+        lease = self._timed(lease_id)
         return None if lease is None else max(0.0, lease.expiry_s - now_s)
 
     def ttl_s(self, lease_id: LeaseId) -> int | None:
@@ -192,7 +231,9 @@ class Lessor:
         A lease longer than the interval gets one checkpoint per interval, starting at its last renewal.
         """
         due: list[Checkpoint] = []
-        while self._checkpoint_heap and self._checkpoint_heap[0][0] <= now_s and len(due) < limit:
+        for _ in range(STEP_LEASES_MAX):
+            if not self._checkpoint_heap or self._checkpoint_heap[0][0] > now_s or len(due) >= limit:
+                break
             queued_s, lease_id = heappop(self._checkpoint_heap)
             lease = self._leases.get(lease_id)
             if lease is None or lease.checkpoint_queued_s != queued_s:
@@ -207,43 +248,52 @@ class Lessor:
                 self._schedule_checkpoint(lease_id, lease, now_s)
         return due
 
-    def promote(self, now_s: float, extend_s: float) -> None:
+    def promote(self, now_s: float, extend_s: float, *, uses_checkpoints: bool = True) -> None:
         """Become primary. Each lease expires after its remaining time or TTL, plus *extend_s*.
 
-        The extension covers renewals that the former leader acknowledged and this member does not know.
+        The extension covers renewals that the former leader acknowledged and this member does not know. Call `inherit`
+        until it returns False. Renewals need not wait for that.
         """
+        self.demote()
         self._primary = True
-        self._in_flight.clear()
-        starts = sorted((lease.remaining_s or lease.ttl_s, lease_id) for lease_id, lease in self._leases.items())
-        ends: list[tuple[float, LeaseId]] = []
-        for position, (length_s, lease_id) in enumerate(starts):
-            expiry_s = now_s + extend_s + length_s
-            if position >= EXPIRIES_PER_S_MAX:
-                expiry_s = max(expiry_s, ends[position - EXPIRIES_PER_S_MAX][0] + 1)
-            ends.append((expiry_s, lease_id))
-            lease = self._leases[lease_id]
-            lease.former_until_s = now_s + extend_s
-            lease.expiry_s = lease.queued_s = expiry_s
-            lease.checkpoint_due_s = lease.checkpoint_queued_s = inf
-        self._heap = ends  # sorted, so it is a valid heap
-        self._checkpoint_heap = []
-        for lease_id, lease in self._leases.items():
-            self._schedule_checkpoint(lease_id, lease, now_s)
+        self._promotion += 1
+        self._promoted_s, self._inherited_from_s = now_s, now_s + extend_s
+        self._uses_checkpoints = uses_checkpoints
+        self._inherited = list(reversed(self._leases))
+        self.inherit()
+
+    def inherit(self) -> bool:
+        """Give some more leases from before the promotion their times. Return whether any are left."""
+        for _ in range(min(STEP_LEASES_MAX, len(self._inherited))):
+            self._timed(self._inherited.pop())
+        return bool(self._inherited)
 
     def demote(self) -> None:
         """Stop being primary, so that no lease expires here."""
         self._primary = False
         self._in_flight.clear()
-        self._heap = []
-        self._checkpoint_heap = []
-        for lease in self._leases.values():
-            lease.expiry_s = lease.queued_s = inf
-            lease.checkpoint_due_s = lease.checkpoint_queued_s = inf
-            lease.on_their_way = 0  # those that are committed will be applied before the next promotion
+        self._heap, self._checkpoint_heap, self._inherited = [], [], []
+        self._spreading = _Spreading()
 
     def expiries(self) -> dict[LeaseId, float]:
-        """Return the expiry time of each lease. The caller sorts them, outside of this thread."""
-        return {lease_id: lease.expiry_s for lease_id, lease in self._leases.items()}
+        """Return the expiry time of each lease; infinity if it has none. The caller sorts them in steps."""
+        promotion = self._promotion if self._primary else None
+        return {id_: lease.expiry_s if lease.promotion == promotion else inf for id_, lease in self._leases.items()}
+
+    def _timed(self, lease_id: LeaseId) -> _Lease | None:
+        """Return the lease with valid times, or None if it is unknown. Raises NotPrimaryLessor."""
+        if not self._primary:
+            raise NotPrimaryLessor
+        lease = self._leases.get(lease_id)
+        if lease is not None and lease.promotion != self._promotion:
+            length_s = self._checkpoints.get(lease_id, lease.ttl_s) if self._uses_checkpoints else lease.ttl_s
+            lease.promotion = self._promotion
+            lease.on_their_way = 0  # those that were committed have been applied before the promotion
+            lease.former_until_s = self._inherited_from_s
+            lease.expiry_s = self._inherited_from_s + self._spreading.take(length_s)
+            self._queue(lease_id, lease)
+            self._schedule_checkpoint(lease_id, lease, self._promoted_s)
+        return lease
 
     def _requeue_unanswered(self, now_s: float) -> None:
         while self._in_flight:
@@ -256,7 +306,7 @@ class Lessor:
     def _queue(self, lease_id: LeaseId, lease: _Lease) -> None:
         lease.queued_s = lease.expiry_s
         heappush(self._heap, (lease.expiry_s, lease_id))
-        if len(self._heap) > 2 * len(self._leases) + _STALE_ENTRIES_MAX:
+        if not self._inherited and len(self._heap) > 2 * len(self._leases) + _STALE_ENTRIES_MAX:
             self._heap = [(lease.queued_s, id_) for id_, lease in self._leases.items() if lease.queued_s != inf]
             heapify(self._heap)
 
@@ -270,7 +320,7 @@ class Lessor:
     def _queue_checkpoint(self, lease_id: LeaseId, lease: _Lease) -> None:
         lease.checkpoint_queued_s = lease.checkpoint_due_s
         heappush(self._checkpoint_heap, (lease.checkpoint_due_s, lease_id))
-        if len(self._checkpoint_heap) > 2 * len(self._leases) + _STALE_ENTRIES_MAX:
+        if not self._inherited and len(self._checkpoint_heap) > 2 * len(self._leases) + _STALE_ENTRIES_MAX:
             leases = self._leases.items()
             self._checkpoint_heap = [
                 (it.checkpoint_queued_s, id_) for id_, it in leases if it.checkpoint_queued_s != inf

@@ -102,6 +102,7 @@ MESSAGES: Final = {
     "leader-elected": "a leader is elected",
     "leader-handover": "this leader looks for a successor",
     "leader-lost": "lost the leader",
+    "leader-not-dialled": "the leader cannot be dialled, and is asked to hand over",
     "limit-exceeded": "requests exceed a limit",
     "limit-reported": "requests exceed a limit that only reports",
     "no-leader": "no leader: writes and linearizable reads fail until a majority of the voters works",

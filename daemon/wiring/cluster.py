@@ -189,8 +189,9 @@ def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
         peers=peers,
         logger=env.log_of("membership"),
     )
-    storage.apply.tell(ObserveCluster(raft))
-    peers.tell(ObserveActivity(raft))
+    for observer in (raft, lease):
+        storage.apply.tell(ObserveCluster(observer))
+        peers.tell(ObserveActivity(observer))
     return ClusterActors(raft, watch, lease, peers, membership)
 
 

@@ -387,6 +387,8 @@ def test_long_leases_have_a_checkpoint_per_interval() -> None:
 def test_many_checkpoints_share_entries() -> None:
     """As in etcd, an entry has up to a thousand checkpoints, so that many leases do not flood the log."""
     made = long_lived(tuple((LeaseId(number), LONG_S) for number in range(1, 2501)))
+    made.pass_time(0.1)
+    made.pass_time(0.1)
     assert [len(entry) for entry in made.checkpoints()] == [1000, 1000, 500]
 
 
