@@ -94,6 +94,13 @@ async def follower_sync_hangs(c):
     await c.ill_disks(hangs=["sync"])
 
 
+@scenario(sick="", disks="follower")
+async def follower_sync_hiccup(c):
+    """A follower's syncs hang for 3 s.  Its clients count like all others."""
+    await c.ill_disks(3, hangs=["sync"])
+    await sleep(1)
+
+
 @scenario(disks="leader", volume=True)
 async def leader_volume_hangs(c):
     """The device below the leader's ext4 answers nothing."""
@@ -276,6 +283,25 @@ async def leader_moved(c):
 async def all_50ms_apart(c):
     """A round trip between members takes 50 ms."""
     await c.ill_links(c.pairs(), delay_s=0.025)
+
+
+@scenario(sick="")
+async def ended_leases(c):
+    """Members are 30 ms apart, and 230 (or ENDED) clients of a follower each renew a lease that has ended."""
+
+    async def renew(lease):
+        with suppress(RpcError):
+            stream = await c.follower.lease.LeaseKeepAlive()
+            await stream.write(pb.LeaseKeepAliveRequest(ID=lease))
+            await stream.read()
+
+    async def come_back():
+        await sleep(1)
+        began = now()
+        await asyncio.gather(*(renew(1 + n) for n in range(int(os.environ.get("ENDED", "230")))))
+        c.figures["answered_s"] = now() - began
+
+    await asyncio.gather(c.ill_links(c.pairs(), delay_s=0.015), come_back(), *(c.busy(m, 0.005) for m in c.members))
 
 
 @scenario()

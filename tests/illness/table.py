@@ -34,6 +34,11 @@ ROWS = {
         {"its lost leases of 5 s": "sick.leases_5s/lost", "of 10 s": "sick.leases_10s/lost"},
     ),
     "follower-sync-hangs": ("a follower's disk hangs", {"silence of its watchers, s": "sick.watch_silent_s"}),
+    "follower-sync-hiccup": ("a follower's sync hangs for 3 s", {"failed puts at all members": "healthy.put/failed"}),
+    "ended-leases": (
+        "230 clients renew ended leases, with members 30 ms apart",
+        {"lost leases of 5 s at all members": "healthy.leases_5s/lost"},
+    ),
     "leader-cold-cache": (
         "60 MB are listed at a leader with a cold cache and 100 IOPS",
         {

@@ -106,6 +106,16 @@ class Call(Caller):
         self._left = True
         self._arrives(self._abandon)
 
+    def expire(self, status: Status) -> None:
+        """Cancel the call at the member, unless it has responded.  The client then gets *status*."""
+
+        def cancel() -> None:
+            if not self._done:
+                self._finish(status, b"")
+                self._abandoned()
+
+        self._arrives(cancel)
+
     def _abandon(self) -> None:
         if not self._done:
             self._done = True

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar
 from pykka._envelope import Envelope
 
 from actcd.actors.apply.actor import ApplyActor
+from actcd.actors.messages.apply import ApplyEntries
 from actcd.actors.messages.common import Tick
 from actcd.actors.peer_transport.actor import PeerTransportActor
 from actcd.actors.runtime import actor as base
@@ -45,12 +46,12 @@ class SimClock:
 
     def __init__(self, schedule: Schedule, rate: float, started_s: float) -> None:
         self._schedule = schedule
-        self._rate = rate
+        self.rate = rate
         self._started_s = started_s
         self.wall_offset_s = 1_700_000_000.0
 
     def monotonic_s(self) -> float:
-        return self._started_s + (self._schedule.now_s + self._schedule.spent_s) * self._rate
+        return self._started_s + (self._schedule.now_s + self._schedule.spent_s) * self.rate
 
     def begin_anew(self) -> None:
         """Reset the date to that of a machine without a battery."""
@@ -96,10 +97,14 @@ class SimLoop:
         )
 
     def call_later(self, delay_s, callback):
-        """Schedule a callback, as in asyncio.  No code in the simulation cancels it."""
-        schedule = self._dispatcher.host.schedule
-        schedule.after(delay_s, lambda: self.call_soon(callback))
-        return SimpleNamespace(when=lambda: schedule.now_s + delay_s, cancel=None)
+        return self.call_at(self.time() + delay_s, callback)
+
+    def call_at(self, at_s, callback):
+        """Schedule a callback, as in asyncio.  The margin keeps rounding from making it early."""
+        host, wanted = self._dispatcher.host, [callback]
+        delay_s = max(0.0, at_s - self.time()) / host.clock.rate + 1e-9
+        host.schedule.after(delay_s, lambda: self.call_soon(lambda: wanted and callback()))
+        return SimpleNamespace(when=lambda: at_s, cancel=wanted.clear)
 
     def create_task(self, work: Coroutine[Any, Any, None]) -> Finished:
         """Run *work* to its end.  Coroutines of actors never wait in the simulation."""
@@ -136,6 +141,9 @@ class SimInbox(base.Mailbox):
         """Queue a message, which is delivered after a short delay."""
         host = self.dispatcher.host
         if not host.alive:
+            return
+        if host.held_entries is not None and type(envelope.message) is ApplyEntries:
+            host.held_entries.append((self, envelope))
             return
         if not self._queue:
             host.wait(self)
@@ -212,7 +220,7 @@ class SimDispatcher:
     def __init__(self, host: SimHost) -> None:
         self.host = host
         self.free_s = 0.0
-        self._loop = SimLoop(self)
+        self.loop = SimLoop(self)
         self.scheduler = Scheduler(host.clock.monotonic_s, lambda: self.call(self._run_jobs), host.slice_s)
 
     def _run_jobs(self) -> None:
@@ -244,7 +252,7 @@ class SimDispatcher:
 
     def call(self, callback: Callable[[], object]) -> None:
         """Call *callback* on this thread."""
-        self._loop.call_soon(callback)
+        self.loop.call_soon(callback)
 
     def run(self, act: Callable[[], object]) -> None:
         """Call *act* on this thread now.  The process may crash in it."""
@@ -255,7 +263,7 @@ class SimDispatcher:
                 self.host.died()
 
     def __enter__(self) -> None:
-        asyncio._set_running_loop(self._loop)  # type: ignore[arg-type]
+        asyncio._set_running_loop(self.loop)  # type: ignore[arg-type]
 
     def __exit__(self, *_: object) -> None:
         asyncio._set_running_loop(None)
@@ -306,6 +314,7 @@ class SimHost:
         self.schedule = schedule
         self.clock = clock
         self.alive = True
+        self.held_entries = None
         self.actors: list[NodeActor[Any]] = []
         self._random = random
         self._hop_s = hop_s
@@ -380,6 +389,17 @@ class SimHost:
         until_s = self.schedule.now_s + length_s
         for dispatcher in self._dispatchers:
             dispatcher.free_s = max(dispatcher.free_s, until_s)
+
+    def hold_entries(self, length_s: float) -> None:
+        """Apply nothing for some time while all else goes on, as during a long entry."""
+
+        def release():
+            held, self.held_entries = self.held_entries, None
+            for inbox, envelope in held:
+                inbox.put(envelope)
+
+        self.held_entries = []
+        self.schedule.after(length_s, release)
 
     def end(self) -> None:
         """Stop all deliveries."""

@@ -68,7 +68,8 @@ class Engine:
 
     delivering = False
 
-    def __init__(self, routes: Routes) -> None:
+    def __init__(self, routes: Routes, http) -> None:
+        self.http = http
         self.routes = routes
         self.open = False
 
@@ -289,7 +290,9 @@ class SimMember:
             connection.break_off()
         if self.peers is not None:
             self._cluster.network.disconnect(self.id)
-            if not power:
+            if power:
+                self._cluster.network.set_power(self.id, is_on=False)
+            else:
                 self._cluster.network.refuse_dials(self.id)
             self.peers = None
         self.live_on()
@@ -357,8 +360,8 @@ class SimMember:
         self._cluster.network.connect(self.id, self.peers)
         return self.peers
 
-    def make_engine(self, routes: Routes, *_: object) -> Engine:
-        self.engine = Engine(routes)
+    def make_engine(self, routes: Routes, http, *_: object) -> Engine:
+        self.engine = Engine(routes, http)
         return self.engine
 
     def address_of(self, actor: NodeActor[Any]) -> Address[Any]:

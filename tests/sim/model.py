@@ -26,7 +26,7 @@ class Model(Revisions):
             return
         value = KeyValue.FromString(kv).value
         first = self._values.setdefault(value, main)
-        if first != main:
+        if value and first != main:  # the keys of locks have no value
             raise Failure(f"the write of {value!r} took effect at revision {first} and again at {main}")
 
     @property

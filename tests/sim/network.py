@@ -17,6 +17,7 @@ from actcd.core.raft.messages import MessageType
 from tests.sim.describe import describe_raft
 from tests.sim.pages import SimPages
 from tests.sim.snapshot_transfers import SnapshotTransfers
+from tests.sim.wires import Wires
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -41,8 +42,12 @@ class Link:
     """One direction between two members."""
 
     def __init__(self) -> None:
-        self.cut = False
-        self.last_s = 0.0
+        self.cut = self.refuses_dials = False
+        self.is_unpowered = False
+        """Whether the receiver's machine is off, so that not even a reset returns."""
+        self.last_s = self.extra_s = 0.0
+        self.appends_from_s = 0.0
+        """Until then, the stream of appends delivers nothing, while other messages arrive."""
 
 
 class Network:
@@ -60,6 +65,7 @@ class Network:
     def connect(self, member: MemberId, peers: SimPeers) -> None:
         """Deliver messages for *member* to its new process."""
         self._ports[member] = peers
+        self.set_power(member, is_on=True)
         self._tell_activity()
         self.schedule.after(DIALS_AGAIN_S, lambda: self._dial(peers))
 
@@ -67,6 +73,11 @@ class Network:
         """Stop deliveries to *member*."""
         if self._ports.pop(member, None) is not None:
             self._tell_activity()
+
+    def set_power(self, member: MemberId, *, is_on: bool) -> None:
+        for (_, to), link in self._links.items():
+            if to == member:
+                link.is_unpowered = not is_on
 
     def refuse_dials(self, member: MemberId) -> None:
         """Let the others notice, after its last messages, that *member* has closed its streams and accepts no dial."""
@@ -84,6 +95,9 @@ class Network:
         cut = self.link(sender.member, to).cut or self.link(to, sender.member).cut
         return None if cut or receiver is None or self._ports.get(sender.member) is not sender else receiver.transfers
 
+    def wires_of(self, member: MemberId) -> Wires | None:
+        return self._ports[member].wires if member in self._ports else None
+
     def loses(self, rate: float) -> bool:
         """Return whether something is lost that has this probability of a loss, while faults are active."""
         return not self.calm and self._random.random() < rate
@@ -95,7 +109,8 @@ class Network:
     def heal(self) -> None:
         """Repair all links."""
         for link in self._links.values():
-            link.cut = False
+            link.cut = link.refuses_dials = False
+            link.extra_s = 0.0
 
     def delay_s(self) -> float:
         """Return the delay of the next message."""
@@ -120,9 +135,11 @@ class Network:
             return
         doubled = lossy and message.type is not MessageType.PROPOSE and random.random() < self._settings.duplicate_rate
         for _ in range(2 if doubled else 1):
-            arrives_s = self.schedule.now_s + self.schedule.spent_s + self.delay_s()
+            arrives_s = self.schedule.now_s + self.schedule.spent_s + self.delay_s() + link.extra_s
             if self._settings.in_order:
                 arrives_s = link.last_s = max(arrives_s, link.last_s)
+            if message.type is MessageType.APPEND and arrives_s < link.appends_from_s:
+                arrives_s = link.appends_from_s = link.appends_from_s + 1e-6
             self.schedule.after(arrives_s - self.schedule.now_s - self.schedule.spent_s, self._arrival(link, message))
 
     def ask(self, sender: SimPeers, asked: PeerRequest) -> None:
@@ -184,6 +201,7 @@ class SimPeers:
         self._observers: list[Address[PeerActivityUpdate]] = []
         self.transfers = SnapshotTransfers(self, network, dispatcher, given)
         self.pages = SimPages(self, given, dispatcher.scheduler)
+        self.wires = Wires(member, network, dispatcher, self.pages.handler.handle, given["logger"])
         self.raft.tell(SetTransport(self))
 
     def tell(self, message: Any) -> None:
@@ -195,6 +213,8 @@ class SimPeers:
                         self.transfers.send(each)
                     else:
                         self._network.carry(self, each)
+            case PeerRequest() if message.lane:
+                self.wires.ask(message)
             case PeerRequest():
                 self._network.ask(self, message)
             case AskSeat() | FollowSeats():

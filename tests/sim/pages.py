@@ -1,4 +1,4 @@
-"""Requests between members at their peer URLs, answered by the real pages without HTTP."""
+"""Requests between members at their peer URLs, answered by the real pages.  Only wires.py uses HTTP for that."""
 
 from __future__ import annotations
 
@@ -83,15 +83,14 @@ class SimPages:
         self._clock = given["clock"]
         query = Delivery(self._apply, ReportApplied(self))
         self._reads = ReadIndexQueue(given["raft"], self, query)
-        self._pages = PeerHandler(self)
+        self.handler = PeerHandler(self)
         self._lease.tell(SetPeerClient(peers, given["timeout_s"]))
         self._apply.tell(ObserveCluster(self))
 
     def handle(self, asked: PeerRequest, answered: Callable[[PeerResponse], None]) -> None:
         """Answer another member's request, immediately or later."""
-        path, _, query = asked.path.partition("?")
-        request = HttpRequest(asked.method, path, query, {}, asked.body, "peer", secure=False, common_name=None)
-        self._pages.handle(request, Responder(answered))
+        request = HttpRequest(asked.method, asked.path, "", {}, asked.body, "peer", secure=False, common_name=None)
+        self.handler.handle(request, Responder(answered))
 
     def tell(self, message: Any) -> None:
         """Pass a reply to the page that waits for it."""

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from itertools import permutations
+
+from tests.sim.service.clients import LateComers, expect_readiness
+
 ILLNESSES = {}
 SILENT_LEADER_S = 1.4
 """The time in which a leader is replaced that only stops sending."""
@@ -173,7 +177,7 @@ def leader_behind_a_firewall(run):
     """Dials are refused, so the others elect at once, while the leader still believes in its term."""
     run.cut(run.leader, run.followers)
     run.cluster.network.refuse_dials(run.leader.id)
-    run.wait(4.0)
+    run.wait(run.random.choice((3.6, 4.0)))  # before and after the end of a dead client's lease
 
 
 @illness()
@@ -182,7 +186,84 @@ def partial_partition(run):
     run.wait(6.0)
 
 
+@illness()
+def follower_cut_off_for_long(run):
+    """Its proposals time out, also those that clean up after a lock."""
+    run.cut(run.follower, [member for member in run.cluster.members if member is not run.follower])
+    run.wait(11.0)
+
+
 @illness(0.1)
 def follower_mistakes_the_leader_for_gone(run):
     run.follower.peers.notice_gone(run.leader.id)
     run.wait(1.0)
+
+
+@illness(1.3, elections=(1,))
+def leader_takes_no_dials(run):
+    """Raft goes on, but no renewal of the followers' clients reaches the leader."""
+    for follower in run.followers:
+        run.cluster.network.link(follower.id, run.leader.id).refuses_dials = True
+    run.wait(7.0)
+
+
+# -- delays just below and above each threshold ------------------------------------------------------------------------
+
+
+@illness()
+def follower_sync_is_late(run):
+    length_s = run.delay(run.follower, (0.9, 1.2, 1.8, 2.3, 3.0, 6.6), behind_s=2.0)
+    run.disks[run.follower].hang(length_s)
+    run.wait(length_s)
+
+
+@illness()
+def follower_sync_outlasts_requests(run):
+    length_s = run.delay(run.follower, (7.4, 9.0), behind_s=2.0)
+    run.disks[run.follower].hang(length_s)
+    run.wait(3.0)
+    expect_readiness(run, [run.follower], is_ready=False)
+    run.wait(length_s - 3.5)
+
+
+@illness(elections=(0, 1))
+def leader_sync_is_late(run):
+    length_s = run.delay(run.leader, (0.9, 1.2, 1.5, 1.8, 2.3, 6.6), behind_s=2.0)
+    run.disks[run.leader].hang(length_s)
+    run.wait(length_s)
+
+
+@illness()
+def follower_receives_late(run):
+    length_s = run.delay(run.follower, (4.7, 5.4, 6.6, 7.6), behind_s=5.0)
+    run.cluster.network.link(run.leader.id, run.follower.id).appends_from_s = run.now_s + length_s
+    run.wait(length_s)
+
+
+@illness()
+def follower_applies_late(run):
+    length_s = run.delay(run.follower, (9.4, 10.6, 12.0), behind_s=10.0)
+    run.follower.host.hold_entries(length_s)
+    run.wait(length_s)
+
+
+@illness(13.0)
+def all_apply_a_long_entry(run):
+    length_s = run.random.choice((6.6, 9.4, 10.6, 12.0))
+    for member in run.cluster.members:
+        member.host.hold_entries(length_s + run.random.uniform(0.0, 1.0))
+    run.wait(length_s - 0.5)
+    expect_readiness(run, run.cluster.members, is_ready=True)
+    run.wait(1.0)
+
+
+# -- clients -----------------------------------------------------------------------------------------------------------
+
+
+@illness(0.2)
+def clients_return_with_ended_leases(run):
+    """The members are 30 ms apart."""
+    for member, other in permutations(run.cluster.members, 2):
+        run.cluster.network.link(member.id, other.id).extra_s = 0.015
+    run.add(LateComers(run, run.follower, 300))
+    run.wait(3.0)

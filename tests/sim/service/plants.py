@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from actcd.actors.serve.actor import ServeActor
+from actcd.core.raft.lag import Standing
 from actcd.core.raft.messages import MessageType
 
 
@@ -19,7 +21,49 @@ def _send_without_term(node, message):
     node._messages.append(message._replace(term=0) if message.type is MessageType.PROPOSE else message)
 
 
+def _refuse_when_behind(actor, message, notice_lag=ServeActor._notice_lag):
+    notice_lag(
+        actor, message._replace(standing=Standing.FAR_BEHIND) if message.standing is Standing.BEHIND else message
+    )
+
+
 PLANTS = {
+    "wait-in-the-pipeline": Plant(
+        "clients-return-with-ended-leases",
+        "wait behind others",
+        "actcd.actors.lease.actor.LeaseActor._may_wait",
+        lambda *_: True,
+    ),
+    "renew-for-dead-clients": Plant(
+        "leader-behind-a-firewall", "still exists", "actcd.actors.lease.forwarding.Forwarding.withdraw", lambda *_: None
+    ),
+    "refuse-after-a-short-delay": Plant(
+        "follower-sync-is-late",
+        "failed: etcdserver: member is behind",
+        "actcd.actors.serve.actor.ServeActor._notice_lag",
+        _refuse_when_behind,
+    ),
+    "compare-with-the-commit-index": Plant(
+        "all-apply-a-long-entry",
+        "is behind",
+        "actcd.core.raft.replication.Replication.best_applied",
+        lambda self: self._node.commit,
+    ),
+    "refuse-inner-steps": Plant(
+        "follower-sync-outlasts-requests",
+        "a call for a lock",
+        "actcd.services.concurrency.runner.PASSING_ERRORS",
+        frozenset(),
+    ),
+    "clean-up-once": Plant(
+        "follower-cut-off-for-long",
+        "has left its key",
+        "actcd.services.concurrency.release.mod_revision_of",
+        lambda _kv: 0,
+    ),
+    "keep-an-undialled-leader": Plant(
+        "leader-takes-no-dials", "has not renewed", "actcd.core.raft.reach.Reach.tick", lambda _self: False
+    ),
     "gather-until-idle": Plant(
         "disks-busy",
         "takes more than",

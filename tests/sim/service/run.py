@@ -9,12 +9,14 @@ from random import Random
 
 import pytest
 
+from actcd.core.errors import MemberBehind, RequestTimeout
 from actcd.core.raft.role import Role
 from actcd.proto import rpc_pb2 as pb
 from actcd.testing.history.revisions import Failure
 from tests.sim.cluster import Cluster
 from tests.sim.connections import Call
 from tests.sim.service.clients import SHORT_TTL_S, TTL_S, DyingHolder, Holder, Requests, Watcher
+from tests.sim.service.contenders import Contender
 from tests.sim.service.illnesses import ILLNESSES
 from tests.sim.service.plants import PLANTS
 from tests.sim.settings import from_seed
@@ -25,6 +27,9 @@ SPLIT_VOTE_S = 0.4
 """Added with five members, where two of the four survivors can become candidates."""
 RECOVERY_S = 2.0
 """After an illness, its members count as sick for this long."""
+REQUEST_TIMEOUT_S = 7.0
+MARGIN = 0.95
+"""A member may react at this share of a threshold, because it counts ticks of its own clock."""
 REQUESTS_PER_S = 12
 BEHIND_S = 3.0
 LEADERLESS_S = 5.0
@@ -74,7 +79,10 @@ class Disk:
 
 
 class Run:
-    """Illnesses set *sick*, whose clients may fail, and *frozen*, which do not even respond."""
+    """Illnesses set *sick*, whose clients may fail, and *frozen*, which do not even respond.
+
+    Clients of members that are only *delayed* must be served.
+    """
 
     def __init__(self, seed, trace):
         self.random = Random(f"illnesses {seed}")
@@ -82,7 +90,9 @@ class Run:
         self.cluster.network.calm = True
         self.after = self.cluster.schedule.after
         self.disks = {member: Disk(self, member) for member in self.cluster.members}
-        self.sick = self.frozen = set()
+        self.sick = self.frozen = self.delayed = set()
+        self.lock_holder = None
+        self._sick_until_s = {}
         self.bound_s, self.sick_silence_s = BOUND_S, BEHIND_S
         self.elected_s = 0.0
         self.requests = Requests(self)
@@ -101,8 +111,30 @@ class Run:
         for member in members:
             self.requests.send_steadily(member, REQUESTS_PER_S / len(members))
             self._clients += [Watcher(self, member), Holder(self, member, self._grant(TTL_S))]
+        contenders = [Contender(self, member, self._grant(3600)) for member in members]
+        self._clients += contenders
         for name in names:
             self._suffer(name)
+        self.bound_s, before = BOUND_S, sum(each.acquired_count for each in contenders)
+        self._await(lambda: sum(each.acquired_count for each in contenders) >= before + len(members))
+
+    def bound_at(self, member):
+        return self.bound_s + (self.delay_s if member in self.delayed else 0.0)
+
+    def was_sick(self, member, since_s):
+        return member in self.sick or self._sick_until_s.get(member, -inf) > since_s
+
+    def may_be_behind(self, member, at_least_s=0.0):
+        return member in self.delayed and min(self.now_s - self._delayed_s, self.delay_s) >= MARGIN * max(
+            self.behind_s, at_least_s
+        )
+
+    def may_fail(self, member, status, since_s, *, is_read=False):
+        """Whether a member that is far behind has refused a call at its entrance, or timed out a read."""
+        took_s = self.now_s - since_s
+        is_refused = status.message == MemberBehind.text and took_s < BOUND_S
+        is_overdue = status.message == RequestTimeout.text and is_read and took_s > MARGIN * REQUEST_TIMEOUT_S
+        return (is_refused or is_overdue) and self.may_be_behind(member, REQUEST_TIMEOUT_S)
 
     def _suffer(self, name):
         act, members = ILLNESSES[name], self.cluster.members
@@ -128,7 +160,8 @@ class Run:
             if not member.running:
                 self.cluster.faults.start(member)
         self.wait(RECOVERY_S)
-        self.sick = self.frozen = set()
+        self._sick_until_s |= dict.fromkeys(self.sick, self.now_s)
+        self.sick = self.frozen = self.delayed = set()
         self.sick_silence_s = BEHIND_S
 
     def _grant(self, ttl_s):
@@ -154,6 +187,15 @@ class Run:
     def wait(self, length_s):
         self.after(length_s, lambda: None)  # the schedule would jump past the end
         self.cluster.schedule.run_until(self.now_s + length_s, self._check)
+
+    def delay(self, member, lengths_s, behind_s):
+        """Return one of *lengths_s*, for which *member* will be delayed.  After *behind_s*, it counts as behind."""
+        self.delayed, self._delayed_s, self.behind_s = {member}, self.now_s, behind_s
+        self.delay_s = self.random.choice(lengths_s)
+        return self.delay_s
+
+    def add(self, client):
+        self._clients.append(client)
 
     def hold_lease(self, length_s):
         holder = DyingHolder(self, self.leader, self._grant(SHORT_TTL_S), self.now_s + length_s)

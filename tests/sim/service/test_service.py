@@ -10,7 +10,14 @@ from tests.sim.service.illnesses import ILLNESSES
 from tests.sim.service.plants import PLANTS
 from tests.sim.service.run import run
 
-SAMPLE = ("leader-killed", "leader-paused", "disks-busy", "shared-storage-stalls", "leader-disk-hangs")
+SAMPLE = (
+    "leader-killed",
+    "leader-paused",
+    "disks-busy",
+    "shared-storage-stalls",
+    "leader-disk-hangs",
+    "clients-return-with-ended-leases",
+)
 
 
 @pytest.mark.parametrize("illness", sampled(list(ILLNESSES), *SAMPLE))

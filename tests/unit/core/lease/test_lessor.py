@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
+from math import inf
 
 import pytest
 
 from actcd.core.errors import NotPrimaryLessor
-from actcd.core.lease.lessor import EXPIRIES_PER_S_MAX, Checkpoint, Lessor
+from actcd.core.lease.lessor import EXPIRIES_PER_S_MAX, STEP_LEASES_MAX, Checkpoint, Lessor
 from actcd.core.types import LeaseId
 
 A, B, C = LeaseId(1), LeaseId(2), LeaseId(3)
@@ -286,3 +287,16 @@ def test_heaps_stay_near_the_number_of_leases() -> None:
     assert len(lessor._heap) <= 1010
     assert len(lessor._checkpoint_heap) <= 1010
     assert lessor.expired(5, 10) == [A]
+
+
+def test_many_leases_are_promoted_in_steps_and_can_be_renewed_in_between() -> None:
+    last = LeaseId(3 * STEP_LEASES_MAX)
+    lessor = primary(*[(LeaseId(number), 10) for number in range(1, last + 1)], in_flight_max=last)
+    lessor.demote()
+    lessor.promote(now_s=100, extend_s=1)
+    assert sum(expiry_s < inf for expiry_s in lessor.expiries().values()) == STEP_LEASES_MAX
+    assert lessor.renew(last, 105) == 10
+    lessor.revoked(LeaseId(last - 1))
+    assert [lessor.inherit(), lessor.inherit()] == [True, False]
+    assert (lessor.expired(110.9, last), lessor.remaining_s(last, 110)) == ([], 5)
+    assert len(lessor.expired(200, last)) == last - 1

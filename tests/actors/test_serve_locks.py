@@ -1,0 +1,63 @@
+"""Lock at a listener: no refusal after the entrance, and no key after a failure."""
+
+from __future__ import annotations
+
+import pytest
+
+from actcd.actors.messages.raft import Propose
+from actcd.actors.messages.serve import Completed, DiskSpaceUpdate, LagUpdate
+from actcd.core.errors import NoSpace
+from actcd.core.raft.lag import Standing
+from actcd.proto.lock_pb2 import LockRequest, LockResponse
+from actcd.proto.raft_internal_pb2 import InternalRaftRequest
+from tests.actors.test_serve import TIMEOUT_S, Listener, role
+from tests.fakes import FakeCall
+from tests.unit.services.test_steps import claimed
+
+
+@pytest.fixture
+def listener():
+    made = Listener()
+    yield made
+    made.loop.close()
+
+
+def lock(listener):
+    call, request = FakeCall(), LockRequest(name=b"l", lease=7).SerializeToString()
+    listener.turn(lambda: listener.routes.unary["/v3lockpb.Lock/Lock"](call, request))
+    return call
+
+
+def deleted(listener):
+    txn = InternalRaftRequest.FromString(listener.raft.last(Propose).proposals[-1][1]).txn
+    return txn.success[0].request_delete_range.key, txn.compare[0].mod_revision
+
+
+@pytest.mark.parametrize("trouble", [LagUpdate(Standing.FAR_BEHIND), DiskSpaceUpdate(0, 0)], ids=["behind", "full"])
+def test_a_member_that_refuses_new_calls_still_cleans_up(listener, trouble):
+    call = lock(listener)
+    listener.tell(trouble, Completed([(listener.ids()[0], claimed(5, first=3).SerializeToString())]))
+    assert (call.done, lock(listener).done) == (False, True)
+    listener.turn(call.leave)
+    assert deleted(listener) == (b"l/7", 5)
+
+
+def test_a_claim_that_is_applied_after_its_timeout_is_released(listener):
+    call = lock(listener)
+    listener.pass_time(TIMEOUT_S + 1)
+    assert "timed out" in call.status.message
+    listener.tell(Completed([(listener.ids()[0], claimed(5, first=5).SerializeToString())]))
+    assert deleted(listener) == (b"l/7", 5)
+
+
+def test_a_claim_whose_client_leaves_without_a_leader_is_never_proposed(listener):
+    listener.tell(role(leader=0))
+    listener.turn(lock(listener).leave)
+    listener.tell(role(leader=7, term=3))
+    assert not listener.ids()
+
+
+def test_a_claim_that_fills_the_quota_gets_its_lock(listener):
+    call = lock(listener)
+    listener.tell(Completed([(listener.ids()[0], NoSpace(claimed(5, first=5).SerializeToString()))]))
+    assert LockResponse.FromString(call.answer).key == b"l/7"
