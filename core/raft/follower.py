@@ -129,6 +129,7 @@ class Follower(RoleBehaviour):
         node = self.node
         node.record_leader_message(message.sender)
         node.lag.best_applied = message.index
+        node.lag.note_commit(message.index)
         if message.commit > node.log.last:
             node.emit(events.CommitBeyondLog(message.commit, node.log.last))
         else:
