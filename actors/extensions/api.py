@@ -109,6 +109,7 @@ class ExtensionInfo:
     logger: structlog.stdlib.BoundLogger
     clock: Clock
     later: Callable[[float, AnyDelivery], None]
+    is_restored: bool = False
 
 
 class NodeApi:
@@ -168,6 +169,11 @@ class NodeApi:
     def member_name(self) -> str:
         """This member's name, from the configuration."""
         return self._info.member_name
+
+    @property
+    def is_restored(self) -> bool:
+        """Whether this member has started from a restored backup, and not from a later raft snapshot."""
+        return self._info.is_restored
 
     @property
     def logger(self) -> structlog.stdlib.BoundLogger:

@@ -131,6 +131,8 @@ class BootstrappedServer(NamedTuple):
     reserve: ReserveFile
     log_free_bytes: Callable[[], int]
     """Returns the free space on the disk with the log."""
+    is_restored: bool
+    """Whether its log begins with the snapshot of a restore: only those are older than the first leader."""
 
 
 class _Recovered(NamedTuple):
@@ -263,6 +265,7 @@ def _stand_up(
         DiskSpaceMonitor(env.segment_size_bytes // 4, env.segment_size_bytes * 2),
         reserve,
         partial(env.fs.free_bytes, directory.wal),
+        recovered.snapshot[1] == BOOTSTRAP_TERM and store.revision > 1,
     )
 
 

@@ -87,6 +87,7 @@ class ExtensionActors:
                 options=extension.options,
                 member_id=wiring.member_id,
                 member_name=wiring.config.member.name,
+                is_restored=wiring.booted.is_restored,
                 logger=env.log.bind(extension=extension.name),
                 clock=env.clock,
                 later=env.ticker.after,
