@@ -61,6 +61,9 @@ class Caller:
         self.closing = Signal()
         """Set once, by close()."""
         self.on_connect: Callable[[], None] | None = None
+        self.on_other_cluster: Callable[[], None] | None = None
+        """Called when a response has another cluster id than the one before, as after a restore."""
+        self._cluster_id = 0
         self._channels: list[Channel] = []
         """All open connections.  Retired ones take no new calls, but may have unfinished ones."""
         self._present: Line | None = None
@@ -108,7 +111,12 @@ class Caller:
                     self.avoid(line, f"{describe(method, key, end)}: cancelled without an answer", is_silent=True)
                 raise
             if isinstance(answer, bytes):
-                return method.response.FromString(answer)
+                response = method.response.FromString(answer)
+                if self.on_other_cluster is not None and (header := getattr(response, "header", None)) is not None:
+                    known_id, self._cluster_id = self._cluster_id, header.cluster_id or self._cluster_id
+                    if known_id and known_id != self._cluster_id:
+                        self.on_other_cluster()
+                return response
             failures_count += 1
             self.recover(answer, line, failures_count, deadline_s, describe(method, key, end), method.repeatable)
 

@@ -62,6 +62,7 @@ class Connections(NamedTuple):
         membership = Membership(calls, workers)
         calls.on_connect = watches.on_connect = membership.start_syncing
         renewer = Renewer(calls, renewals, workers)
+        calls.on_other_cluster = renewer.check_all
         return cls(calls, watches, WatchStreams(watches, workers), renewer, membership, workers, namespace)
 
     def within(self, timeout_s: float | None) -> Self:

@@ -25,6 +25,8 @@ REVOKE_TIMEOUT_S: Final = 3.0
 """Seconds that the program waits for a revocation.  After that, it is retried in the background."""
 ATTEMPT_SHARE: Final = 1 / 3
 """The share of a lease's remaining time that one connection gets to renew it, before a new one is opened."""
+POLL_S: Final = 1.0
+"""Seconds between checks whether the server has closed the idle connection."""
 
 
 class Renewal:
@@ -56,7 +58,12 @@ class Renewer:
         self._changed = Signal()
         self._starting = Lock()
         self._renewing: Background | None = None
-        self._is_closed = False
+        self._is_closed = self._must_check = False
+
+    def check_all(self) -> None:
+        """Renew all leases now.  A restore of the cluster may have ended them before their time."""
+        self._must_check = True
+        self._changed.set()
 
     def add(self, lease: Renewal) -> None:
         """Renew *lease* from now on."""
@@ -124,6 +131,10 @@ class Renewer:
         while not self._is_closed:
             seen_count, now_s = self._changed.count, now()
             leases = [lease for lease in self._leases.copy() if not lease.clock.is_over(now_s)]
+            if self._must_check:
+                self._must_check = False
+                for lease in leases:
+                    lease.clock.due_s = now_s
             due = [lease for lease in leases if lease.clock.due_s <= now_s]
             next_s = min((lease.clock.due_s for lease in leases), default=None)
             if due:
@@ -132,7 +143,21 @@ class Renewer:
             if next_s is not None and self._caller.line is None:  # the renewal may have too little time to connect
                 with suppress(Exception):  # it meets the same error, and reports it
                     self._caller.connect(min(next_s, now() + 1.0), "renew leases")
-            self._changed.wait(seen_count, None if next_s is None else next_s - now())
+            self._pause(seen_count, next_s)
+
+    def _pause(self, seen_count: int, until_s: float | None) -> None:
+        """Wait until a renewal is due, the leases change, or the server closes the connection, as a restore does."""
+        line = self._caller.line
+        if until_s is None:
+            self._changed.wait(seen_count, None)
+            return
+        while True:
+            has_changed = self._changed.wait(seen_count, min(until_s - now(), POLL_S))
+            if line is not None and not line.channel.poll():
+                self._must_check = True
+                return
+            if has_changed or now() >= until_s:
+                return
 
     def _report(self) -> None:
         while not self._is_closed:

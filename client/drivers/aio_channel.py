@@ -141,6 +141,10 @@ class Channel:
         """Whether the socket is closed."""
         return bool(self.http2.closed)
 
+    def poll(self) -> bool:
+        """Return `is_usable`.  The loop also reads idle connections."""
+        return self.is_usable
+
     async def wait_until_unusable(self) -> None:
         """Wait until no new calls may begin."""
         await asyncio.shield(self._leaving)

@@ -107,6 +107,11 @@ class Channel:
         """Whether the connection has ended."""
         return bool(self.http2.closed)
 
+    def poll(self) -> bool:
+        """Return `is_usable`, after reading what has arrived on an idle connection."""
+        self.apply(self._read_pending)
+        return self.is_usable
+
     def start(self, block: bytes, message: bytes | None, *, last: bool = True) -> Call:
         """Begin a call with its first message, if any.
 
