@@ -201,7 +201,7 @@ class ArchiveActor(ExtensionActor):
         given = self._options
         policy = given.policy if given.prune else None
         options = Options(name, given.every_s, given.base_every_s, given.work_dir, given.encrypt_to, policy)
-        self._line.send(Start(given.to, options))
+        self._line.send(Start(given.to, options._replace(has_restored_log=self.node.is_restored)))
         threading.Thread(target=_listen, args=(self._line, self.actor_ref.tell), daemon=True).start()
 
     def _end(self) -> None:

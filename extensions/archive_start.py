@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 from actcd.archive.buckets.objects import open_objects
 from actcd.archive.errors import ArchiveError
 from actcd.archive.format.catalog import Catalog
+from actcd.archive.timelines.lineage import candidates, choice_needed, lines_of
 from actcd.archive.writing.takeover import predecessor_in
 from actcd.extension import FoundingRefused
 
@@ -26,35 +27,43 @@ _ANEW: Final = "To start an empty cluster, set start-anew: true in the options o
 
 def guard_founding(founding: Founding, url: str, *, restores: bool, bump: int) -> None:
     """Return if the archive at *url* has no keys, or was restored. Raises FoundingRefused."""
+    folders = {"data-dir": founding.data_dir}
+    if (wal_dir := founding.new_wal_dir.parent) != founding.data_dir / "member" / "wal":
+        folders["wal-dir"] = wal_dir
+    emptied = " and ".join(map(str, folders.values()))
+    flags = [*(f"--{flag}={path}" for flag, path in folders.items()), *founding.restore_flags]
+    words = ["cluster", "restore", url] if founding.follows_list else ["archive", "restore", url, *flags]
+    command = shlex.join(["actcd", *words])
     try:
-        catalog = Catalog.of(open_objects(url).list())
+        objects = open_objects(url)
+        catalog = Catalog.of(objects.list())
+        if all(timeline.last_revision <= 1 and not timeline.auth for timeline in catalog.timelines):
+            return
+        lines = lines_of(objects, catalog)
+        doubt = candidates(lines)[-1].doubt()
+        choice = doubt and choice_needed(doubt, lines, lambda flag: f"(`{command} {flag}`)")
     except ArchiveError as error:
         raise FoundingRefused(
             f"this member has no data, and cannot see whether its archive has some: {error}. Make the archive "
             f"readable, and start the member again. {_ANEW}"
         ) from error
-    if all(timeline.last_revision <= 1 and not timeline.auth for timeline in catalog.timelines):
-        return
     if restores and founding.member_count == 1:
+        if choice:
+            first = "" if founding.follows_list else f" into an emptied {emptied}"
+            choices = " ".join(map(str.strip, str(choice).splitlines()))
+            raise FoundingRefused(f"this member has no data, and needs a restore by hand{first}: {choices}")
         _restore(founding, url, bump)
         return
     if founding.follows_list:
         raise FoundingRefused(
-            f"the cluster has no data, but its archive has. Run `{shlex.join(['actcd', 'cluster', 'restore', url])}`, "
-            f"or set restore-on-start: true. {_ANEW}"
+            f"the cluster has no data, but its archive has. Run `{command}`, or set restore-on-start: true. {_ANEW}"
         )
-    folders = {"data-dir": founding.data_dir}
-    if (wal_dir := founding.new_wal_dir.parent) != founding.data_dir / "member" / "wal":
-        folders["wal-dir"] = wal_dir
-    flags = [*(f"--{flag}={path}" for flag, path in folders.items()), *founding.restore_flags]
-    command = shlex.join(["actcd", "archive", "restore", url, *flags])
     how = (
         "or set restore-on-start: true"
         if founding.member_count == 1
         else "on each member with its own name; restore-on-start is only for a cluster of one. If most members still "
         "have their data, start those instead, and replace this one by `actcd member remove` and `actcd member add`"
     )
-    emptied = " and ".join(map(str, folders.values()))
     raise FoundingRefused(
         f"this member has no data, but its archive {url} has. To restore it, empty {emptied} and run `{command}` "
         f"{how}. {_ANEW}"

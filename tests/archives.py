@@ -7,9 +7,10 @@ import io
 import google_crc32c
 
 from actcd.archive.format.catalog import BASE, CHANGES, Entry
-from actcd.archive.format.layout import Checkpoint, Lease, Stamp
+from actcd.archive.format.layout import Checkpoint, Lease, Position, Stamp
 from actcd.archive.format.segment_writer import SegmentWriter
 from actcd.archive.timelines.identity import claim
+from actcd.archive.timelines.origin import Origin, origin_path
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.key_encoding import Bucket, record_revision
 from actcd.core.mvcc.store import Store
@@ -40,6 +41,12 @@ class Source:
     @property
     def revision(self):
         return self.store.revision
+
+    def begin(self, time_ms, *, is_restored):
+        """Store the origin. All earlier timelines have ended by then."""
+        origin = Origin(time_ms, Position(4, 1), dict.fromkeys(range(1, self.timeline), time_ms), 1, is_restored)
+        self.objects.put(origin_path(self.timeline), origin.encode())
+        return self
 
     def write(self, *puts, deletes=(), lease=0):
         """Make one revision: delete keys, then put pairs of key and value."""

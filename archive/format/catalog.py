@@ -29,7 +29,7 @@ BASE = "base"
 CHANGES = "changes"
 AUTH = "auth"
 _NAME = re.compile(r"(\d{4,})/(base|changes|auth)/(\d{20})-(\d{20})-(\d{8}T\d{6})(\d{3})Z\.seg")
-_ORIGIN = re.compile(r"(\d{4,})/timeline\.json")
+_BEGUN = re.compile(r"(\d{4,})/(?:timeline|writer)\.json")
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
@@ -194,7 +194,7 @@ class Catalog:
     """All timelines of an archive. The methods are those of the newest."""
 
     def __init__(self, entries: Iterable[Entry], begun: Iterable[int] = ()) -> None:
-        """*begun* are numbers of timelines that may have no segments yet."""
+        """*begun* are numbers of timelines that may have no segments: not yet, or no longer."""
         numbered: dict[int, list[Entry]] = {number: [] for number in begun}
         for entry in entries:
             numbered.setdefault(entry.timeline, []).append(entry)
@@ -206,7 +206,7 @@ class Catalog:
         listed = list(objects)
         return cls(
             (entry for path, size_bytes in listed if (entry := parse(path, size_bytes)) is not None),
-            (int(found[1]) for path, _ in listed if (found := _ORIGIN.fullmatch(path))),
+            (int(found[1]) for path, _ in listed if (found := _BEGUN.fullmatch(path))),
         )
 
     @property

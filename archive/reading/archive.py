@@ -197,7 +197,7 @@ class Archive:
 
     def newest(self) -> Timeline:
         """Return the chosen timeline, or the newest one. Raises ChoiceNeeded if that may be another store's."""
-        return self.listing.again(lambda: certain(self.listing, self.listing.lines[-1]).timeline)
+        return self.listing.again(lambda: certain(self.listing, self.listing.candidates[-1]).timeline)
 
     def point(self, at: Moment | None = None) -> Point:
         """Return the state at a moment. Raises NotCovered if the archive does not contain it."""

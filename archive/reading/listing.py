@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final, TypeVar
 from actcd.archive.errors import ArchiveError, DamagedSegment, NoSuchObject
 from actcd.archive.format.catalog import Catalog, NotCovered
 from actcd.archive.format.joins import sound_cover
-from actcd.archive.timelines.lineage import lines_of
+from actcd.archive.timelines.lineage import ChoiceNeeded, candidates, choice_needed, lines_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -35,6 +35,8 @@ class Listing:
         """List *objects*. *chosen* is the only timeline of interest, unless it is 0."""
         self.objects = objects
         self.chosen = chosen
+        self.command: Callable[[str], str] | None = None
+        """Returns the reader's command line with another flag, for refusals."""
         self.open = lru_cache(_SEGMENTS_OPEN_MAX)(lambda entry: objects.segment(entry.path, entry.size_bytes))
         self.refresh()
 
@@ -46,6 +48,15 @@ class Listing:
             what = f"no timeline {self.chosen}" if self.chosen and catalog.timelines else "no archive"
             raise ArchiveError(f"{self.objects.url} contains {what} with a base")
         self.catalog, self.lines = catalog, lines
+
+    @property
+    def candidates(self) -> list[Line]:
+        """The timelines in which a moment is looked up."""
+        return self.lines if self.chosen else candidates(self.lines)
+
+    def choice_needed(self, reason: str) -> ChoiceNeeded:
+        """Return the error that asks for one of the timelines."""
+        return choice_needed(reason, self.lines, self.command)
 
     def line(self, number: int) -> Line:
         """Return a timeline by its number."""

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, NamedTuple
 from actcd.archive.errors import DamagedSegment
 from actcd.archive.format.catalog import NotCovered
 from actcd.archive.moments import show_moment
-from actcd.archive.timelines.lineage import choice_needed
 from actcd.archive.timelines.writer_lock import Claim
 
 if TYPE_CHECKING:
@@ -41,13 +40,13 @@ class Point(NamedTuple):
 def certain(listing: Listing, line: Line) -> Line:
     """Return *line* if it was chosen, or is the cluster's history without doubt. Raises ChoiceNeeded."""
     if not listing.chosen and (doubt := line.doubt()):
-        raise choice_needed(doubt, listing.lines)
+        raise listing.choice_needed(doubt)
     return line
 
 
 def last_point(listing: Listing) -> Point:
     """Return the last state of the newest timeline. Raises NotCovered if later ones were archived, and are lost."""
-    line, claimed = _with_claimed(listing, certain(listing, listing.lines[-1]))
+    line, claimed = _with_claimed(listing, certain(listing, listing.candidates[-1]))
     return _point(listing, line.timeline, _last_revision(line.timeline, claimed))
 
 
@@ -71,25 +70,27 @@ def _last_revision(timeline: Timeline, claimed: int) -> int:
 
 def point_at_revision(listing: Listing, revision: int) -> Point:
     """Return *revision* of the newest timeline that has it."""
-    holding = [each for each in listing.lines if any(first <= revision <= last for first, last in each.timeline.spans)]
-    if not holding:
-        return _point(listing, next(each.timeline for each in reversed(listing.lines) if each.timeline.bases), revision)
-    line = holding[-1]
-    if len(holding) > 1:
+    lines = listing.candidates
+    holding = [each for each in lines if any(first <= revision <= last for first, last in each.timeline.spans)]
+    line = holding[-1] if holding else lines[-1]
+    if len(holding) != 1:
         certain(listing, line)
-    for later in listing.lines:
-        if later.number > line.number and later.shared_revision(line) < revision <= later.timeline.last_revision:
-            reason = (
-                f"revision {revision} is in timeline {line.number}, but not that of the later timeline {later.number}"
+    for later in lines:
+        if later.number > line.number and revision <= later.timeline.last_revision:
+            raise listing.choice_needed(
+                f"revision {revision} is in timeline {line.number}, and timeline {later.number} may have had another"
             )
-            raise choice_needed(reason, listing.lines)
     return _point(listing, line.timeline, revision)
 
 
 def point_at_time(listing: Listing, time_ms: int) -> Point:
     """Return the state at a time, in the newest timeline that had begun by then."""
-    begun = [each for each in listing.lines if each.began_ms <= time_ms]
-    line = certain(listing, begun[-1]) if begun else listing.lines[0]
+    lines = listing.candidates
+    begun = [each for each in lines if each.began_ms <= time_ms]
+    line = certain(listing, begun[-1]) if begun else lines[0]
+    for later in lines:
+        if later.number > line.number and later.origin is None:
+            raise listing.choice_needed(f"the origin of timeline {later.number} is unknown: it may have begun by then")
     if time_ms > line.complete_ms:  # the end of the timeline may be lost
         line, claimed = _with_claimed(listing, line)
         if time_ms > line.complete_ms:

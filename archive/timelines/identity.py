@@ -9,10 +9,14 @@ from typing import TYPE_CHECKING, NamedTuple
 from actcd.archive.errors import ArchiveError, NoSuchObject, ObjectExists
 from actcd.archive.format.catalog import IDENTITY, Catalog
 from actcd.archive.format.layout import FORMAT
+from actcd.archive.timelines.origin import origin_path
 from actcd.core.membership.succession import are_related
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from actcd.archive.buckets.objects import Objects
+    from actcd.archive.timelines.lineage import Line
 
 
 class Refused(ArchiveError):
@@ -93,3 +97,14 @@ def keep_claim(objects: Objects, cluster_id: int, now_ms: int, *, is_first: bool
                 "new archive"
             ) from None
         return claim(objects, cluster_id, created)
+
+
+def set_owner(objects: Objects, lines: Sequence[Line], cluster_id: int) -> None:
+    """Name this cluster in `archive.json`, also if it is a successor: 0.1.0 compares the whole id."""
+    identity = read_identity(objects)
+    if identity.owner_id == cluster_id:
+        return
+    for line in lines:
+        if line.origin and not line.origin.cluster_id:
+            objects.put(origin_path(line.number), line.origin._replace(cluster_id=identity.owner_id).encode())
+    objects.put(IDENTITY, identity._replace(cluster_id=f"{cluster_id:x}").encode())

@@ -22,24 +22,17 @@ class Origin(NamedTuple):
     position: Position
     """The position of its store when the timeline began."""
     ends: Mapping[int, int]
-    """Until when each earlier timeline was complete then. One that goes on afterwards belongs to another store."""
-    shared: Mapping[int, int]
-    """The last revision that it is known to have in common with an earlier timeline, by the number of that one."""
+    """Until when each other timeline was complete then, or at the adoption. One that goes on is of another store."""
     cluster_id: int = 0
-    """0 if an earlier release has begun it. Then it is that of `archive.json`."""
+    """0 if 0.1.0 has begun it. Then it is that of `archive.json`."""
     is_restored: bool = False
-    """Whether its store had more revisions than its raft log can have made, and therefore did not begin empty."""
+    """Whether its store came from a restore, and had no timeline since."""
     is_adopted: bool = False
     """Whether a person has declared it the cluster's history."""
 
-    @property
-    def is_guessed(self) -> bool:
-        """Whether it was derived from the segments that were left, because the writer's own was missing."""
-        return self.position == Position() and not self.cluster_id
-
     def encode(self) -> bytes:
-        """Return the content of the object."""
-        return json.dumps(self._asdict()).encode()
+        """Return the content of the object. Releases up to 0.2.0 require the field `shared`."""
+        return json.dumps(self._asdict() | {"shared": {}}).encode()
 
 
 def origin_path(timeline: int) -> str:
@@ -51,25 +44,25 @@ def read_origin(objects: Objects, timeline: int) -> Origin | None:
     """Return the origin; None if it is missing, as in archives of the first release, or damaged."""
     try:
         found = json.loads(objects.get(origin_path(timeline)))
-        ends, shared = ({int(key): int(value) for key, value in found[name].items()} for name in ("ends", "shared"))
-        return Origin(
+        position, cluster_id = Position(*map(int, found["position"])), int(found.get("cluster_id", 0))
+        origin = Origin(
             int(found["began_ms"]),
-            Position(*map(int, found["position"])),
-            ends,
-            shared,
-            int(found.get("cluster_id", 0)),
-            found.get("is_restored") is True,
+            position,
+            {int(number): int(time_ms) for number, time_ms in found["ends"].items()},
+            cluster_id,
+            found.get("is_restored") is True if cluster_id else position.revision > position.log_index,
             found.get("is_adopted") is True,
         )
     except (NoSuchObject, AttributeError, KeyError, OverflowError, TypeError, ValueError):
         return None
+    # Releases up to 0.2.0 stored a guess, without a position, in place of a missing origin.
+    return origin if position.log_index or origin.is_adopted else None
 
 
 def keep_origin(objects: Objects, timeline: int, known: Origin | None) -> Origin | None:
-    """Write the *known* origin again if it has expired, or if pruning has stored a guess for it. Return the origin."""
+    """Write the *known* origin again if it has expired. Return the origin."""
     stored = read_origin(objects, timeline)
-    if known is None or (stored is not None and (known.is_guessed or not stored.is_guessed)):
-        return stored
-    with suppress(Denied, ObjectExists):
-        objects.put(origin_path(timeline), known.encode())
-    return known
+    if known and not stored:
+        with suppress(Denied, ObjectExists):
+            objects.put(origin_path(timeline), known.encode())
+    return stored or known

@@ -45,11 +45,8 @@ def plan_pruning(objects: Objects, lines: Sequence[Line], now_ms: int, policy: P
     return Pruning(entries, list(faults.values()))
 
 
-def prune(objects: Objects, lines: Sequence[Line], plan: Pruning) -> None:
+def prune(objects: Objects, plan: Pruning) -> None:
     """Carry out *plan*. Raises ObjectsError."""
-    for line in lines:
-        if line.timeline.bases:
-            line.settle()
     objects.delete(entry.path for entry in plan.entries)
 
 

@@ -25,6 +25,8 @@ class Options(NamedTuple):
     """Public keys of age, or files with them."""
     prune: Policy | None = None
     """What the writer keeps. None: everything."""
+    has_restored_log: bool = False
+    """Whether the member has recorded that its raft log began with a restore."""
 
 
 class Status(NamedTuple):

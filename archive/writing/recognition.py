@@ -10,7 +10,7 @@ A store is identified by two things that etcd and actcd both report, so that not
 from __future__ import annotations
 
 from contextlib import closing, suppress
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.archive.errors import DamagedSegment, OtherHistory
 from actcd.archive.format.base import auth_version_in
@@ -33,6 +33,9 @@ if TYPE_CHECKING:
     from actcd.archive.format.layout import AuthMark, AuthVersion
     from actcd.archive.timelines.lineage import Line
     from actcd.archive.writing.source import Source
+
+_EMPTY: Final = Position(2, 1)
+"""Each log begins with at least two entries that make no revision: a member, and the first entry of a leader."""
 
 
 class Landmarks(NamedTuple):
@@ -138,6 +141,7 @@ def find_timeline(source: Source, objects: Objects, lines: Sequence[Line]) -> Ti
     """Return the end of the timeline that the store continues. Raises OtherHistory if there is none."""
     cluster_id, owner_id = cluster_and_revision(source)[0], read_identity(objects).owner_id
     tips = [read_tip(objects, it) for it in lines if ((it.origin and it.origin.cluster_id) or owner_id) == cluster_id]
+    tips = [tip for tip in tips if tip.line.origin or tip.known.revision]  # any store would fit the others
     # Without positions, a restored store would revive an abandoned timeline of the first release.
     tips = [tip for tip in tips if tip.known.position.log_index or tip is tips[-1]]
     possible: Tip | None = None
@@ -156,12 +160,23 @@ def find_timeline(source: Source, objects: Objects, lines: Sequence[Line]) -> Ti
     return possible
 
 
-def new_origin(source: Source, lines: Sequence[Line], now_ms: int) -> Origin:
-    """Return the origin of a timeline that the store begins after *lines*. Raises EtcdError."""
+def new_origin(source: Source, lines: Sequence[Line], now_ms: int, *, has_restored_log: bool = False) -> Origin:
+    """Return the origin of a timeline that the store begins after *lines*. Raises EtcdError.
+
+    Its raft log began with a restore if its member says so, or if it is too short for the store's revisions.
+    """
     cluster_id, revision = cluster_and_revision(source)  # before the index, which may grow meanwhile
     position = check_position(source, Landmarks(0, Position(), {}))
-    ends = {each.number: each.complete_ms for each in lines}
-    return Origin(now_ms, position, ends, {}, cluster_id, is_restored=revision > position.log_index)
+
+    def may_have_grown_from(then: Position) -> bool:
+        return 0 < revision - then.revision <= position.log_index - then.log_index
+
+    # A restore counts once, and not again for a clone of that store, or a disk that was put back.
+    origins = filter(None, (each.origin for each in lines))
+    starts = [each.position for each in origins if each.is_restored and each.cluster_id == cluster_id]
+    is_restored = has_restored_log or (revision > 1 and not may_have_grown_from(_EMPTY))
+    ends = {each.number: each.end_ms for each in lines}
+    return Origin(now_ms, position, ends, cluster_id, is_restored and not any(map(may_have_grown_from, starts)))
 
 
 def check_encryption(objects: Objects, tip: Tip, recipients: Recipients | None) -> None:

@@ -6,9 +6,9 @@ import time
 from typing import TYPE_CHECKING, Final
 
 from actcd.archive.errors import NoSuchObject, OtherHistory
-from actcd.archive.format.catalog import IDENTITY, Catalog, Timeline, changes_from
+from actcd.archive.format.catalog import Catalog, Timeline, changes_from
 from actcd.archive.timelines.addresses import read_peer_urls
-from actcd.archive.timelines.identity import Refused, read_identity
+from actcd.archive.timelines.identity import Refused, read_identity, set_owner
 from actcd.archive.timelines.lineage import Line, lines_of
 from actcd.archive.timelines.origin import origin_path
 from actcd.archive.timelines.writer_lock import RENEW_S, STALE_S
@@ -55,7 +55,7 @@ def adopt(source: Source, objects: Objects, now_ms: int, sleep: Callable[[float]
 
     Raises ArchiveError and EtcdError.
     """
-    identity, lines = read_identity(objects), lines_of(objects, Catalog.of(objects.list()))
+    lines = lines_of(objects, Catalog.of(objects.list()))
     try:
         own = find_timeline(source, objects, lines).line
     except OtherHistory:
@@ -63,17 +63,15 @@ def adopt(source: Source, objects: Objects, now_ms: int, sleep: Callable[[float]
     others = [each for each in lines if each is not own]
     if _are_written(objects, [each.timeline for each in others], sleep):
         raise Refused(f"another running cluster is being archived in {objects.url}: stop it first. Nothing was changed")
-    if own is not None and own is not lines[-1]:
-        later = ", ".join(f"{each.number:04}" for each in others if each.number > own.number)
-        raise Refused(
-            f"this cluster has timeline {own.number}, and later ones are of other stores: move {later} out of "
-            f"{objects.url}. Nothing was changed"
-        )
-    new = new_origin(source, others, now_ms)
-    if not are_related(identity.owner_id, new.cluster_id):
-        objects.put(IDENTITY, identity._replace(cluster_id=f"{new.cluster_id:x}").encode())
+    lines = lines_of(objects, Catalog.of(objects.list()))  # writers may have added their last changes meanwhile
+    new = new_origin(source, [each for each in lines if own is None or each.number != own.number], now_ms)
+    set_owner(objects, lines, new.cluster_id)
     if own is not None:
-        objects.put(origin_path(own.number), own.settle()._replace(ends=new.ends, is_adopted=True).encode())
+        # Without an origin, it may have begun at any time after the earlier timelines.
+        earliest_ms = max((each.end_ms for each in lines if each.number < own.number), default=own.began_ms)
+        origin = own.origin or new._replace(began_ms=min(earliest_ms, own.began_ms))
+        origin = origin._replace(ends=new.ends, cluster_id=new.cluster_id, is_adopted=True)
+        objects.put(origin_path(own.number), origin.encode())
         return own.number
     number = lines[-1].number + 1 if lines else 1
     objects.put_new(origin_path(number), new._replace(is_adopted=True).encode())

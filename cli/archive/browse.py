@@ -34,8 +34,9 @@ from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
 from actcd.cli.client.options import HEX, WRITE_OUT, print_options
 from actcd.cli.client.printing import print_response
 from actcd.cli.tools.commands import Command, Word, switch, text_option, write_out
-from actcd.cli.tools.output import human_size, put_line, table
+from actcd.cli.tools.output import put_line, table
 from actcd.client.items import encode
+from actcd.core.sizes import human_size
 from actcd.proto.kv_pb2 import KeyValue
 from actcd.proto.rpc_pb2 import RangeResponse, ResponseHeader
 
@@ -63,9 +64,8 @@ def _list(given: Invocation) -> None:
     with reported():
         archive = opened(url, given)
         spans = archive.spans()
-        notes = [
-            note for line in archive.listing.lines for note in _notes(line, is_last=line is archive.listing.lines[-1])
-        ]
+        newest = archive.listing.candidates[-1]
+        notes = [note for line in archive.listing.lines for note in _notes(line, is_last=line is newest)]
     if given[_TABLE_OR_JSON] == "json":
         put_json([span._asdict() for span in spans])
         return
@@ -86,11 +86,10 @@ def _list(given: Invocation) -> None:
 def _notes(line: Line, *, is_last: bool) -> Iterator[str]:
     name = f"timeline {line.number}"
     if line.timeline.bases:
-        previous = line.previous
-        shared = line.shared_revision(previous) if previous else 0
-        descent = f"; it shares revision {shared} with timeline {previous.number}" if previous and shared else ""
         began, complete = show_moment(line.began_ms), show_moment(line.complete_ms)
-        yield f"{name} began at {began}, and is complete until {complete}{descent}"
+        yield f"{name} began at {began}, and is complete until {complete}"
+    if line.is_dismissed:
+        yield f"{name} is read only with --timeline, because an earlier one was adopted"
     for first, last in line.timeline.gaps:
         yield f"{name}: revisions {first} to {last} cannot be restored"
     for fault in missing(line.timeline):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import signal
 import sys
+import time
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final
@@ -16,6 +17,7 @@ from actcd.archive.format.encryption import IDENTITY_VARIABLE
 from actcd.archive.moments import read_moment, show_moment
 from actcd.archive.reading.archive import Archive, date_of
 from actcd.archive.timelines.retention import Policy
+from actcd.archive.timelines.writer_lock import STALE_S
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, EXIT_INTERRUPTED, CommandError
 from actcd.cli.tools.commands import Option, Word, number_option, switch
 from actcd.config.errors import BadValue
@@ -102,8 +104,11 @@ def time_in(text: str) -> datetime:
     return date_of(time_ms)
 
 
-def chosen_point(archive: Archive, given: Invocation) -> Point:
-    """Return the state that --at, --revision or --before-delete select, and print notes about it."""
+def chosen_point(archive: Archive, given: Invocation, replaced_revision: int = 0) -> Point:
+    """Return the state that --at, --revision or --before-delete select, and print notes about it.
+
+    If it is to replace a store at a later *replaced_revision*, the archive must know the state at the requested time.
+    """
     key = given[BEFORE_DELETE]
     if key and (given[AT] or given[REVISION]):
         raise CommandError("--before-delete excludes --at and --revision", EXIT_BAD_ARGUMENTS)
@@ -114,16 +119,41 @@ def chosen_point(archive: Archive, given: Invocation) -> Point:
             raise CommandError(f"the archive contains no deletion of {key!r}{others and f': {others}'}")
         point = archive.point(deleted - 1)
     else:
-        point = archive.point(moment(given))
+        point = _reached_point(archive, given, replaced_revision)
     warn(point)
     return point
 
 
+def _reached_point(archive: Archive, given: Invocation, replaced_revision: int) -> Point:
+    at = moment(given)
+    while (point := archive.point(at)).revision < replaced_revision and (point.complete_ms or point.unsure_until):
+        if time.time() > point.complete_ms / 1000 + STALE_S:  # otherwise its writer may be about to get there
+            raise CommandError(_not_reached(point, given, replaced_revision))
+        time.sleep(1.0)
+        archive.listing.refresh()
+    return point
+
+
+def _not_reached(point: Point, given: Invocation, replaced_revision: int) -> str:
+    cause = (
+        f"the archive does not reach that moment: timeline {point.timeline} ends at {show_moment(point.complete_ms)} "
+        f"with revision {point.revision}, and the seats have revision {replaced_revision}"
+        if point.complete_ms
+        else f"the archive was interrupted at that moment, so the state then was one of the revisions {point.revision} "
+        f"to {point.unsure_until}. `actcd archive history` and `diff` show their changes"
+    )
+    command = given.command_line(f"--timeline={point.timeline}", f"--revision={point.revision}", without=(AT, TIMELINE))
+    return (
+        f"{cause}. Nothing was changed. To restore the last state that was archived before that moment, without any "
+        f"later write, run:\n  {command}"
+    )
+
+
 def other_timelines(archive: Archive) -> str:
     """Return a note on the timelines that the history of a key leaves out; empty if there are none."""
-    *earlier, newest = (str(each.number) for each in archive.timelines)
-    flags = " or ".join(f"--timeline {number}" for number in earlier)
-    return flags and f"only timeline {newest} was read. For changes before it began, use {flags}"
+    read = archive.newest().number
+    flags = " or ".join(f"--timeline {each.number}" for each in archive.timelines if each.number != read)
+    return flags and f"only timeline {read} was read. For the changes of the others, use {flags}"
 
 
 def objects_at(url: str) -> Objects:
@@ -138,7 +168,9 @@ def objects_at(url: str) -> Objects:
 
 def opened(url: str, given: Invocation) -> Archive:
     """Open the archive. Raises ArchiveError."""
-    return Archive(objects_at(url), timeline=given[TIMELINE], identity=given[IDENTITY])
+    archive = Archive(objects_at(url), timeline=given[TIMELINE], identity=given[IDENTITY])
+    archive.listing.command = given.command_line
+    return archive
 
 
 def described(point: Point) -> str:

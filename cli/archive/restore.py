@@ -28,7 +28,7 @@ from actcd.cli.archive.common import (
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
 from actcd.cli.data.restore import RestoreError, check, restore
 from actcd.cli.tools.commands import Command, switch
-from actcd.cli.tools.output import Progress, human_size, put_line
+from actcd.cli.tools.output import Progress, put_line
 from actcd.cli.tools.restoring import (
     BUMP_FLAGS,
     DATA_DIR,
@@ -37,6 +37,7 @@ from actcd.cli.tools.restoring import (
     put_restored,
     restore_options,
 )
+from actcd.core.sizes import human_size
 from actcd.files.datasync import sync_path
 from actcd.files.errors import FileLocked
 from actcd.files.filesystem import PosixFileSystem
@@ -97,9 +98,11 @@ def _to_directory(given: Invocation, url: str, progress: Progress) -> None:
         sys.stderr.write(f"note: restore the other members with --timeline {point.timeline} {same}, too\n")
 
 
-def chosen_state(archive: Archive, given: Invocation, folder: Path, progress: Progress) -> Plan:
+def chosen_state(
+    archive: Archive, given: Invocation, folder: Path, progress: Progress, replaced_revision: int = 0
+) -> Plan:
     """Find and read the state that the flags select, with temporary files in *folder*. Print notes about it."""
-    point = chosen_point(archive, given)
+    point = chosen_point(archive, given, replaced_revision)
     if len(archive.listing.lines) > 1:
         sys.stderr.writelines(f"note: {line}\n" for line in archive.listing.lines)
     plan = prepare(archive, point, folder, progress, accepts_old_users=given[OLD_USERS])

@@ -33,9 +33,10 @@ from actcd.cli.client.options import (
     settings_of,
 )
 from actcd.cli.tools.commands import Command, Word, duration_option, switch, text_option
-from actcd.cli.tools.output import human_size, put_line
+from actcd.cli.tools.output import put_line
 from actcd.client.errors import EtcdError
 from actcd.config.schema import Logging
+from actcd.core.sizes import human_size
 from actcd.daemon.logging.logger import make_logger
 
 if TYPE_CHECKING:

@@ -22,8 +22,9 @@ from actcd.cli.client.connection import Method
 from actcd.cli.client.errors import CallError, CommandError
 from actcd.cli.client.options import ENDPOINTS, GLOBAL, client_of
 from actcd.cli.tools.commands import Command
-from actcd.cli.tools.output import Progress, human_size, put_line
+from actcd.cli.tools.output import Progress, put_line
 from actcd.core.mvcc.upkeep.compaction import NEVER
+from actcd.core.sizes import human_size
 from actcd.proto.rpc_pb2 import HashKVRequest, HashKVResponse
 
 if TYPE_CHECKING:
@@ -60,7 +61,7 @@ def _prune(given: Invocation) -> None:
                 f"{human_size(base.size_bytes)}"
             )
         if given[YES]:
-            prune(archive.objects, archive.listing.lines, plan)
+            prune(archive.objects, plan)
         what = f"{len(old)} segments, {human_size(sum(each.size_bytes for each in old))}"
         put_line(f"removed {what}" if given[YES] else f"nothing was removed: add --yes to remove {what}")
 

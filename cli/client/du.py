@@ -15,8 +15,9 @@ from actcd.cli.client.options import HEX, settings_of
 from actcd.cli.client.usage_output import FORMAT, SHARED, bar, put_text
 from actcd.cli.signals import interruptible
 from actcd.cli.tools.commands import BadArguments, Command, Word, number_option, text_option
-from actcd.cli.tools.output import Progress, human_size
+from actcd.cli.tools.output import Progress
 from actcd.core.printable import printable_key, shortened
+from actcd.core.sizes import human_size
 from actcd.core.usage.disk_usage import LARGEST_MAX, NAME_BYTES_MAX, Usage
 from actcd.proto.usage_pb2 import DiskUsageRequest
 

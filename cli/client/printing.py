@@ -15,8 +15,9 @@ from google.protobuf.message import Message
 
 from actcd.cli.client.errors import EXIT_BAD_FEATURE, CommandError
 from actcd.cli.client.quoting import quote
-from actcd.cli.tools.output import human_size, table
+from actcd.cli.tools.output import table
 from actcd.core.printable import printable
+from actcd.core.sizes import human_size
 from actcd.proto import rpc_pb2
 
 if TYPE_CHECKING:

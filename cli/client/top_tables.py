@@ -6,8 +6,8 @@ from base64 import b64encode
 from typing import TYPE_CHECKING, Any, Final
 
 from actcd.cli.client.usage_output import bar
-from actcd.cli.tools.output import human_size
 from actcd.core.printable import printable, printable_key, shortened
+from actcd.core.sizes import human_size
 from actcd.core.usage.load import TABLES
 
 if TYPE_CHECKING:

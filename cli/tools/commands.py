@@ -7,6 +7,7 @@ and ``--`` before words that begin with a dash.
 
 from __future__ import annotations
 
+import shlex
 import textwrap
 from dataclasses import dataclass
 from itertools import groupby
@@ -118,7 +119,11 @@ class Command:
 class Invocation:
     """A parsed command line: the words in their order, and the values of the options."""
 
-    def __init__(self, words: Sequence[str], values: dict[str, Any], program: Sequence[str] = ()) -> None:
+    def __init__(
+        self, words: Sequence[str], values: dict[str, Any], program: Sequence[str] = (), typed: Sequence[str] = ()
+    ) -> None:
+        """*typed* has the names of the command, and then its flags as `--name=value`."""
+        self._typed = typed
         self.words = tuple(words)
         self.program = tuple(program)
         self._values = values
@@ -130,11 +135,20 @@ class Invocation:
 
     def with_words(self, words: Sequence[str]) -> Invocation:
         """Return the same options with other *words*."""
-        return Invocation(words, self._values, self.program)
+        return Invocation(words, self._values, self.program, self._typed)
 
     def with_defaults(self, other: Invocation) -> Invocation:
         """Return the same with the options of *other* that are not given here."""
-        return Invocation(self.words, other._values | self._values, self.program)
+        return Invocation(self.words, other._values | self._values, self.program, self._typed)
+
+    def command_line(self, *flags: str, without: Sequence[Option[Any]] = ()) -> str:
+        """Return this command for a shell, with further *flags*. Passwords are left out."""
+        omitted = {"--password", *(f"--{option.name}" for option in without)}
+        kept = [each for each in self._typed if each.partition("=")[0] not in omitted]
+        kept = [each.partition(":")[0] if each.startswith("--user=") else each for each in kept]
+        if any(word.startswith("-") for word in self.words):
+            return shlex.join([*kept, *flags, "--", *self.words])
+        return shlex.join(sorted([*kept, *flags, *self.words], key=lambda each: each.startswith("-")))
 
     def word(self, position: int) -> str:
         """Return the word at *position*; empty if it is missing."""
@@ -162,6 +176,7 @@ def read(root: Command, arguments: Sequence[str]) -> tuple[Command, Invocation] 
     words: list[str] = []
     program: list[str] = []
     values: dict[str, Any] = {}
+    typed = path.split()
     options = {name: option for option in command.all_options for name in (option.name, option.short) if name}
     for given in split_arguments(rest, lambda name: options[name].is_switch if name in options else None):
         if isinstance(given, ArgumentWord):
@@ -177,6 +192,7 @@ def read(root: Command, arguments: Sequence[str]) -> tuple[Command, Invocation] 
             raise BadFlag(f"unknown flag: {argument.partition('=')[0]}; see '{path} --help'")
         if text is None:
             raise BadFlag(f"flag needs an argument: --{option.name}")
+        typed.append(f"--{option.name}" if option.is_switch and text == "true" else f"--{option.name}={text}")
         if option.adds_up and option.name in values:
             text = f"{values[option.name]},{text}"
         try:
@@ -195,7 +211,7 @@ def read(root: Command, arguments: Sequence[str]) -> tuple[Command, Invocation] 
     for word, text in zip(command.words, words, strict=False):
         if word.choices and text not in word.choices:
             raise BadArguments(f'invalid argument "{text}" for {word.name}: expected one of {", ".join(word.choices)}')
-    return command, Invocation(words, values, program)
+    return command, Invocation(words, values, program, typed)
 
 
 def help_of(command: Command, path: str) -> str:

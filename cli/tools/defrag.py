@@ -12,8 +12,9 @@ from typing import TYPE_CHECKING
 
 from actcd.cli.tools.commands import Command, text_option, write_out
 from actcd.cli.tools.offline import LOCK_TIMEOUT, Kind, find_member, lock_store
-from actcd.cli.tools.output import Progress, human_size, put_line
+from actcd.cli.tools.output import Progress, put_line
 from actcd.core.mvcc.key_encoding import ATTACHED, CURRENT, HISTORY, RECORDS, Bucket
+from actcd.core.sizes import human_size
 from actcd.files.filesystem import PosixFileSystem
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.reserve import ReserveFile

@@ -18,9 +18,10 @@ import google_crc32c
 from actcd.cli.tools.bucket_items import describe_item, raw
 from actcd.cli.tools.commands import Command, Word, number_option, switch, write_out
 from actcd.cli.tools.offline import LOCK_TIMEOUT, Kind, NotUsable, locate_store, lock_store, open_store
-from actcd.cli.tools.output import Progress, human_size, put_line, table
+from actcd.cli.tools.output import Progress, put_line, table
 from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.printable import printable
+from actcd.core.sizes import human_size
 from actcd.core.version import STORAGE_VERSION
 from actcd.storage.bbolt.export import KEY_BUCKET
 from actcd.storage.bbolt.reader import BoltFile

@@ -9,10 +9,11 @@ import sys
 import time
 from typing import TYPE_CHECKING, Protocol, Self
 
+from actcd.core.sizes import human_size
+
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-SIZE_UNITS = ("B", "kB", "MB", "GB", "TB", "PB", "EB")
 QUIET_S = 0.5
 """Shorter operations show no progress."""
 _REDRAW_S = 0.1
@@ -79,17 +80,6 @@ def progress_line(what: str, count: int, total: int, elapsed_s: float) -> str:
     filled = int(part * _BAR_WIDTH)
     left_s = (total - count) / rate if rate > 0 else 0.0
     return f"[{'#' * filled}{'.' * (_BAR_WIDTH - filled)}] {part:4.0%}  {done}, {speed}, {max(left_s, 0.0):.0f} s left"
-
-
-def human_size(size_bytes: int) -> str:
-    """Return a size in a readable format: in steps of 1000, with a decimal for values below 10."""
-    size = float(size_bytes)
-    unit = 0
-    while size >= 1000 and unit < len(SIZE_UNITS) - 1:
-        size /= 1000
-        unit += 1
-    digits = f"{size:.1f}" if unit and size < 9.95 else f"{size:.0f}"
-    return f"{digits} {SIZE_UNITS[unit]}"
 
 
 def table(names: Sequence[str], rows: Sequence[Sequence[str]], left: Sequence[int] = ()) -> str:

@@ -34,8 +34,8 @@ class SimulatedBucket:
             stores.append(store)
         self._indexes[timeline] = store.index
 
-    def damage(self, path):
-        data, chance = bytearray(self.objects[path]), self.scheduler.chance
+    def damage(self, path, chance):
+        data = bytearray(self.objects[path])
         if chance.random() < 0.3:
             del data[chance.randrange(len(data)) :]
         elif data:

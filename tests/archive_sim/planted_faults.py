@@ -7,7 +7,7 @@ from actcd.archive.reading import archive as reading
 from actcd.archive.reading import listing, restoring
 from actcd.archive.timelines import lineage, pruning
 from actcd.archive.writing import recognition
-from actcd.archive.writing.jobs import maintain, session, writer
+from actcd.archive.writing.jobs import lock, maintain, session, writer
 from actcd.archive.writing.source import cluster_and_revision
 from tests.archive_sim.simulation import Simulation
 
@@ -16,6 +16,30 @@ SEED_COUNT = 150
 
 def the_newest_timeline_is_always_the_default(patch):
     patch(lineage.Line, "doubt", lambda _: "")
+
+
+def each_new_store_counts_as_restored(patch):
+    patch(lock, "new_origin", lambda *given, **_: recognition.new_origin(*given)._replace(is_restored=True))
+
+
+def no_timeline_seems_to_go_on(patch):
+    def read_origin(objects, number, read=lineage.read_origin):
+        found = read(objects, number)
+        return found and found._replace(ends=found.ends | dict.fromkeys(range(number), 1 << 62))
+
+    patch(lineage, "read_origin", read_origin)
+
+
+def a_store_beside_another_is_locked_out(patch):
+    def has_rival(*given, ask=lock.LockActor._has_rival):
+        if ask(*given):
+            raise lock.AnotherStore
+
+    patch(lock.LockActor, "_has_rival", has_rival)
+
+
+def an_adoption_dismisses_nothing(patch):
+    patch(lineage.Line, "is_dismissed", False)
 
 
 def stores_are_known_only_by_their_revisions(patch):
@@ -66,6 +90,10 @@ def a_restore_does_not_miss_users(patch):
     ("plant", "first_seed"),
     [
         (the_newest_timeline_is_always_the_default, 4),
+        (each_new_store_counts_as_restored, 0),
+        (no_timeline_seems_to_go_on, 0),
+        (a_store_beside_another_is_locked_out, 0),
+        (an_adoption_dismisses_nothing, 0),
         (stores_are_known_only_by_their_revisions, 0),
         (segments_are_joined_by_their_numbers, 6),
         (a_timeline_begins_with_its_oldest_base, 3),

@@ -1,6 +1,6 @@
 """Stores, writers and a bucket under faults that follow from a seed, and the checks of the archive's two rules.
 
-1. A restore gives the state that was asked for, or says why it cannot.
+1. A restore gives the state that was asked for, or says why it cannot. By default, that is production's state.
 2. The alerts of docs/archive.md are silent only if a restore would succeed.
 """
 
@@ -24,7 +24,6 @@ from actcd.archive.reading.copies import Copies
 from actcd.archive.reading.restoring import prepare
 from actcd.archive.reading.verify import verify
 from actcd.archive.timelines.lineage import lines_of
-from actcd.archive.timelines.origin import read_origin
 from actcd.archive.timelines.pruning import plan_pruning, prune
 from actcd.archive.timelines.retention import Policy
 from actcd.archive.writing.jobs import maintain
@@ -32,6 +31,8 @@ from actcd.archive.writing.jobs.job import World
 from actcd.archive.writing.jobs.messages import Report, Stop
 from actcd.archive.writing.jobs.writer import WriterActor
 from actcd.archive.writing.options import Options
+from actcd.archive.writing.takeover import adopt
+from actcd.core.membership.succession import successor_id
 from tests.archive_sim.bucket import Access, SimulatedBucket
 from tests.archive_sim.scheduler import Process, Scheduler
 from tests.archive_sim.store import Endpoint, SimulatedSource, Store, live_of
@@ -43,6 +44,8 @@ LAG_S = 60
 USERS_AGE_S = 300
 NOTICE_S = 150
 """Time in which a writer notices damage, or segments of another store: its rounds have to read them."""
+ANNOUNCE_S = 45
+"""Time in which a writer shows in the archive that its store runs. Until then, a copy looks like a successor."""
 INEXACT_S = 12
 """Recorded times are those of reception."""
 
@@ -96,13 +99,16 @@ class Writer:
 class Simulation:
     def __init__(self, seed, *, is_verbose=False):
         self.chance = chance = random.Random(seed)
-        self.scheduler = Scheduler(chance)
+        """Each event gets a new generator, so that a change of the product leaves the story of a seed as it is."""
+        self._seed, self._load = seed, random.Random(f"{seed} load")
+        self.scheduler = Scheduler(random.Random(f"{seed} timing"))
         self.bucket = SimulatedBucket(self.scheduler)
         self.bucket.denies_deletes = chance.random() < 0.25
         self.bucket.denies_overwrites = self.bucket.denies_deletes and chance.random() < 0.3
         self.writers_prune = not self.bucket.denies_deletes and chance.random() < 0.2
         self.numbers = count(1)
         self.production = Endpoint(Store("first", 0.0))
+        self.has_successors, self.has_script = chance.random() < 0.5, chance.random() < 0.5
         self.others = []
         """Endpoints of drills and of copied disks."""
         self.writers = []
@@ -112,6 +118,10 @@ class Simulation:
         self._pauses = []
         self._copied_s = None
         """When a disk was last copied."""
+        self._mute_s = 0.0
+        """When production was last unable to write to the archive, or was copied."""
+        self._dismissed = set()
+        """Timelines in place of which an earlier one was adopted."""
         self._cleanup = ExitStack()
 
     def say(self, text):
@@ -129,6 +139,8 @@ class Simulation:
             cleanup.enter_context(patch.object(maintain, "REREAD_BYTES", 1 << 30))
             cleanup.enter_context(patch.object(listing, "_REQUESTS_MAX", 1))  # no threads
             cleanup.callback(lambda: [each.process.kill() for each in self._everybody])
+            if self.has_script:
+                self.production.store.provision(0.0)
             self._start_writers(has_user=self.chance.random() < 0.7)
             self._work()
             self.scheduler.run(30)
@@ -140,21 +152,33 @@ class Simulation:
                 *(self.wipe, self.restore, self.restore, self.drill, self.copy_disk, self.copy_disk, self.end_others),
                 *(self.restart_writer, self.pause_writer, self.store_outage, self.compact, self.change_users),
                 *(self.bucket_outage, self.delay, self.damage, self.expire, self.prune, self.prune, self.rest),
+                *(self.adopt, self.adopt),
             )
-            for _ in range(EVENT_COUNT):
-                event = self.chance.choice(events)
+            for number in range(EVENT_COUNT):
+                self.chance = random.Random(f"{self._seed} event {number}")
+                event, pause_s = self.chance.choice(events), self.chance.choice((3, 20, 70, 160))
                 self.say(event.__name__)
                 event()
-                self.scheduler.run(self.chance.choice((3, 20, 70, 160)))
+                self.scheduler.run(pause_s)
                 self.check_alerts()
                 self.check_restores()
             self.check_recovery()
 
     def _work(self):
         for store in (each.store for each in (self.production, *self.others)):
-            if store.is_up and self._is_busy and self.chance.random() < 0.6:
-                store.write(self.chance, self.now_s)
-        self.scheduler.at(self.now_s + self.chance.uniform(0.5, 6), self._work)
+            if store.is_up and self._is_busy and self._load.random() < 0.6:
+                store.write(self._load, self.now_s)
+        self._note_mute()
+        self.scheduler.at(self.now_s + self._load.uniform(0.5, 6), self._work)
+
+    def _note_mute(self):
+        store, bucket = self.production.store, self.bucket
+        has_writer = any(
+            each.process.paused_until_s <= self.now_s and (each.has_user or not store.auth.is_enabled)
+            for each in self._of(self.production)
+        )
+        if not (store.is_up and has_writer) or bucket.is_down or (bucket.denies_overwrites and not self._is_busy):
+            self._mute_s = self.now_s
 
     def _start(self, name, endpoint, *, has_user=True):
         self.writers.append(Writer(self, name, endpoint, has_user=has_user))
@@ -174,20 +198,28 @@ class Simulation:
 
     # -- events ------------------------------------------------------------------------------------------------------
 
-    def _replace(self, store):
+    def replace(self, store):
         """Let *store* take the place of production. Its writers end with it, or run beside it and go on."""
         self.production.store.is_up = False
         are_members = self.chance.random() < 0.5
         if are_members:
             self._end(self._of(self.production))
         self.scheduler.run(self.chance.choice((1, 15, 60)))
-        self.production.store = store(f"store{next(self.numbers)}")
+        self._note_mute()
+        self.production.store = self._with_id(store(f"store{next(self.numbers)}"))
         if are_members:
             self._start_writers()
 
+    def _with_id(self, store):
+        if self.has_successors:
+            store.cluster_id = successor_id(store.cluster_id, self.chance)
+        return store
+
     def wipe(self):
-        self._replace(lambda name: Store(name, self.now_s))
+        self.replace(lambda name: Store(name, self.now_s))
         self.production.store.was_wiped = True
+        if self.has_script:
+            self.production.store.provision(self.now_s)
 
     def _restored_store(self, name):
         store, bump = self.production.store, self.chance.choice((0, 0, 1000, 10**9))
@@ -195,23 +227,35 @@ class Simulation:
         return store.restored(name, revision, self.now_s, bump)
 
     def restore(self):
-        self._replace(self._restored_store)
+        self.replace(self._restored_store)
 
     def drill(self):
-        self.others.append(Endpoint(self._restored_store(f"drill{next(self.numbers)}")))
+        self.others.append(Endpoint(self._with_id(self._restored_store(f"drill{next(self.numbers)}"))))
         self._start("m0", self.others[-1])
 
     def copy_disk(self):
         """Start a copy with the same raft log. Its writer may take the lock while the old one is about to upload."""
         self.others.append(Endpoint(self.production.store.copied(f"copy{next(self.numbers)}")))
         self._start("m0", self.others[-1])
-        self._copied_s = self.now_s
+        self._copied_s = self._mute_s = self.now_s
         if self.chance.random() < 0.7:
             self._pause(self._of(self.production), self.chance.uniform(3, 25))
 
     def end_others(self):
         self._end([each for each in self.writers if each.endpoint is not self.production])
         self.others.clear()
+
+    def adopt(self):
+        """Run `actcd archive adopt` for production. Return whether it has succeeded."""
+        source = SimulatedSource(self.scheduler, self.production, has_user=True)
+        try:
+            number = adopt(source, Access(self.bucket), self.scheduler.clocks().wall_ms, self.scheduler.run)
+        except ArchiveError as error:
+            self.say(f"  {error}")
+            return False
+        self.production.store.was_wiped = False
+        self._dismissed |= {each for each in self.bucket.began_s if each > number}
+        return True
 
     def restart_writer(self):
         writer = self.chance.choice(self.writers)
@@ -254,7 +298,7 @@ class Simulation:
         paths = sorted(self.bucket.objects, key=self.bucket.written_s.get)
         segments = [each for each in paths if parse(each) and (self.chance.random() < 0.5 or BASE in each)]
         if segments:
-            self.bucket.damage(self.chance.choice(segments[-4:]))
+            self.bucket.damage(self.chance.choice(segments[-4:]), self.chance)
 
     def expire(self):
         if not self.bucket.denies_overwrites:
@@ -270,10 +314,10 @@ class Simulation:
         now_ms = self.scheduler.clocks().wall_ms
         old = [base for line in lines for base in line.timeline.bases if now_ms - base.time_ms > 100_000]
         if old and self.chance.random() < 0.4:
-            self.bucket.damage(max(old, key=lambda each: each.time_ms).path)
+            self.bucket.damage(max(old, key=lambda each: each.time_ms).path, self.chance)
             lines = lines_of(objects, Catalog.of(objects.list()))
         before = [self._try(timeline=line.number) is not None for line in lines]
-        prune(objects, lines, plan_pruning(objects, lines, now_ms, POLICY))
+        prune(objects, plan_pruning(objects, lines, now_ms, POLICY))
         for line, was_restorable in zip(lines, before, strict=True):
             assert not was_restorable or self._try(timeline=line.number), f"pruning has ruined timeline {line.number}"
 
@@ -306,8 +350,13 @@ class Simulation:
         if restored := self._try():
             stores, number = self._sources(restored), restored.point.timeline
             earlier = [each for each in Catalog.of(Access(self.bucket).list()).timelines if each.number < number]
-            assert not (stores[0].was_wiped and any(each.latest() > 8 for each in earlier[-1:])), (
+            assert not (all(each.was_wiped for each in stores) and any(each.latest() > 1 for each in earlier)), (
                 f"the default is timeline {number}, of a store that began empty"
+            )
+            self._note_mute()
+            is_production = self.production.store.state(restored.point.revision) == restored.live
+            assert is_production or self.now_s - self._mute_s < ANNOUNCE_S, (
+                f"the default is timeline {number}, with the state of {stores[0].name}"
             )
             if restored.is_exact and self.bucket.harmed_s is None:
                 since_s = min(time_s for time_s, revision in stores[0].revisions if revision >= restored.point.revision)
@@ -333,9 +382,8 @@ class Simulation:
             return
         point, stores = restored.point, self._sources(restored)
         begun = [each for each, began_s in self.bucket.began_s.items() if began_s < time_s - INEXACT_S]
-        origin = read_origin(Access(self.bucket), max(begun, default=0))
-        is_known = origin is not None and not origin.is_guessed  # it may expire just before its writer ends
-        assert point.timeline >= max(begun, default=0) or not is_known, f"{point} is of an abandoned timeline"
+        later = {each for each in begun if each > point.timeline} - self._dismissed
+        assert not later, f"{point} is of an abandoned timeline"
         assert any(point.revision <= each.revision_at(time_s + 1) for each in stores), f"{point} is after {time_s}"
         if not (point.complete_ms or point.unsure_until or self._was_paused(time_s)):
             assert any(point.revision >= each.revision_at(time_s - INEXACT_S) for each in stores), (
@@ -400,7 +448,7 @@ class Simulation:
         self.end_others()
         self.bucket.delay_chance, self._is_busy = 0.0, True
         self.scheduler.run(20)  # a writer may only now see the last activity of the others
-        if any(not each.has_user or "drill" in each.status().error for each in self.writers) or not any(
+        if any(not each.has_user for each in self.writers) or not any(
             BASE in each for each in self.bucket.objects
         ):  # these errors ask the operator for a restart
             self._end(self.writers)
@@ -417,3 +465,6 @@ class Simulation:
         if not any(each.status().needs_choice for each in self.writers) and self.bucket.harmed_s is None:
             assert self._try() == restored, "no alert fires, but a restore needs --timeline"
         assert min(each.status().base_age_s for each in self.writers if each.status().writing) < BASE_EVERY_S + 130
+        if not self.bucket.denies_overwrites:
+            assert self.adopt(), "production cannot adopt the archive"
+            assert self._try() == restored, "production was adopted, but is not the default"

@@ -4,6 +4,7 @@ import copy
 import io
 from bisect import bisect_left, bisect_right
 from hashlib import sha256
+from random import Random
 
 from actcd.archive.format.layout import AuthVersion, Row
 from actcd.client.errors import Compacted, InvalidRequest, NotSupported, Unavailable
@@ -13,7 +14,7 @@ from actcd.proto.kv_pb2 import Event, KeyValue
 from actcd.storage.bbolt.writer import write_buckets
 
 CLUSTER_ID = 0xC1
-"""All stores have it, as they do when they have the same URLs."""
+"""Without the list `members`, all stores at the same URLs have this id. With it, a new store gets a related one."""
 
 
 def position(revision, sub=0):
@@ -36,7 +37,8 @@ class Store:
         self.name = self.log = name
         """A restore begins another raft log, and a copy of the disk does not."""
         self.was_wiped = False
-        """Whether it began empty beside an archive with data."""
+        """Whether it began empty beside an archive with data, and was not adopted since."""
+        self.cluster_id = CLUSTER_ID
         self.is_up = True
         self.index = 4
         self.revision = 1
@@ -79,6 +81,12 @@ class Store:
                 value=b"%d" % chance.randrange(3),
             ).SerializeToString()
             self.rows.append(Row(self.revision, sub, False, self.live[key]))
+
+    def provision(self, now_s):
+        """Put the initial settings, which are the same each time."""
+        script = Random(0)
+        for _ in range(40):
+            self.write(script, now_s)
 
     def change_users(self, now_s, *, is_enabled):
         self.index += 1
@@ -142,7 +150,7 @@ class SimulatedSource:
             case rpc.RangeRequest() if 0 < request.revision < store.compacted:
                 raise Compacted("compacted")
             case rpc.RangeRequest():
-                return rpc.RangeResponse(header={"cluster_id": CLUSTER_ID, "revision": store.revision})
+                return rpc.RangeResponse(header={"cluster_id": store.cluster_id, "revision": store.revision})
             case rpc.StatusRequest():
                 return rpc.StatusResponse(raftIndex=store.index)
             case rpc.MemberListRequest():

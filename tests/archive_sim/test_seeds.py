@@ -23,7 +23,7 @@ def test_the_writer_stores_an_expired_origin_again_in_its_next_round(is_pruned):
         del simulation.bucket.objects[origin_path(1)]
         if is_pruned:
             simulation.prune()
-            assert read_origin(objects, 1).is_guessed
+            assert read_origin(objects, 1) is None
         else:
             objects.delete([path for path, _ in objects.list("0001/base")])
         simulation.scheduler.run(40)

@@ -73,10 +73,26 @@ def test_a_member_loses_its_disk_three_times(make_server, tmp_path):
         Archive(objects).point()
     lose_disk(server, objects, restore_on_start=True)
     assert server.launch().wait(WAIT_S) == 1
-    assert "timeline 3 does not descend from timeline 2" in server.log_tail()
+    assert "timeline 3 is not known to have begun with a restore" in server.log_tail()
+    assert f"--data-dir={server.data_dir} " in server.log_tail()
 
 
-def test_a_drill_with_the_configuration_of_production_stays_out_of_its_archive(make_server, tmp_path):
+def test_a_store_of_one_key_restores_itself_again_and_again(make_server, tmp_path):
+    """Its log is longer than its history, so only its member knows of the restore."""
+    objects = Folder(tmp_path / "archive")
+    server = make_server(settings=settings(objects))
+    for timeline in (1, 2, 3):
+        with Client(server.endpoint) as client:
+            assert client.put("a", "x") == timeline + 1
+            for _ in range(100):
+                client.grant_lease(60)
+        reaches(objects, timeline + 1, timeline)
+        wait_for(lambda at=timeline: read_claim(objects, at).progress.position.log_index > 100, WAIT_S, "a long log")
+        lose_disk(server, objects, restore_on_start=True)
+        server.start(WAIT_S)
+
+
+def test_a_drill_with_the_configuration_of_production_is_never_the_default(make_server, tmp_path):
     """Also after production has ended, when its timeline would be the default of the real restore."""
     objects = Folder(tmp_path / "archive")
     production = make_server(settings=settings(objects))
@@ -86,12 +102,14 @@ def test_a_drill_with_the_configuration_of_production_stays_out_of_its_archive(m
         copy.settings = {**copy.settings, **settings(objects)}
         with running(copy), Client(copy.endpoint) as other:
             other.put("owner", "drill")
-            wait_for(lambda: "as in a drill" in copy.log_path.read_text(), WAIT_S, "the copy knows that it is one")
+            reaches(objects, 1, timeline=2)
             reaches(objects, client.put("order", "paid"))
-            assert (metric(production, "failing_jobs"), metric(copy, "failing_jobs")) == (0, 1)
-            failure_count = metric(copy, "failures_total")
+            wait_for(lambda: metric(production, "needs_choice"), 2 * WAIT_S, "the alert fires")
             production.stop()
-            wait_for(lambda: metric(copy, "failures_total") > failure_count, 2 * WAIT_S, "it has looked again")
+    with pytest.raises(ChoiceNeeded, match="two stores"):
+        Archive(objects).point()
+    production.start()
+    assert run("adopt", objects.url, f"--endpoints={production.endpoint}") == 0
     assert [each.text for each in Archive(objects).range()] == ["paid", "production"]
 
 

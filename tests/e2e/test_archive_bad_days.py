@@ -16,6 +16,7 @@ from actcd.archive.format.catalog import Catalog
 from actcd.archive.reading.archive import Archive
 from actcd.archive.timelines import upkeep
 from actcd.archive.timelines.identity import Refused
+from actcd.archive.writing import takeover
 from actcd.archive.writing.jobs import lock, maintain
 from actcd.archive.writing.options import Options
 from actcd.archive.writing.recording import Recording, read_clocks
@@ -159,7 +160,7 @@ def test_an_encrypted_archive_is_written_merged_and_continued_without_a_secret(
 
 
 @pytest.mark.parametrize(("age_days", "bases"), [(0, 1), (400, 2)])
-def test_an_archive_of_the_first_release_is_read_and_continued(tmp_path, age_days, bases):
+def test_an_archive_of_the_first_release_is_read_and_continued(tmp_path, age_days, bases, monkeypatch):
     """Its file must never be made again. Timeline 2 began with a restore of revision 3.
 
     The writer's clock is set, because only the age of the last base should cause another.
@@ -168,9 +169,11 @@ def test_an_archive_of_the_first_release_is_read_and_continued(tmp_path, age_day
     for path, text in json.loads(Path(__file__).with_name("archive_of_the_first_release.json").read_text()).items():
         objects.put(path, b64decode(text))
     now_ms = Catalog.of(objects.list()).newest.bases[-1].time_ms + 60_000 + age_days * 86_400_000
-    assert [each.text for each in Archive(objects).history("/color")] == ["blue", "green"]
+    assert run("history", objects.url, "/color") == 1
+    assert [each.text for each in Archive(objects, timeline=2).history("/color")] == ["blue", "green"]
     assert Archive(objects, timeline=1).get("/color").text == "mistake"
-    with running(restore(objects.url, (tmp_path / "member", actcd()))) as server, Client(server.endpoint) as client:
+    restored = restore(objects.url, (tmp_path / "member", actcd()), "--timeline=2")
+    with running(restored) as server, Client(server.endpoint) as client:
         with connect(server.endpoint) as stubs, closing(source_of(server)) as source:
             assert stubs.auth.UserList(rpc.AuthUserListRequest()).users == ["ann"]
             identity = {**json.loads(objects.get("archive.json")), "cluster_id": f"{cluster_and_revision(source)[0]:x}"}
@@ -179,5 +182,7 @@ def test_an_archive_of_the_first_release_is_read_and_continued(tmp_path, age_day
             reaches(objects, client.put("/color", "red"), timeline=2)
             wait_for(lambda: len(Catalog.of(objects.list()).newest.bases) >= bases, WAIT_S, "the bases are made")
         assert len(Catalog.of(objects.list()).newest.bases) == bases
+        monkeypatch.setattr(takeover, "_HANDOVER_S", 0.0)
+        assert run("adopt", objects.url, f"--endpoints={server.endpoint}") == 0
         assert [each.text for each in Archive(objects).history("/color")] == ["blue", "green", "red"]
         assert run("verify", objects.url, f"--endpoints={server.endpoint}") == 0

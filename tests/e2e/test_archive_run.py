@@ -193,7 +193,7 @@ def test_another_store_begins_a_timeline(make_server):
             wait_for(lambda: len(objects.catalog.timelines) == 2, WAIT_S, "a second timeline")
             reaches(objects, client.put("b", "last"))
     assert said(log, "began a new timeline")
-    with pytest.raises(ChoiceNeeded, match="timeline 2 does not descend from timeline 1"):
+    with pytest.raises(ChoiceNeeded, match="timeline 2 is not known to have begun with a restore"):
         Archive(objects).get("b")
     assert Archive(objects, timeline=2).get("b").text == "last"
     assert Archive(objects, timeline=1).get("a").text == "4"
@@ -266,7 +266,7 @@ def test_a_running_writer_notices_damage_and_a_wrong_clock(make_server, monkeypa
 
         ahead_ms = -7_200_000
         wait_for(lambda: objects.catalog.newest.number == 2 and objects.catalog.latest(), WAIT_S, "a new timeline")
-        assert Archive(objects).point().time_ms == BEGAN_MS + ahead_ms
+        assert Archive(objects, timeline=2).point().time_ms == BEGAN_MS + ahead_ms
 
         objects.delete(["archive.json"])
         wait_for(lambda: "archive.json" in dict(objects.list()), WAIT_S, "the first file is written again")

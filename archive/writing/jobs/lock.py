@@ -14,7 +14,6 @@ from actcd.archive.timelines.writer_lock import RENEW_S, STALE_S, Progress, Writ
 from actcd.archive.writing.jobs.job import RETRY_S, Job
 from actcd.archive.writing.jobs.messages import Acquired, Displaced, Release, Released, StandingBy
 from actcd.archive.writing.recognition import (
-    Landmarks,
     archived_auth,
     check_encryption,
     check_position,
@@ -30,15 +29,12 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from actcd.actors.runtime.actor import Dispatcher
-    from actcd.archive.format.layout import Position
     from actcd.archive.writing.jobs.job import World
     from actcd.archive.writing.recognition import Tip
 
 _COMPARE_S: Final = 10.0
 """Interval at which a writer that stands by compares the end of the timeline with its store."""
 _STANDBY_TIMEOUT_S: Final = 2.0
-_COPY_S: Final = 60.0
-"""Interval at which the writer of a copy looks at the archive."""
 
 
 class AnotherStore(ArchiveError):
@@ -47,7 +43,7 @@ class AnotherStore(ArchiveError):
 
 @final
 class LockActor(Job):
-    """A store without a timeline gets one only if no other store is being archived, so a drill cannot take over."""
+    """A store without a timeline begins one as soon as it knows whether other stores are still being archived."""
 
     name = "lock"
 
@@ -62,8 +58,6 @@ class LockActor(Job):
         self._release: Release | None = None
         self._has_written = False
         """Whether the last timeline was held by this process, so that no other writer has to be waited for."""
-        self._held_at: Position | None = None
-        """The last position of the store while this process held a lock."""
         self._broken = 0
         """This timeline and earlier ones must not be continued."""
         self._tip: Tip | None = None
@@ -75,11 +69,13 @@ class LockActor(Job):
         self._activity: object = None
         self._first_active_s = self._last_active_s = 0.0
         """When the writer of another store was first and last seen to be active."""
+        self._first_ends: dict[int, int] = {}
+        """The ends of the timelines at that first time."""
 
     @override
     def take(self, message: Progress | Release) -> None:
         if isinstance(message, Progress):
-            self._progress, self._held_at = message, message.position
+            self._progress = message
         else:
             self._release = message
             self.wake()
@@ -87,7 +83,7 @@ class LockActor(Job):
     @override
     def retry_pause_s(self, error: Exception) -> float:
         if isinstance(error, AnotherStore):
-            return _COPY_S if self._is_copy else min(RENEW_S, 4 * self.world.poll_s)
+            return min(RENEW_S, 4 * self.world.poll_s)
         return RETRY_S
 
     @override
@@ -142,12 +138,9 @@ class LockActor(Job):
         except OtherHistory as error:
             if lines:
                 check_encryption(objects, read_tip(objects, lines[-1]), world.recipients)
-            self._wait_for_others(lines, error)
             self._begin(lines, error)
             return
         check_encryption(objects, tip, world.recipients)
-        if self._is_copy and not tip.known.revision:  # any store fits a timeline that another one has just begun
-            self._wait_for_others(lines, OtherHistory("the timeline is empty"))
         self._activity = None
         if self._lock is None or self._lock.timeline != tip.line.number:
             self._lock = WriterLock(objects, tip.line.number, world.options.name, self._process, world.options.every_s)
@@ -167,50 +160,35 @@ class LockActor(Job):
         self._holder = _name(lock)
         self._report(position.revision)
 
-    @property
-    def _is_copy(self) -> bool:
-        """Whether another store was archived for a while beside this one. Then this one does not replace it."""
-        return self._activity is not None and self._last_active_s - self._first_active_s > STALE_S
-
-    def _wait_for_others(self, lines: Sequence[Line], reason: OtherHistory) -> None:
-        """Raise AnotherStore unless all writers of other stores have ended."""
-        if self._has_written or not lines or self._was_displaced():
-            return
+    def _has_rival(self, lines: Sequence[Line], reason: OtherHistory) -> bool:
+        """Return whether another store is archived beside this one. Raises AnotherStore until that is known."""
+        if self._has_written or not lines:
+            return False
         ends = lines[-1].origin.ends if lines[-1].origin else {}  # their writers were waited for then
-        claims = [(it.claim, it.timeline.last_revision) for it in lines if it.complete_ms != ends.get(it.number)]
+        claims = [(it.claim, it.timeline.last_revision) for it in lines if it.end_ms != ends.get(it.number)]
         claims.append((read_claim(self.world.objects, 0), 0))
         active = [each for each in claims if each[0] is not None and not each[0].is_released]
         now_s = self.world.now_s()
         if self._activity is None:
-            self._first_active_s = now_s
+            self._first_active_s, self._first_ends = now_s, {each.number: each.end_ms for each in lines}
         if active != self._activity:
             self._activity, self._last_active_s = active, now_s
-        if self._is_copy:
-            raise AnotherStore(
-                f"this store is not archived, because another one of the same cluster was archived in "
-                f"{self.world.objects.url} while this one ran, as in a drill. If it is to replace that one, stop that "
-                "one, and restart this writer. Otherwise give it another archive"
-            )
+        if self._last_active_s - self._first_active_s > STALE_S:
+            return True
         if active and now_s - self._last_active_s < STALE_S:
             raise AnotherStore(
-                f"this store is not archived yet: it continues no timeline of {self.world.objects.url}, and begins "
-                f"one when the writer of the other store has been silent for {STALE_S:.0f} s"
+                f"this store is not archived yet: it continues no timeline of {self.world.objects.url}, and waits up "
+                f"to {2 * STALE_S:.0f} s for the writer of the other store to end"
             ) from reason
-
-    def _was_displaced(self) -> bool:
-        """Return whether this process has written for the present store, whose timeline a copy of its disk now has."""
-        if self._held_at is None:
-            return False
-        try:
-            check_position(self.world.source, Landmarks(0, self._held_at, {}))
-        except OtherHistory:
-            self._held_at = None
-        return self._held_at is not None
+        return False
 
     def _begin(self, lines: Sequence[Line], reason: OtherHistory) -> None:
-        world = self.world
+        world, has_rival = self.world, self._has_rival(lines, reason)
         number = lines[-1].number + 1 if lines else 1
-        origin = new_origin(world.source, lines, world.clocks().wall_ms)
+        now_ms = world.clocks().wall_ms
+        origin = new_origin(world.source, lines, now_ms, has_restored_log=world.options.has_restored_log)
+        if has_rival:  # so that readers see at once that the other timeline went on
+            origin = origin._replace(ends=self._first_ends)
         with suppress(ObjectExists):  # another writer was faster, perhaps for the same store
             world.objects.put_new(origin_path(number), origin.encode())
             if lines:

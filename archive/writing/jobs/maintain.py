@@ -13,8 +13,8 @@ from actcd.archive.format.catalog import AUTH, BASE, Catalog, NotCovered, Timeli
 from actcd.archive.format.joins import agree, check, sound_cover
 from actcd.archive.timelines import upkeep
 from actcd.archive.timelines.addresses import keep_peer_urls
-from actcd.archive.timelines.identity import keep_claim
-from actcd.archive.timelines.lineage import Line, lines_of
+from actcd.archive.timelines.identity import keep_claim, set_owner
+from actcd.archive.timelines.lineage import Line, candidates, lines_of
 from actcd.archive.timelines.origin import keep_origin, read_origin
 from actcd.archive.timelines.writer_lock import read_claim
 from actcd.archive.writing.jobs.job import Job
@@ -57,6 +57,7 @@ class UpkeepActor(Job):
         self._has_worked = False
         self._origin = start.tip.line.origin
         self._doubt = ""
+        self._last_number = self._timeline
         self._others: object = None
         """What the timelines before and after this one showed in the last round."""
         self._first_revision = 0
@@ -103,7 +104,7 @@ class UpkeepActor(Job):
         timeline = self._list()
         cover = self._check(timeline, order)
         keep_peer_urls(world.objects, self._timeline, peer_urls(world.source))
-        self._settle()
+        self._check_default()
         sound = timeline.without(self._damaged)
         for group in upkeep.merges(sound, order.time_ms):
             self._merge(group)
@@ -178,23 +179,30 @@ class UpkeepActor(Job):
             del self._read[entry]
         self._reread_bytes = 0
 
-    def _settle(self) -> None:
-        """Store the timeline's descent, and report whether it is the default.
+    def _check_default(self) -> None:
+        """Report whether restores take this timeline by default.
 
         That lists the whole archive, so it is repeated only while there is a doubt, or another timeline has changed.
         """
         objects, number = self.world.objects, self._timeline
-        others = [read_claim(objects, each) for each in range(number)], read_origin(objects, number + 1)
-        if self._origin and not self._doubt and others == self._others:
+        others = (
+            [read_claim(objects, each) for each in range(self._last_number + 1) if each != number],
+            [read_origin(objects, each) for each in range(number, self._last_number + 2)],
+        )
+        if not self._doubt and others == self._others:
             return
         lines = lines_of(objects, Catalog.of(objects.list()))
-        for line in lines:
-            if line.number == number and line.timeline.bases:
-                self._origin, self._others = line.settle(self._origin), others
-                doubt = line.doubt() if line is lines[-1] else f"another store has begun timeline {lines[-1].number}"
-                if doubt != self._doubt:
-                    self._doubt = doubt
-                    self.tell(Doubted(doubt))
+        if not any(each.number == number and each.timeline.bases for each in lines):
+            return
+        newest = candidates(lines)[-1]
+        doubt = newest.doubt() if newest.number == number else f"another store has timeline {newest.number}"
+        if not doubt:
+            with suppress(Denied):
+                set_owner(objects, lines, self._cluster_id)
+        self._others, self._last_number = others, lines[-1].number
+        if doubt != self._doubt:
+            self._doubt = doubt
+            self.tell(Doubted(doubt))
 
     def _merge(self, group: list[Entry]) -> None:
         """Merge each run of segments in *group* that belong together."""

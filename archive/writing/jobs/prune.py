@@ -38,7 +38,7 @@ class PruneActor(Job):
         for fault in plan.faults:
             world.logger.warning("a segment is damaged", error=fault)
         if plan.entries:
-            prune(world.objects, lines, plan)
+            prune(world.objects, plan)
             size_bytes = sum(each.size_bytes for each in plan.entries)
             world.logger.info("pruned the archive", count=len(plan.entries), size_bytes=size_bytes)
         return _ROUNDS * maintain.ROUND_S

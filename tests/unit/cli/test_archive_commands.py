@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 import os
+import shlex
 import signal
 from typing import TYPE_CHECKING
 
@@ -200,11 +202,11 @@ def test_a_time_after_lost_segments_gives_no_earlier_state(source, tmp_path, cap
 
 
 def test_a_timeline_that_began_empty_has_to_be_chosen(source, tmp_path, capsys):
-    Source(source.objects, timeline=2).save(time_ms=time_of(20))
+    Source(source.objects, timeline=2).begin(time_of(20), is_restored=False).save(time_ms=time_of(20))
     for command in (("restore", f"--data-dir={tmp_path / 'new'}"), ("history", "a"), ("get", "a", "--at=now")):
         run(command[0], tmp_path / "archive", *command[1:], code=1)
         message = capsys.readouterr().err
-        assert "timeline 2 does not descend from timeline 1" in message
+        assert "timeline 2 is not known to have begun with a restore" in message
         assert "timeline 1: revisions 1 to 8" in message
         assert "timeline 2: revisions 1 to 1" in message
     run("verify", tmp_path / "archive", code=1)
@@ -213,8 +215,36 @@ def test_a_timeline_that_began_empty_has_to_be_chosen(source, tmp_path, capsys):
     assert "in timeline 1 to" in capsys.readouterr().out
 
 
+@pytest.mark.parametrize("key", ["it's a key", "-a"])
+def test_a_refusal_has_a_command_for_each_timeline(key, source, tmp_path, capsys):
+    for each in (source, Source(source.objects, timeline=2)):
+        each.write((key.encode(), b"in %d" % each.timeline))
+        each.save()
+    run("get", "--print-value-only", "--", tmp_path / "archive", key, code=1)
+    for command in capsys.readouterr().err.splitlines()[2::2]:
+        run(*shlex.split(command)[2:])
+    assert capsys.readouterr().out == "in 1\nin 2\n"
+
+
+@pytest.mark.parametrize("login", [("--user=root:secret",), ("--user", "root", "--password", "secret")])
+def test_a_printed_command_has_no_password(login, source, tmp_path, capsys):
+    Source(source.objects, timeline=2).save()
+    run("verify", tmp_path / "archive", *login, code=1)
+    assert " --user=root --timeline=1\n" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(("position", "code"), [([4, 8], 0), ([11, 8], 1), ([0, 0], 1)])
+def test_an_origin_of_0_1_0_counts_by_its_position_and_not_by_equal_content(position, code, source, tmp_path):
+    source.timeline = 2
+    source.save(time_ms=time_of(20))
+    origin = {"began_ms": time_of(20), "position": position, "ends": {1: time_of(8)}, "shared": {1: 8}}
+    source.objects.put("0002/timeline.json", json.dumps(origin).encode())
+    run("get", tmp_path / "archive", "leased", code=code)
+    run("get", tmp_path / "archive", "leased", "--at", show_moment(time_of(7)), code=int(position == [0, 0]))
+
+
 def test_pruning_does_not_give_a_time_or_revision_to_the_abandoned_timeline(source, tmp_path, capsys):
-    later = Source(source.objects, timeline=2)
+    later = Source(source.objects, timeline=2).begin(time_of(100), is_restored=True)
     later.write((b"a", b"1"))
     later.save(time_ms=time_of(100))
     for _ in range(9):

@@ -10,12 +10,12 @@ import pytest
 
 from actcd.cli.commands.arguments import RunTool, parse
 from actcd.cli.tools import programs
-from actcd.cli.tools.output import human_size
 from actcd.cli.tools.programs import EXIT_BAD_ARGUMENTS, EXIT_FAILED
 from actcd.cli.tools.snapshot import SNAPSHOT, format_status
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.mvcc.store import Store
+from actcd.core.sizes import human_size
 from actcd.files.filesystem import PosixFileSystem
 from actcd.storage.bbolt.export import export
 from actcd.storage.bbolt.status import Status, read_status

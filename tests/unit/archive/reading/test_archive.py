@@ -118,7 +118,7 @@ def test_a_restored_cluster_has_a_timeline_of_its_own(tmp_path):
     first.write((b"a", b"lost"))
     first.save_changes()
     second.write((b"a", b"first"))
-    second.save(time_ms=time_of(10))
+    second.begin(time_of(10), is_restored=True).save(time_ms=time_of(10))
     second.write((b"a", b"second"))
     second.save_changes()
     archive = Archive(str(tmp_path))
