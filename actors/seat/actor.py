@@ -17,7 +17,7 @@ from actcd.core.seats.backup import archive_states
 from actcd.core.seats.leader_step import CompareHashes, leader_step
 from actcd.core.seats.listed import Policy
 from actcd.core.seats.memory import Memory
-from actcd.core.seats.own_step import Begin, Wait, own_step
+from actcd.core.seats.own_step import Begin, Vote, Wait, own_step
 from actcd.core.seats.report import State
 from actcd.core.seats.status import status
 from actcd.core.seats.survey import Survey, places
@@ -78,6 +78,7 @@ class SeatActor(NodeActor[SeatMessage]):
         clock: Clock,
         logger: structlog.stdlib.BoundLogger,
         certificates: Callable[[], tuple[Expiry, ...]] = tuple,
+        free_bytes: Callable[[], int] = int,
     ) -> None:
         """*own* has what the start knows of this seat. Without a *member*, that is its whole report."""
         super().__init__(dispatcher)
@@ -88,6 +89,7 @@ class SeatActor(NodeActor[SeatMessage]):
         self._clock = clock
         self._logger = logger
         self._certificates = certificates
+        self._free_bytes = free_bytes
         self._extensions = None if member is None else member.extensions
         self._memory = Memory()
         self._replies = PendingReplies(self.actor_ref, NO_APPLY if member is None else member.apply)
@@ -136,8 +138,8 @@ class SeatActor(NodeActor[SeatMessage]):
                 assert_never(message)
 
     def _refresh(self) -> None:
-        """Update the parts of the report that only people read."""
-        self._own = self._own._replace(certificates=self._certificates())
+        """Update the parts of the report that only people and commands read."""
+        self._own = self._own._replace(certificates=self._certificates(), free_bytes=self._free_bytes())
         if self._extensions is not None:
             self._extensions.tell(Collect(0, self.actor_ref))
 
@@ -184,6 +186,9 @@ class SeatActor(NodeActor[SeatMessage]):
         if own.state is State.EMPTY and now_s - self._started_s >= REFUSAL_S:
             self._own = self._own._replace(note="")
         step = own_step(own, survey, memory.earlier, self._policy)
+        if isinstance(step, Vote):
+            self._own = self._own._replace(vote=step.name)
+            step = Wait("the votes of the restored seats")
         if step is not None and not isinstance(step, Wait):
             if isinstance(step, Begin) and step.is_founder:  # which takes long with restore-on-start
                 waiting = f"{own.name}, which founds the cluster, and first reads its archive if it has one"

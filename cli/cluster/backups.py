@@ -1,4 +1,4 @@
-"""The source of `actcd cluster restore`: a snapshot file, or one that is made from an archive."""
+"""The source of `actcd cluster restore`: a snapshot file, or one that is made from an archive or a data directory."""
 
 from __future__ import annotations
 
@@ -9,16 +9,16 @@ from actcd.archive.buckets.places import read_place
 from actcd.archive.writing.takeover import predecessor_in
 from actcd.cli.archive.common import AT, BEFORE_DELETE, IDENTITY, REVISION, TIMELINE, checked_url, described, opened
 from actcd.cli.archive.restore import OLD_USERS, chosen_state, save_state
+from actcd.cli.data.recover import save_stopped, shortcomings
 from actcd.cli.tools.commands import BadArguments, switch
 from actcd.cli.tools.offline import NotUsable
 from actcd.cli.tools.output import Progress
 from actcd.daemon.bootstrap.founding import find_predecessor
 from actcd.daemon.seats.elsewhere import runs_elsewhere
-from actcd.daemon.wiring.extension_loader import find_extensions
+from actcd.daemon.seats.folder import SeatFolder
+from actcd.daemon.wiring.extension_loader import ExtensionLoadError, find_extensions
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from actcd.cli.tools.commands import Invocation, Option
     from actcd.config.schema import Config
     from actcd.core.seats.recovery import Predecessor
@@ -38,10 +38,10 @@ class Backup(NamedTuple):
     warnings: tuple[str, ...] = ()
 
 
-def read_backup(given: Invocation, config: Config, cluster_ids: Sequence[int], folder: Path) -> Backup:
-    """Return the backup for the seats of *cluster_ids*, with temporary files in *folder*. Raises ArchiveError."""
+def read_backup(given: Invocation, config: Config, seated: Predecessor, folder: Path) -> Backup:
+    """Return the backup that replaces the *seated* data, with temporary files in *folder*. Raises ArchiveError."""
     (source,), warnings = given.words, list[str]()
-    path = Path(source)
+    path, snapshot, cluster_ids = Path(source), folder / "snapshot", seated.cluster_ids
 
     def unless_running(found: Predecessor | None) -> Predecessor | None:
         if found is not None and runs_elsewhere(found, config.seats.members):
@@ -52,19 +52,32 @@ def read_backup(given: Invocation, config: Config, cluster_ids: Sequence[int], f
         return found
 
     def configured() -> Predecessor | None:
-        extensions = find_extensions(config.own.extensions)
+        extensions = []
+        for entry in config.own.extensions:
+            try:
+                extensions += find_extensions([entry])
+            except ExtensionLoadError as error:  # the seats may have other paths and variables than this shell
+                warnings.append(f"This command ignores the extension {entry.actor}: {str(error).partition('): ')[2]}.")
         return find_predecessor(extensions, cluster_ids, lambda: False, lambda error: warnings.append(f"{error}."))
 
+    is_data_dir = bool(source) and (path / "member").is_dir()
+    if (is_data_dir or path.is_file()) and (flags := [option.name for option in _ARCHIVE_FLAGS if given[option]]):
+        raise BadArguments(f"--{flags[0]} needs an archive, and {source} has only one state")
+    if is_data_dir:
+        data = SeatFolder(path, config.member.wal_dir if path.samefile(config.member.data_dir) else "")
+        warnings += shortcomings(save_stopped(data, snapshot, config), data)
+        cluster = unless_running(configured())
+        return Backup(snapshot, f"the data in {source}", is_checked=True, cluster=cluster, warnings=tuple(warnings))
+    if source and (inside := sorted(str(each.parent) for each in path.glob("*/member"))):
+        raise NotUsable(f"{source} contains no archive. Choose one of its data directories: {', '.join(inside)}")
     if path.is_file():
-        if flags := [f"--{option.name}" for option in _ARCHIVE_FLAGS if given[option]]:
-            raise BadArguments(f"{flags[0]} needs an archive, and {source} is a snapshot, which has one state")
         return Backup(path, f"the snapshot {source}", given[_SKIP_HASH], unless_running(configured()), tuple(warnings))
     url = checked_url(source)
     if (local := read_place(url).folder) and not Path(local).is_dir():
-        raise NotUsable(f'"{url}" is neither a snapshot file nor the folder of an archive')
-    archive, snapshot = opened(url, given), folder / "snapshot"
+        raise NotUsable(f'"{url}" is neither a snapshot file, nor a data directory, nor the folder of an archive')
+    archive = opened(url, given)
     with Progress() as progress:
-        plan = chosen_state(archive, given, folder, progress)
+        plan = chosen_state(archive, given, folder, progress, seated.revision)
         save_state(plan, snapshot, progress)
     cluster = unless_running(configured() or predecessor_in(archive.objects, cluster_ids))
     if cluster is None:

@@ -12,7 +12,7 @@ from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING, Final
 
 from actcd.cli.archive.common import reported
-from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
+from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, EXIT_INTERRUPTED, CommandError
 from actcd.cli.cluster.asking import ask_cluster
 from actcd.cli.cluster.backups import BACKUP_FLAGS, Backup, read_backup
 from actcd.cli.cluster.settings import SHARED, config_of
@@ -31,15 +31,24 @@ from actcd.cli.tools.commands import (
 from actcd.cli.tools.offline import Kind, NotUsable, Place, lock_store
 from actcd.cli.tools.output import Progress, put_line
 from actcd.core.printable import printable
-from actcd.core.seats.recovery import Refused, check_held, check_rejoin, plan_recovery, plan_restore, predecessor_on
+from actcd.core.seats.recovery import (
+    Refused,
+    better_copy,
+    check_held,
+    check_rejoin,
+    check_space,
+    plan_recovery,
+    plan_restore,
+    predecessor_on,
+)
 from actcd.daemon.bootstrap.storage import BootstrapError
 from actcd.daemon.seats.folder import Ids, SeatFolder
 from actcd.daemon.seats.new_ids import draw_ids, random_id
-from actcd.daemon.wiring.extension_loader import ExtensionLoadError
 from actcd.files.filesystem import PosixFileSystem
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
+    from pathlib import Path
 
     from actcd.cli.data.restore import Restored
     from actcd.cli.tools.commands import Invocation
@@ -61,7 +70,8 @@ def _recover(given: Invocation) -> None:
     name = config.member.name
     survey, found = ask_cluster(config)
     put_line(status_text(found))
-    with _refusals():
+    cluster_id = 0
+    with _refusals(lambda: _outcome("recovery", config, cluster_id)):
         plan = plan_recovery(name, survey)
         folder = _folder(config)
         put_line(
@@ -73,40 +83,76 @@ def _recover(given: Invocation) -> None:
         with folder.staging() as new, _held(folder):
             check_held(name, ask_cluster(config)[0], survey)
             backup = Backup(new.path.with_name("snapshot"), f"the data of {name}", is_checked=True)
-            former_id = save_whole_log(config, folder, backup.snapshot)
+            saved = save_whole_log(config, folder, backup.snapshot)
+            if saved.fault:
+                raise Refused(
+                    f"entry {saved.last_index + 1} cannot be applied: {saved.fault}. Nothing was changed. Stop {name}, "
+                    "and restore the snapshot that `actcd snapshot save --data-dir` makes of its data"
+                )
             restored = _build(config, new, backup, given[_BUMP], 0)
-            cluster_id = draw_ids(new, former_id)
-            _offer(folder, new, former_id, plan.source.replaced)
+            cluster_id = draw_ids(new, saved.cluster_id)
+            _offer(folder, new, saved.cluster_id, plan.source.replaced)
     _put_result("Recovered", restored, cluster_id)
     put_line(f"{name} starts now, and empty seats join it. Its earlier data will be in {folder.path / 'aside'}.")
 
 
 def _restore(given: Invocation) -> None:
     config = config_of(given, is_local=True)
-    name, folder = config.member.name, _folder(config, needs_data=False)
-    with _refusals(), folder.staging() as new:
-        survey = ask_cluster(config)[0]
-        plan_restore(name, survey)  # before the long work
-        backup = read_backup(given, config, survey.cluster_ids, new.path.parent)
-        restored = _build(config, new, backup, given[_BUMP], predecessor_on(survey, backup.cluster).revision)
-        survey, found = ask_cluster(config)
-        put_line(status_text(found))
-        warnings = plan_restore(name, survey)
-        put_line(
-            f"\nThis replaces the data of all seats by {printable(backup.description)}: {restored.key_count} keys and "
-            f"{restored.lease_count} leases, at revision {restored.snapshot_revision}."
+    name, folder, cluster_id = config.member.name, _folder(config, needs_data=False), 0
+    own_ids = folder.ids(Ids.CLUSTER)  # which no report has if all seats are stopped
+    with _refusals(lambda: _outcome("restore", config, cluster_id)):
+        with folder.staging() as new:
+            survey = ask_cluster(config)[0]
+            plan_restore(name, survey)  # before the long work
+            backup = read_backup(given, config, predecessor_on(survey, None, own_ids), new.path.parent)
+            restored = _build(config, new, backup, given[_BUMP], predecessor_on(survey, backup.cluster).revision)
+            survey, found = ask_cluster(config)
+            put_line(status_text(found))
+            warnings = (*plan_restore(name, survey), *check_space(name, survey, restored.store_bytes))
+            put_line(
+                f"\nThis replaces the data of all seats by {printable(backup.description)}: {restored.key_count} keys "
+                f"and {restored.lease_count} leases, at revision {restored.snapshot_revision}."
+            )
+            for warning in (*warnings, *backup.warnings):
+                put_line(printable(warning))
+            _confirm(given, name)
+            replaced = predecessor_on(survey, backup.cluster, own_ids).cluster_ids
+            former_id = next(iter(replaced), 0)
+            cluster_id = draw_ids(new, backup.cluster.cluster_ids[0] if backup.cluster else former_id or random_id())
+            with _held(folder):
+                check_held(name, ask_cluster(config)[0], survey)
+                if aside := folder.next_aside(time.time()) if folder.has_data else None:
+                    new.name_aside(aside)
+                _offer(folder, new, former_id, replaced)
+        try:
+            _put_result("Restored", restored, cluster_id)
+            _await_seats(config, survey, cluster_id, given[_TIMEOUT])
+        finally:
+            put_line(_undoing(given, aside, better_copy(name, survey, found)))
+            sys.stdout.flush()
+
+
+def _undoing(given: Invocation, aside: Path | None, better: str) -> str:
+    """Return how to undo a restore: from *aside* on this seat, unless another seat had *better* data."""
+    if better:
+        return (
+            f"To undo this restore, run this on {printable(better)}, which had the newest data, with its newest folder "
+            "in aside/:\nactcd cluster restore DATA_DIR/aside/TIME"
         )
-        for warning in (*warnings, *backup.warnings):
-            put_line(printable(warning))
-        _confirm(given, name)
-        replaced = predecessor_on(survey, backup.cluster).cluster_ids
-        former_id = next(iter(replaced), 0)
-        cluster_id = draw_ids(new, backup.cluster.cluster_ids[0] if backup.cluster else former_id or random_id())
-        with _held(folder):
-            check_held(name, ask_cluster(config)[0], survey)
-            _offer(folder, new, former_id, replaced)
-    _put_result("Restored", restored, cluster_id)
-    _await_seats(config, survey, cluster_id, given[_TIMEOUT])
+    if aside is None:
+        return "No running member had data, so there is nothing to undo."
+    # A seat that still runs 0.2.0 names the folder itself, a moment later.
+    aside = min((each for each in aside.parent.glob("[0-9]*") if each >= aside), default=aside)
+    command = given.with_words([str(aside.absolute())]).command_line(without=(*BACKUP_FLAGS, _YES, _BUMP, _TIMEOUT))
+    return f"To undo this restore, run:\n{command}"
+
+
+def _outcome(noun: str, config: Config, cluster_id: int) -> str:
+    """Return whether an interrupted command has handed over the cluster *cluster_id*, as the files show."""
+    folder = SeatFolder(config.member.data_dir)
+    if cluster_id and (folder.recovered.exists() or folder.id(Ids.CLUSTER) == cluster_id):
+        return f"interrupted, but the {noun} goes on. `actcd cluster status` shows its progress"
+    return f"interrupted. Nothing was changed, and the {noun} does not go on"
 
 
 def _build(config: Config, new: SeatFolder, backup: Backup, bump: int, seen_revision: int) -> Restored:
@@ -215,13 +261,15 @@ def _held(folder: SeatFolder) -> Iterator[None]:
 
 
 @contextmanager
-def _refusals() -> Iterator[None]:
+def _refusals(interrupted: Callable[[], str] = lambda: "interrupted. Nothing was changed") -> Iterator[None]:
     """Turn refusals into errors of the command, and signals too, so that temporary files are removed."""
     try:
-        with reported(Refused, BootstrapError, ExtensionLoadError):
+        with reported(Refused, BootstrapError):
             yield
     except CommandError as error:
         sys.stdout.flush()
+        if error.exit_code == EXIT_INTERRUPTED:
+            raise NotUsable(interrupted()) from error
         text = "\n".join(map(printable, str(error).splitlines()))
         raise (BadArguments if error.exit_code == EXIT_BAD_ARGUMENTS else NotUsable)(text) from error
 
@@ -232,9 +280,15 @@ REPAIRS: Final = (
         "Bring the whole cluster to the state of a snapshot, or to any moment of an archive.\n\nRun it on the machine "
         "of one seat, whether the seats are healthy, empty or without a majority. It checks the backup, shows what "
         "will be lost, and asks before it acts. The data of each seat is moved aside. It needs free space of three "
-        "times the data's size.",
+        "times the data's size. Its last line is the command that undoes it.",
         _restore,
-        (Word("BACKUP", "A snapshot file, or an archive: a folder, s3://BUCKET/PREFIX, gs:// or az://"),),
+        (
+            Word(
+                "BACKUP",
+                "A snapshot file, a data directory that is not in use, such as DATA_DIR/aside/TIME, or an archive: a "
+                "folder, s3://BUCKET/PREFIX, gs:// or az://",
+            ),
+        ),
         (*BACKUP_FLAGS, _YES, _BUMP, _TIMEOUT),
         shared=SHARED,
         examples=("actcd cluster restore backup.db", 'actcd cluster restore s3://backups/etcd --at "10 minutes ago"'),

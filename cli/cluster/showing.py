@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING
 from actcd.cli.tools.output import table
 from actcd.core.printable import printable
 from actcd.core.seats.report import Report, State
+from actcd.core.seats.space import missing_bytes
+from actcd.core.sizes import human_size
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -25,12 +27,15 @@ def status_text(found: Status, own_certificates: Sequence[Expiry] = ()) -> str:
     lines = list(_summary(found))
     if found.leader and found.leader.is_full:
         lines.append("A NOSPACE alarm blocks writes. `actcd du` shows what fills the store.")
+    store_bytes = found.leader.store_bytes if found.leader else 0
     for each in found.seats:
         report = each.answer
         if isinstance(report, Report) and report.state is not State.EMPTY and report.note not in report.waiting:
             lines.append(f"{report.name} is {report.state.value}: {report.note}.")
         if isinstance(report, Report) and report.is_disk_full:
             lines.append(f"{report.name} rejects writes, because its disk is full.")
+        if isinstance(report, Report) and not each.is_healthy and (size_bytes := missing_bytes(report, store_bytes)):
+            lines.append(f"{report.name} needs {human_size(size_bytes)} more disk space for the leader's snapshot.")
         # An empty seat only repeats what the others wait for.
         is_out = isinstance(report, Report) and report.state not in {State.MEMBER, State.EMPTY}
         if isinstance(report, Report) and is_out and report.waiting not in {"", found.waiting}:
@@ -119,6 +124,7 @@ def _fields(each: SeatStatus) -> dict[str, object]:
         "version": report.version,
         "commit": report.commit,
         "diskFull": report.is_disk_full,
+        "freeBytes": report.free_bytes or None,
         "certificatesExpire": {each.setting: each.until_s for each in report.certificates},
         "note": report.note,
         "waitingFor": report.waiting,

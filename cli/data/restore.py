@@ -93,6 +93,7 @@ class Restored:
     key_count: int
     """Without the empty key, which only marks a raised revision."""
     lease_count: int
+    store_bytes: int
     notes: tuple[str, ...]
     """Sentences with information for the operator."""
 
@@ -187,6 +188,7 @@ def _restore(options: RestoreOptions, fs: FileSystem, progress: Callable[[str, i
             applier.store.revision,
             sum(row != CURRENT for row in applier.store.staging.scan_keys(CURRENT, after(CURRENT))),
             len(applier.leases),
+            backend.size_bytes(),
             tuple(_notes(options, applier, imported.unknown_buckets, newer_version, kept_version)),
         )
         snapshot = applier.raft_snapshot()

@@ -11,18 +11,22 @@ import signal
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from actcd.cli.client.errors import CommandError
 from actcd.cli.data.restore import restore
 from actcd.cli.tools.commands import (
     BadArguments,
     Command,
     Word,
     duration_option,
+    number_option,
     switch,
     text_option,
     write_out,
 )
-from actcd.cli.tools.output import Progress, human_size, put_line, table
+from actcd.cli.tools.offline import NotUsable
+from actcd.cli.tools.output import Progress, put_line, table
 from actcd.cli.tools.restoring import BUMP_FLAGS, MEMBER_FLAGS, put_restored, restore_options
+from actcd.core.sizes import human_size
 from actcd.files.filesystem import PosixFileSystem
 from actcd.storage.bbolt.status import read_status
 
@@ -43,6 +47,9 @@ _USER = text_option("user", "User name, with the password after a colon or in --
 _PASSWORD = text_option("password", "The password of --user")
 _DIAL_TIMEOUT = duration_option("dial-timeout", "Timeout of the connection attempt", 2.0)
 _COMMAND_TIMEOUT = duration_option("command-timeout", "Time limit of the whole command; none if not given", None)
+_DATA_DIR = text_option("data-dir", "Read this data directory of a stopped member instead of an endpoint", "", "DIR")
+_WAL_DIR = text_option("wal-dir", "With --data-dir: the directory of the log, if it is elsewhere", "", "DIR")
+_END_INDEX = number_option("end-index", "With --data-dir: leave out this entry of the log, and all later ones")
 
 _SKIP_HASH = switch("skip-hash-check", "Accept a file without a hash, such as a copied database")
 _MEMORY_MAP = text_option(
@@ -78,12 +85,41 @@ def format_status(status: Status, how: str) -> str:
 
 
 def _save(given: Invocation) -> None:
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # so that an interruption removes the incomplete file
+    if given[_DATA_DIR]:
+        _save_directory(given)
+    elif given[_WAL_DIR] or given[_END_INDEX]:
+        raise BadArguments("--wal-dir and --end-index need --data-dir")
+    else:
+        _download(given)
+
+
+def _save_directory(given: Invocation) -> None:
+    from actcd.cli.data.recover import save_stopped, shortcomings  # imports the start of a member
+    from actcd.daemon.seats.folder import SeatFolder
+
+    folder, path = SeatFolder(given[_DATA_DIR], given[_WAL_DIR]), Path(given.words[0])
+    if path.is_dir() or not path.parent.is_dir():
+        raise BadArguments(f"{path} must be a file in a folder that exists")
+    try:
+        saved = save_stopped(folder, path, end_index=given[_END_INDEX])
+    except (NotUsable, OSError) as error:
+        raise CommandError(str(error)) from error
+    except KeyboardInterrupt:
+        raise CommandError("interrupted") from None
+    put_line(f"Snapshot saved at {given.words[0]}")
+    log = "log" if saved.lacking else "whole log"
+    put_line(f"It has revision {saved.revision}, and the {log} up to entry {saved.last_index}.")
+    for sentence in shortcomings(saved, folder):
+        put_line(sentence)
+
+
+def _download(given: Invocation) -> None:
     from actcd.cli.client.options import settings_of  # imports the client, which only this command needs
     from actcd.cli.data.snapshot_save import save
 
     if "," in given[_ENDPOINTS] or not given[_ENDPOINTS].strip():
         raise BadArguments("snapshot must be requested to one selected node, not multiple ones: give one endpoint")
-    signal.signal(signal.SIGINT, signal.default_int_handler)  # so that an interruption removes the incomplete file
     with Progress() as progress:
         version = save(Path(given.words[0]), settings_of(given), given[_COMMAND_TIMEOUT], progress)
     put_line(f"Snapshot saved at {given.words[0]}")
@@ -113,8 +149,10 @@ SNAPSHOT = Command(
     commands=(
         Command(
             "save",
-            "Download a snapshot from a running member.\n\nWrites continue in the meantime. The file gets its final "
-            "name only when it is complete and its hash is correct.",
+            "Save a snapshot of a running or a stopped member.\n\nWrites continue during a download. The file gets its "
+            "final name only when it is complete and its hash is correct.\n\nWith --data-dir, the log is applied to a "
+            "temporary copy beside FILE. If an entry cannot be applied, the snapshot has the state before it, and the "
+            "command names the entries that it lacks.",
             _save,
             (_FILE,),
             (
@@ -128,10 +166,14 @@ SNAPSHOT = Command(
                 _PASSWORD,
                 _DIAL_TIMEOUT,
                 _COMMAND_TIMEOUT,
+                _DATA_DIR,
+                _WAL_DIR,
+                _END_INDEX,
             ),
             examples=(
                 "actcd snapshot save backup.db",
                 "actcd snapshot save backup.db --endpoints https://10.0.0.1:2379 --cacert ca.pem --user root:secret",
+                "actcd snapshot save rescued.db --data-dir default.etcd",
             ),
         ),
         Command(

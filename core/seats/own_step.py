@@ -11,6 +11,7 @@ from actcd.core.membership.cluster import cluster_id_of
 from actcd.core.membership.force_new_cluster import is_removal_credible
 from actcd.core.membership.member import Member
 from actcd.core.membership.strict_reconfig import quorum
+from actcd.core.raft.bootstrap import BOOTSTRAP_TERM
 from actcd.core.seats.report import NoReport, Report, State
 from actcd.core.seats.survey import names, place_of, seat_of
 
@@ -49,6 +50,12 @@ class Start(NamedTuple):
     """Whether a restored store keeps its ids, because other members have started with them."""
 
 
+class Vote(NamedTuple):
+    """Report which of the seats that share a restore is to start the cluster."""
+
+    name: str
+
+
 class Become(NamedTuple):
     """Change the state, and keep the data."""
 
@@ -62,7 +69,7 @@ class MoveAside(NamedTuple):
     reason: str
 
 
-OwnStep = Wait | Begin | Start | Become | MoveAside
+OwnStep = Wait | Begin | Start | Vote | Become | MoveAside
 
 
 def own_step(own: Report, survey: Survey, earlier: Survey | None, policy: Policy) -> OwnStep | None:
@@ -119,31 +126,52 @@ def _absence(seat: Seat, survey: Survey) -> str:
     return survey.describe(seat)
 
 
-def _start(own: Report, survey: Survey) -> Start | Become | MoveAside | Wait:
+def _start(own: Report, survey: Survey) -> Start | Vote | Become | MoveAside | Wait:
     """Once another process has answered at its address, only its own answer there lets a seat start."""
     if own.note and not (isinstance(survey.echo, Report) and survey.echo.process_id == own.process_id):
         return Wait(f"its address: {own.note}. Stop this process, or give it that address")
-    if double := _yield_to_double(own, survey):
-        return double
+    if step := _yield_to_double(own, survey) or _yield_to_successor(own, survey):
+        return step
     for report in survey.reports:  # so that no client returns from the new data to the old
         if report.is_leader and own.succeeds(report.cluster_id) and report.process_id:  # earlier releases wait for it
             return Wait(f"{report.name} to stop leading the cluster that was given up")
     return _start_shared_restore(own, survey) if own.shares_restore else Start(survey.cluster_ids)
 
 
-def _start_shared_restore(own: Report, survey: Survey) -> Start | MoveAside | Wait:
-    """Each such restore computes the same ids. So the first seat starts alone with new ones, and the others join it."""
-    if any(isinstance(it, NoReport) and it.has_no_list for it in survey.answers.values()):
+def _start_shared_restore(own: Report, survey: Survey) -> Start | Vote | MoveAside | Wait:
+    """Each such restore computes the same ids. So one seat starts alone with new ones, and the others join it.
+
+    It needs the votes of a majority. A seat keeps its vote, so that one which starts late founds no second cluster.
+    """
+    if not own.vote and any(_keeps_restored_ids(answer, own) for answer in survey.answers.values()):
         return Start(survey.cluster_ids, keeps_ids=True)
     if (leader := survey.leader()) is not None and own.name in dict(leader.listed):
         return MoveAside(f"it was restored for several members, and {leader.name} leads the cluster")
-    first = survey.listed[0].name
-    if own.name != first:
-        return Wait(f"{first}, which starts the restored cluster. If it cannot, run `actcd cluster restore`")
-    # Without a majority, the restored cluster may already have run on the other seats.
-    if sum(report.shares_restore for report in survey.heard) < quorum(len(survey.listed)):
+    restored, needed = [report for report in survey.heard if report.shares_restore], quorum(len(survey.listed))
+    empty = {report.name for report in survey.heard if report.state is State.EMPTY}
+    votes = [report.vote for report in restored if report.vote and report.vote not in empty]
+    if votes.count(own.name) >= needed:
+        return Start(survey.cluster_ids)
+    if own.vote in votes:
+        return Wait(f"{own.vote}, which starts the restored cluster. If it cannot, run `actcd cluster restore`")
+    if len(restored) < needed:  # the restored cluster may already have run on the other seats
         return Wait("the restored data on a majority of the seats, or `actcd cluster restore`")
-    return Start(survey.cluster_ids)
+    return Vote(min(votes or [report.name for report in restored]))
+
+
+def _keeps_restored_ids(answer: Report | NoReport, own: Report) -> bool:
+    """Return whether a member waits for *own* with the computed ids, as etcd and actcd 0.1.0 do."""
+    if isinstance(answer, NoReport):
+        return answer.has_no_list
+    is_restored = not answer.is_blank and answer.log.last_term == BOOTSTRAP_TERM
+    return is_restored and any(member.name == own.name for member in answer.members)
+
+
+def _yield_to_successor(own: Report, survey: Survey) -> Become | None:
+    for report in survey.heard:
+        if report.succeeds(own.cluster_id):
+            return Become(State.SUPERSEDED, f"its cluster was given up, and {report.name} has recovered a new one")
+    return None
 
 
 def _yield_to_double(own: Report, survey: Survey) -> Become | None:
@@ -222,11 +250,8 @@ def _tickets(survey: Survey) -> tuple[Member, ...]:
 
 
 def _leave(own: Report, survey: Survey, earlier: Survey | None) -> Become | MoveAside | None:
-    if double := _yield_to_double(own, survey):
-        return double
-    for report in survey.heard:
-        if report.succeeds(own.cluster_id):
-            return Become(State.SUPERSEDED, f"its cluster was given up, and {report.name} has recovered a new one")
+    if step := _yield_to_double(own, survey) or _yield_to_successor(own, survey):
+        return step
     if rivals := _rival_majority(own, survey):
         return Become(State.SUPERSEDED, f"{names(rivals)} are a majority of the seats, and belong to another cluster")
     leader = survey.leader(own.cluster_id)

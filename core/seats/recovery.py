@@ -6,8 +6,10 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.core.membership.strict_reconfig import quorum
 from actcd.core.seats.report import NoReport, State
+from actcd.core.seats.space import joining_bytes, missing_bytes
 from actcd.core.seats.status import why_not_stop
 from actcd.core.seats.survey import names, place_of
+from actcd.core.sizes import human_size
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -42,12 +44,12 @@ class Predecessor(NamedTuple):
     """Where it may still run, if the seats have none of its data."""
 
 
-def predecessor_on(survey: Survey, known: Predecessor | None) -> Predecessor:
+def predecessor_on(survey: Survey, known: Predecessor | None, stopped_ids: Iterable[int] = ()) -> Predecessor:
     """Return all that a restore replaces: the clusters on the seats, and the one that is *known* from a backup."""
     known = known or Predecessor((), 0)
     earlier = (each for report in survey.heard for each in (report.former_cluster_id, *report.replaced) if each)
     return Predecessor(
-        tuple(dict.fromkeys((*survey.cluster_ids, *earlier, *known.cluster_ids)))[:REPLACED_MAX],
+        tuple(dict.fromkeys((*survey.cluster_ids, *stopped_ids, *earlier, *known.cluster_ids)))[:REPLACED_MAX],
         max([known.revision, *(report.revision for report in survey.heard)]),
     )
 
@@ -68,11 +70,42 @@ def plan_restore(name: str, survey: Survey) -> tuple[str, ...]:
             f"The cluster {best.cluster_id:x} is at revision {best.revision}. All its writes that the backup lacks are "
             "lost, also those until the restore ends. Users and passwords will be those of the backup."
         )
+    warnings.append(
+        "Leases that the backup lacks end at once. Stop clients that hold locks or lead elections: until they notice, "
+        "a lock can have two holders. actcd's Python client notices within seconds, others at their next renewal."
+    )
     if holders:
         warnings.append(f"The data of {', '.join(holders)} is moved aside, and not deleted.")
     if waiting := [each for each in earlier if each in holders]:
         warnings.append(f"{', '.join(waiting)} will wait for `actcd cluster rejoin`, because of an earlier release.")
     return (*warnings, *_warn_of_silent(name, survey.answers, survey))
+
+
+def check_space(name: str, survey: Survey, store_bytes: int) -> tuple[str, ...]:
+    """Raise Refused if a seat cannot take the restored store, which the seat *name* has already. Return warnings."""
+    listed = [report for report in survey.heard if report.name in dict(survey.listed)]
+    short = [
+        f"{it.name} needs {human_size(size_bytes)} more"
+        for it in listed
+        if (size_bytes := missing_bytes(it, 0 if it.name == name else store_bytes))
+    ]
+    if short:
+        raise Refused(
+            f"too little disk space: {'; '.join(short)}. Free some, for example in aside/, or stop a seat to restore "
+            "without it. Nothing was changed"
+        )
+    if unknown := ", ".join(it.name for it in listed if not it.free_bytes and it.name != name):
+        return (f"The free disk space of {unknown} is unknown. Each needs {human_size(joining_bytes(store_bytes))}.",)
+    return ()
+
+
+def better_copy(name: str, survey: Survey, found: Status) -> str:
+    """Return a seat that has more of the cluster's data than the seat *name* may have; empty if none is known."""
+    best = survey.leader() or survey.most_advanced()
+    if best is None or any(each.is_healthy and each.seat.name == name for each in found.seats):
+        return ""
+    is_level = any((it.name, it.cluster_id, it.log.end) == (name, best.cluster_id, best.log.end) for it in survey.heard)
+    return "" if is_level else best.name
 
 
 def _check_seats(name: str, survey: Survey) -> None:

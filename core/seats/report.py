@@ -96,6 +96,11 @@ class Report(NamedTuple):
     """Whether it is starting with data that was restored once for each member, and has not run since."""
     is_copy: bool = False
     """Whether its store is an unconfirmed copy of a leader's (core/alarms/witness.py)."""
+    vote: str = ""
+    """With `shares_restore`: the seat that it has chosen to start the cluster."""
+    free_bytes: int = 0
+    """The free space on its disk if its data were moved aside; 0 if that is unknown, as up to 0.2.0."""
+    store_bytes: int = 0
 
     @property
     def is_leader(self) -> bool:
@@ -181,6 +186,9 @@ def _decode(fields: dict[str, Any]) -> Report:
         commit=_of(str, fields.get("commit", "")),
         shares_restore=_of(bool, fields.get("shares_restore", False)),
         is_copy=_of(bool, fields.get("is_copy", False)),
+        vote=_of(str, fields.get("vote", min(fields["listed"], default=""))),  # 0.2.0 waits for the first seat
+        free_bytes=_number(fields.get("free_bytes", 0)),
+        store_bytes=_number(fields.get("store_bytes", 0)),
         archives=tuple(
             ArchiveState(
                 _of(str, it["url"]),

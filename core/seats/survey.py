@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from actcd.core.membership.strict_reconfig import quorum
 from actcd.core.seats.listed import Seat
 from actcd.core.seats.report import NoReport, Report, State
+from actcd.core.seats.space import missing_bytes
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
@@ -135,6 +136,8 @@ class Survey(NamedTuple):
             return f"{seat.name} is {answer.state.value}"
         if (leader := self.leader()) is not None and leader.cluster_id != answer.cluster_id:
             return f"{seat.name} has the data of another cluster"
+        if leader is not None and missing_bytes(answer, leader.store_bytes):
+            return f"{seat.name} is behind, and short of disk space"
         return f"{seat.name} is " + ("behind" if answer.log.leader else "without a leader")
 
     def other_list(self, report: Report) -> str:

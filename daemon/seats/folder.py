@@ -8,6 +8,7 @@
     member/staging    locked by the process that uses recovering/
     recovering/       temporary files of a recovery or a restore
     recovered/        its result, a complete data directory, which the seat moves into place
+    recovered/earlier the TIME under which the replaced data is kept
     aside/TIME/       earlier data directories, which nothing deletes
 
 After a crash during a move, the next start sees a damaged or an unchanged seat, never an empty one too early.
@@ -29,6 +30,7 @@ from typing import TYPE_CHECKING, Final
 from actcd.core.seats.report import State
 from actcd.daemon.bootstrap.datadir import ASIDE, DIRECTORY_MODE, FILE_MODE, RECOVERED, RECOVERING
 from actcd.files.datasync import sync_path
+from actcd.files.filesystem import free_bytes
 from actcd.wal.log import VOLUME_NAMES
 
 if TYPE_CHECKING:
@@ -115,13 +117,30 @@ class SeatFolder:
         """Return whether damaged data was moved aside within a day of *wall_s*."""
         return any(abs(wall_s - it.stat().st_mtime) < DAY_S for it in self.path.glob(f"{ASIDE}/*/member/damaged"))
 
-    def move_aside(self, wall_s: float) -> Path:
-        """Move the member's data to a new data directory below this one, and return that."""
+    def free_bytes(self) -> int:
+        """Return the free space that `move_aside` would leave, at least 1; 0 if it cannot be measured."""
+        try:
+            found = free_bytes(self.path) + sum(each.stat().st_size for each in self.member.glob("reserve"))
+            if self.wal.stat().st_dev != self.path.stat().st_dev:
+                found -= sum(each.stat().st_size for each in self.wal.iterdir())
+        except OSError:
+            return 0
+        return max(found, 1)
+
+    def next_aside(self, wall_s: float) -> Path:
         stamp = datetime.fromtimestamp(wall_s, UTC).strftime("%Y%m%dT%H%M%SZ")
         names = (self.path / ASIDE / (f"{stamp}-{number}" if number else stamp) for number in count())
-        aside = next(path for path in names if not path.exists())
+        return next(path for path in names if not path.exists())
+
+    def name_aside(self, aside: Path) -> None:
+        """Record in a new data directory where the data that it replaces is to be kept."""
+        _write(self.path / "earlier", aside.name)
+
+    def move_aside(self, wall_s: float, name: str = "") -> Path:
+        """Move the member's data to a data directory below this one, and return that. By default it is a new one."""
+        aside = self.path / ASIDE / name if name else self.next_aside(wall_s)
         (self.member / "reserve").unlink(missing_ok=True)  # a full disk needs its space for the new folders
-        aside.mkdir(mode=DIRECTORY_MODE, parents=True)
+        aside.mkdir(mode=DIRECTORY_MODE, parents=True, exist_ok=True)
         _move_data(self, SeatFolder(aside))
         return aside
 
@@ -151,7 +170,8 @@ class SeatFolder:
         new, aside = SeatFolder(self.recovered), None
         cleared = new.path / "cleared"
         if new.has_data and not cleared.exists():
-            aside = self.move_aside(wall_s) if self.has_data or any(self.snap.glob("*.snap")) else None
+            stamp = "".join(each.read_text("ascii").strip() for each in new.path.glob("earlier"))
+            aside = self.move_aside(wall_s, stamp) if self.has_data or any(self.snap.glob("*.snap")) else None
             for name in _NOTES:
                 (self.member / name).unlink(missing_ok=True)
             sync_path(self.member)

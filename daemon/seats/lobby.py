@@ -69,6 +69,7 @@ def lobby(
             SeatActor,
             own=seat.own,
             policy=seat.policy,
+            free_bytes=seat.free_bytes,
             member=None,
             peers=sockets,
             process=seat.process,

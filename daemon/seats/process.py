@@ -177,6 +177,7 @@ class SeatProcess:
             case Become(State.MEMBER):
                 self._folder.unmark(own.state)
             case Become(state, note):
+                self._remember(state, note)
                 return self._report(state, note)
             case Start(keeps_ids=True):
                 return step
@@ -219,7 +220,7 @@ class SeatProcess:
     def _env(self, own: Report, stay: _Stay, begin: Begin | None = None) -> SeatEnv:
         seats, was_rebuilt = self._config.seats, self._folder.was_rebuilt(SYSTEM_CLOCK.wall_s())
         policy = policy_of(seats, was_rebuilt=was_rebuilt, may_restore=bool(self._extensions))
-        return SeatEnv(own._replace(listed=seats.members, waiting=""), policy, stay, begin)
+        return SeatEnv(own._replace(listed=seats.members, waiting=""), policy, stay, begin, self._folder.free_bytes)
 
     @contextmanager
     def _stay(self, *, is_held: bool = False) -> Iterator[tuple[_Stay, ConfigFile | None]]:
@@ -292,8 +293,7 @@ class SeatProcess:
                 return self._damaged(error)._replace(id=own.id, cluster_id=own.cluster_id)
         match stay.decided and stay.decided.step:
             case Become(state, note):
-                if state in KEPT_STATES:
-                    self._remember(state, note)
+                self._remember(state, note)
                 return own._replace(state=state, note=note)
             case MoveAside(reason):
                 with closing(take(self._folder.path, self._folder.wal, self._logger)):
@@ -326,4 +326,5 @@ class SeatProcess:
 
     def _remember(self, state: State, reason: str) -> None:
         with suppress(OSError):  # on such a disk, only this process can know it
-            self._folder.mark(state, reason)
+            if state in KEPT_STATES:
+                self._folder.mark(state, reason)

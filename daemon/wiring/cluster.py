@@ -215,6 +215,7 @@ def spawn_seat(
             id=wiring.member_id, cluster_id=booted.metadata.cluster_id, is_blank=not booted.snapshot_index
         ),
         policy=seat.policy,
+        free_bytes=seat.free_bytes,
         member=MemberRefs(storage.apply, cluster.raft, cluster.peers, cluster.membership, space, extensions),
         peers=cluster.peers,
         process=seat.process,

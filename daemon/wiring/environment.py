@@ -83,6 +83,7 @@ class SeatEnv(NamedTuple):
     process: Address[Decided | Waiting | ConfigUpdate]
     begin: Begin | None = None
     """How it becomes a member, if it has no data."""
+    free_bytes: Callable[[], int] = int
 
 
 class Environment(NamedTuple):

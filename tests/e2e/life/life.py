@@ -2,6 +2,7 @@
 
 import gc
 import random
+import shlex
 import threading
 import time
 import warnings
@@ -51,7 +52,7 @@ class Life(ExitStack):
 
     def choose(self, event_count):
         events = [self.lose_a_disk, self.lose_the_majority, self.lose_all_disks, self.restore_a_moment]
-        events += [self.restore_a_snapshot, self.meet_a_late_member, self.drill, self.resize]
+        events += [self.restore_a_snapshot, self.meet_a_late_member, self.drill, self.resize, self.undo_a_restore]
         first = [self.upgrade] if self.chance.random() < 0.3 else []
         return first + self.chance.choices(events, k=event_count - len(first))
 
@@ -150,7 +151,7 @@ class Life(ExitStack):
     def _restore(self, seats, *arguments):
         names = {seat.name for seat in seats}
         self.seats.wait_until(lambda status: names <= {it["name"] for it in status["seats"] if "id" in it}, "they run")
-        self.site.cluster(self.chance.choice(seats), "restore", *arguments, "--yes")
+        return self.site.cluster(self.chance.choice(seats), "restore", *arguments, "--yes")
 
     # -- events ------------------------------------------------------------------------------------------------------
 
@@ -191,6 +192,15 @@ class Life(ExitStack):
         self._put_day()
         self._restore(self.listed, path)
         self._return_to(self.moments[-1])
+
+    def undo_a_restore(self):
+        """The last line of a restore brings back the writes from before it."""
+        self._put_day()
+        before = Moment("", frozenset(self.written), frozenset(self.days))
+        output = self._restore(self.listed, self.site.archive, "--at", self.moments[0].time)
+        self._put_day()
+        self.site.run(*shlex.split(output.splitlines()[-1])[1:], "--yes")
+        self._return_to(before)
 
     def meet_a_late_member(self):
         """It is switched off while the others lose their disks, and are restored."""

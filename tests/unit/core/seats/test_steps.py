@@ -9,8 +9,16 @@ from actcd.core.membership.member import Member
 from actcd.core.seats.leader_step import Add, CompareHashes, Move, Promote, Remove, Transfer, leader_step
 from actcd.core.seats.listed import Policy, Seat
 from actcd.core.seats.memory import AGREED_S, STEADY_S, Memory
-from actcd.core.seats.own_step import Become, Begin, MoveAside, Start, Wait, own_step
-from actcd.core.seats.recovery import Refused, check_held, check_rejoin, plan_recovery, plan_restore
+from actcd.core.seats.own_step import Become, Begin, MoveAside, Start, Vote, Wait, own_step
+from actcd.core.seats.recovery import (
+    Refused,
+    better_copy,
+    check_held,
+    check_rejoin,
+    check_space,
+    plan_recovery,
+    plan_restore,
+)
 from actcd.core.seats.report import LogPosition, NoReport, Report, State, decode_answer, encode_report
 from actcd.core.seats.status import status, why_not_stop
 from actcd.core.seats.survey import Survey
@@ -337,12 +345,55 @@ def test_a_report_with_any_wrong_field_is_no_report():
         assert isinstance(decode_answer(200, body), NoReport)
 
 
-def test_of_seats_that_share_a_restore_only_the_first_starts_and_only_with_a_majority():
+def test_a_majority_of_restored_seats_chooses_one_and_a_late_seat_follows():
     scene = Scene(voters="")
-    scene.change("a", state=State.STARTING, shares_restore=True)
-    assert "majority" in scene.own("a").reason
     scene.change("b", state=State.STARTING, shares_restore=True)
-    assert (scene.own("a"), type(scene.own("b"))) == (Start(()), Wait)
+    assert "majority" in scene.own("b").reason
+    scene.change("c", state=State.STARTING, shares_restore=True)
+    assert scene.own("b") == scene.own("c") == Vote("b")
+    scene.change("b", vote="b")
+    assert isinstance(scene.own("b"), Wait)
+    scene.change("c", vote="b")
+    assert scene.own("b") == Start(())
+    scene.change("a", state=State.STARTING, shares_restore=True)
+    scene.answers["b"] = SILENT
+    assert (scene.own("a"), type(scene.own("c"))) == (Vote("b"), Wait)
+    scene.answers["b"] = Scene(voters="").answers["b"]
+    assert scene.own("a") == scene.own("c") == Vote("a")
+
+
+def test_a_seat_of_a_replaced_cluster_does_not_start_its_member():
+    """Its log may have an entry that ends the process."""
+    scene = Scene()
+    scene.change("a", cluster_id=5, replaced=(CLUSTER,))
+    scene.change("b", state=State.STARTING)
+    assert scene.own("b").state is State.SUPERSEDED
+
+
+def test_a_seat_with_too_little_space_is_named_before_and_after_a_restore():
+    scene = Scene()
+    scene.change("ab", free_bytes=50_000_000, store_bytes=8_000_000)
+    assert "of c is unknown" in check_space("a", scene.survey, 5_000_000)[0]
+    with pytest.raises(Refused, match=r"space: b needs 6.0 MB more\."):
+        check_space("a", scene.survey, 8_000_000)
+    assert not status(scene.survey, None).waiting
+    scene.change("b", log=LogPosition(2, ord("a")))
+    assert "short of disk space" in status(scene.survey, None).waiting
+
+
+def test_a_restore_is_not_undone_from_a_seat_that_was_behind_or_empty():
+    scene = Scene("abcd")
+    scene.change("c", log=LogPosition(2, ord("a")))
+    assert [better_copy(name, scene.survey, status(scene.survey, None)) for name in "abcd"] == ["", "", "a", "a"]
+
+
+def test_restored_seats_keep_their_ids_for_a_member_that_has_started_with_them():
+    scene = Scene(voters="")
+    scene.change("ab", state=State.STARTING, shares_restore=True)
+    scene.answers["c"] = Scene().answers["c"]._replace(log=LogPosition(last_term=1))
+    assert scene.own("a").keeps_ids
+    scene.change("c", log=LogPosition(last_term=2))  # of an earlier restore
+    assert scene.own("a") == Vote("a")
     scene.answers["c"] = NoReport("an etcd", has_no_list=True)
     assert scene.own("a") == scene.own("b") == Start((), keeps_ids=True)
     scene.answers["c"] = Scene(voters="c").answers["c"]

@@ -41,6 +41,7 @@ def test_a_recovery_is_installed_after_a_crash_at_any_step(has_store, tmp_path, 
         folder = filled(root / "data", "old", wal=root / "wal")
         (folder.member / "damaged").write_text("old")
         (filled(folder.recovered, "new").member / "former").write_text("new")
+        SeatFolder(folder.recovered).name_aside(aside := folder.next_aside(60.0))
         if not has_store:
             shutil.rmtree(folder.member / "db")
 
@@ -57,7 +58,7 @@ def test_a_recovery_is_installed_after_a_crash_at_any_step(has_store, tmp_path, 
         else:
             break
         assert contents(folder.member, folder.wal) == ["new"] * 5
-        assert contents(*folder.path.glob("aside/*/member/*/")) == ["old"] * (3 + has_store)
+        assert contents(*aside.glob("member/*/")) == ["old"] * (3 + has_store)
         assert not folder.recovered.exists()
     assert step == 2 * len(FILES) + 1 + has_store
 
