@@ -11,7 +11,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 from actcd.core.auth.rules import ANONYMOUS, AuthInfo, AuthRules
-from actcd.core.errors import UserEmpty
+from actcd.core.errors import AuthOldRevision, InvalidAuthToken, UserEmpty
 from actcd.net.rpc import Code, Routes, Status, StreamHandler
 from actcd.override import override
 from actcd.services.errors import status_of
@@ -219,6 +219,8 @@ def _admit(
     def check(identity: AuthInfo) -> None:
         if is_closed and lacks_login(node.auth, identity):
             fail(NO_LOGIN)
+        elif node.auth.enabled and identity != ANONYMOUS and identity.revision < node.auth.revision:
+            fail(status_of(AuthOldRevision()))  # a signed token, which may be from before a change of its password
         else:
             then(identity)
 
@@ -229,11 +231,14 @@ def _admit(
 
 
 class _Carried(StreamHandler):
-    """Forwards a stream to an extension, after the caller has been identified."""
+    """Forwards a stream to an extension, after the caller has been identified, and while its password holds."""
 
     def __init__(
         self, node: EtcdServer, backend: ExtensionBackend, number: int, stream: Stream, is_closed: bool
     ) -> None:
+        self._node = node
+        self._user = ""
+        self._password: bytes | None = None
         self._backend = backend
         self._number = number
         self._stream = stream
@@ -265,6 +270,8 @@ class _Carried(StreamHandler):
         if self._closed:
             return
         self._opened = True
+        self._user = identity.user
+        self._password = self._current_password()
         self._backend.open_stream(self._number, self._stream, identity)
         self._stream.resume_reading()
         for message in self._early:
@@ -272,10 +279,16 @@ class _Carried(StreamHandler):
         self._early.clear()
 
     def _say(self, message: bytes | None) -> None:
-        if self._opened:
-            self._backend.client_said(self._stream, message)
-        else:
+        if not self._opened:
             self._early.append(message)
+        elif self._node.auth.enabled and self._current_password() != self._password:
+            self._stream.finish(status_of(InvalidAuthToken()))
+        else:
+            self._backend.client_said(self._stream, message)
+
+    def _current_password(self) -> bytes | None:
+        user = self._node.auth.users.get(self._user)
+        return None if user is None else user.password
 
 
 class _Visit:

@@ -34,7 +34,8 @@ CANCELED: Final = Status(Code.CANCELLED, "context canceled")
 class InternalTokenProvider(StatelessTokenProvider):
     """Identifies calls inside the member: as root, or as the user named by the token.
 
-    Only for the listener without a port; see TokenProvider.
+    Only for the listener without a port; see TokenProvider. The client's own token was checked when its request was
+    admitted (services/extension_routes.py), so a change of other users' rules does not fail that request halfway.
     """
 
     @override
