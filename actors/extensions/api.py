@@ -131,6 +131,8 @@ class NodeApi:
     ) -> None:
         self.stopping = Event()
         """Set when this life is about to end, for any reason. Threads and long loops of the extension wait for it."""
+        self.is_write_pending: Callable[[], bool] = lambda: True
+        """For a slow guard: returns whether the client of the write that it checks still waits for the verdict."""
         self.links = Links(life, supervisor, metadata or {})
         self.own_metrics = OwnMetrics(info, life, supervisor)
         self.timers = Timers(info)

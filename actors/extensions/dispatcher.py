@@ -7,12 +7,14 @@ include exceptions such as SystemExit, which Pykka would treat as a request to s
 from __future__ import annotations
 
 import threading
-from typing import TYPE_CHECKING, Any
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
 
 from actcd.actors.extensions.handlers import Handlers
 from actcd.actors.extensions.jobs import Job
 from actcd.actors.extensions.log import describe
 from actcd.actors.extensions.mailbox import ExtensionMailbox, Stop
+from actcd.actors.extensions.turns import Turns
 from actcd.actors.messages.extension import (
     Ack,
     ExtensionCrashed,
@@ -24,10 +26,11 @@ from actcd.actors.messages.extension import (
 )
 from actcd.actors.runtime.actor import Dispatcher, Mailbox
 from actcd.client.errors import EtcdError
+from actcd.net.rpc import OK
 from actcd.override import override
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator
 
     from actcd.actors.extensions.actor import ExtensionActor
     from actcd.actors.extensions.api import NodeApi
@@ -35,6 +38,9 @@ if TYPE_CHECKING:
     from actcd.actors.messages.extension import SupervisorMessage
     from actcd.actors.runtime.actor import NodeActor
     from actcd.actors.runtime.address import Address
+
+CHECKS_SLICE_S: Final = 0.005
+"""After checking writes for this long, an extension takes the messages that have arrived meanwhile."""
 
 
 class ExtensionDispatcher(Dispatcher):
@@ -48,6 +54,7 @@ class ExtensionDispatcher(Dispatcher):
         self._supervisor = supervisor
         self._actor: ExtensionActor | None = None
         self._handlers: Handlers
+        self._turns = Turns(node.clock.monotonic_s)
         self._has_failed = False
 
     def launch(self) -> None:
@@ -146,7 +153,9 @@ class ExtensionDispatcher(Dispatcher):
         elif type(message) is not TrackedMessage:
             actor.on_receive(message)
         elif isinstance(write := message.message, WriteRequest):
-            self._supervisor.tell(SendResponse(self._life, write.ticket, self._handlers.check(write)))
+            if not self._turns:
+                self.tell(Job(self._check_writes))
+            self._turns.add(write.sender, self._check(write))
         else:
             opened = self.node.decode(message.message)
             if opened is not None:
@@ -155,3 +164,20 @@ class ExtensionDispatcher(Dispatcher):
                     actor.on_receive(opened)
             self._supervisor.tell(Ack(self._life, message.token, message.size_bytes, type(opened)))
         return True
+
+    def _check_writes(self) -> None:
+        self._turns.run(CHECKS_SLICE_S)
+        if self._turns:
+            self.tell(Job(self._check_writes))
+
+    def _check(self, request: WriteRequest) -> Iterator[None]:
+        """Call one guard in each step, until the request is decided or withdrawn."""
+        is_pending, verdict = partial(self.inbox.is_pending, request.ticket), OK
+        for position, check in enumerate(self._handlers.checks(request) if is_pending() else ()):
+            if position:
+                yield
+            self.node.is_write_pending = is_pending
+            if not is_pending() or (verdict := check()) != OK:
+                break
+        if is_pending():
+            self._supervisor.tell(SendResponse(self._life, request.ticket, verdict))

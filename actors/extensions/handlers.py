@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 from contextlib import ExitStack
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import parse_qsl
 
@@ -37,6 +38,8 @@ from actcd.services.extension_routes import NO_LOGIN, lacks_login
 from actcd.services.gateway.calls import HTTP_STATUS, error_body
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from actcd.actors.extensions.api import NodeApi
     from actcd.actors.extensions.declarations import Declared, Route
     from actcd.actors.messages.extension import WriteRequest
@@ -86,21 +89,25 @@ class Handlers:
                 return False
         return True
 
-    def check(self, request: WriteRequest) -> Status:
-        """Return the verdict of the guards: OK, INTERNAL if one has failed, or else a refusal."""
-        for operation in writes_of(request.tag, request.body):
-            for prefix, name in self._declared.guards:
-                if (write := _write_below(prefix, operation, request.caller)) is None:
-                    continue
-                try:
-                    if self._methods[name](write) not in (None, True):
-                        raise TypeError("a guard refuses by raising Refused, not by its result")  # noqa: TRY301
-                except Refused as refused:
-                    is_open = refused.code in {Code.UNAVAILABLE, Code.INTERNAL}  # these would count as a failure
-                    text = f"{shortened(write.key, KEY_CHARACTERS_MAX)}: {refused}"
-                    return checked_status(Status(Code.FAILED_PRECONDITION if is_open else refused.code, text))
-                except Exception as error:  # noqa: BLE001 - fails this request
-                    return self._status_of(name, error)._replace(code=Code.INTERNAL)
+    def checks(self, request: WriteRequest) -> list[Callable[[], Status]]:
+        """Return a function for each call of a guard. Its verdict is OK, INTERNAL for a failure, or else a refusal."""
+        return [
+            partial(self._check, name, write)
+            for operation in writes_of(request.tag, request.body)
+            for prefix, name in self._declared.guards
+            if (write := _write_below(prefix, operation, request.caller)) is not None
+        ]
+
+    def _check(self, name: str, write: Write) -> Status:
+        try:
+            if self._methods[name](write) not in (None, True):
+                raise TypeError("a guard refuses by raising Refused, not by its result")  # noqa: TRY301
+        except Refused as refused:
+            is_open = refused.code in {Code.UNAVAILABLE, Code.INTERNAL}  # these would count as a failure
+            text = f"{shortened(write.key, KEY_CHARACTERS_MAX)}: {refused}"
+            return checked_status(Status(Code.FAILED_PRECONDITION if is_open else refused.code, text))
+        except Exception as error:  # noqa: BLE001 - fails this request
+            return self._status_of(name, error)._replace(code=Code.INTERNAL)
         return OK
 
     def _take_page(self, asked: PageRequest) -> bool:

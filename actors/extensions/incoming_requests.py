@@ -6,6 +6,7 @@ messages, reading from the client pauses.
 
 from __future__ import annotations
 
+from collections import Counter
 from dataclasses import dataclass
 from itertools import count
 from typing import TYPE_CHECKING, Final, NamedTuple, assert_never
@@ -42,6 +43,8 @@ ASKED_BYTES_MAX: Final = 64 << 20
 """Limits of the pending requests and calls of one extension."""
 WRITES_MAX: Final = 10_000
 """The limit for writes that wait for a guard. It is higher, because they have a timeout."""
+SMALL_SHARE_BYTES: Final = 1 << 17
+"""For a user with less than this in waiting writes, the limits are doubled, so that no other user can exhaust them."""
 
 UNPROCESSED_BYTES_MAX: Final = 1 << 20
 """Reading from a client's stream pauses while the extension has more than this to process."""
@@ -53,6 +56,7 @@ class _Asked(NamedTuple):
     requester: Requester
     size_bytes: int
     response: type
+    sender: str = ""
 
 
 @dataclass(slots=True)
@@ -74,12 +78,16 @@ class IncomingRequests:
         self._asked: dict[int, _Asked] = {}
         self._ticket_of: dict[Requester, int] = {}
         self._asked_bytes = 0
+        self._bytes_of: Counter[str] = Counter()
         self._served: dict[int, _Served] = {}
 
     def ask(self, message: HttpRequestReceived | CallReceived | WriteReceived) -> bool:
         """Forward a request to the extension. Return False if it has too many pending requests."""
-        count_max = WRITES_MAX if isinstance(message, WriteReceived) else ASKED_MAX
-        if len(self._asked) >= count_max or self._asked_bytes >= ASKED_BYTES_MAX:
+        count_max, bytes_max = ASKED_MAX, ASKED_BYTES_MAX
+        if isinstance(message, WriteReceived):
+            factor = 2 if self._bytes_of[message.request.sender] < SMALL_SHARE_BYTES else 1
+            count_max, bytes_max = factor * WRITES_MAX, factor * ASKED_BYTES_MAX
+        if len(self._asked) >= count_max or self._asked_bytes >= bytes_max:
             return False
         ticket = next(self._tickets)
         forwarded: PageRequest | RpcRequest | WriteRequest
@@ -92,11 +100,12 @@ class IncomingRequests:
                 asked = _Asked(message.requester, len(message.payload), bytes)
             case WriteReceived():
                 forwarded = message.request._replace(ticket=ticket)
-                asked = _Asked(message.requester, len(forwarded.body), Status)
+                asked = _Asked(message.requester, len(forwarded.body) + MESSAGE_FIXED_BYTES, Status, forwarded.sender)
             case _:
                 assert_never(message)
         self._asked[ticket], self._ticket_of[message.requester] = asked, ticket
         self._asked_bytes += asked.size_bytes
+        self._bytes_of[asked.sender] += asked.size_bytes
         self._dispatcher.inbox.offer(ticket, TrackedMessage(forwarded))
         return True
 
@@ -111,7 +120,11 @@ class IncomingRequests:
         """Forget a request. If it is still in the mailbox, the extension never sees it."""
         ticket = self._ticket_of.pop(requester, None)
         if ticket is not None:
-            self._asked_bytes -= self._asked.pop(ticket).size_bytes
+            asked = self._asked.pop(ticket)
+            self._asked_bytes -= asked.size_bytes
+            self._bytes_of[asked.sender] -= asked.size_bytes
+            if not self._bytes_of[asked.sender]:
+                del self._bytes_of[asked.sender]
             self._dispatcher.inbox.withdraw(ticket)
 
     def open(self, message: StreamReceived) -> int | None:

@@ -23,6 +23,7 @@ class ExtensionMailbox(Mailbox):
         self.taken_count = 0
         self._changed = Condition()
         self._envelopes: OrderedDict[object, Envelope[Any]] = OrderedDict()
+        self._pending: set[int] = set()
         self._is_awaited = self._is_closed = False
 
     @override
@@ -31,11 +32,17 @@ class ExtensionMailbox(Mailbox):
 
     def offer(self, ticket: int, message: object) -> None:
         """Append a message that can be withdrawn."""
+        self._pending.add(ticket)
         self._add(ticket, Envelope(message))
 
     def withdraw(self, ticket: int) -> None:
         with self._changed:
             self._envelopes.pop(ticket, None)
+            self._pending.discard(ticket)
+
+    def is_pending(self, ticket: int) -> bool:
+        """Whether a request was offered and not withdrawn, even if it has been delivered."""
+        return ticket in self._pending
 
     def close(self) -> None:
         """Deliver only Stop from now on, and accept no further message."""

@@ -225,6 +225,8 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
                     self._warn_of_open_routes(self._configured())
                 self._reconcile()
             case Configure():
+                for announcement in message.announcements:
+                    announcement.send()
                 self._configure(message.kinds)
             case StartExtensions():
                 self._may_start = True

@@ -6,7 +6,8 @@ Apply never asks a guard, because members without it, and etcds, must get the sa
 from __future__ import annotations
 
 from collections import Counter
-from typing import TYPE_CHECKING, Final
+from functools import partial
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.actors.messages.extension import Caller, WriteRequest
 from actcd.core.apply.auth import check_delete, check_put, check_txn
@@ -26,6 +27,7 @@ if TYPE_CHECKING:
     import structlog
 
     from actcd.actors.extensions.backend import SupervisorBackend
+    from actcd.actors.messages.extension import Requester
     from actcd.core.auth.rules import AuthInfo, AuthRules
     from actcd.net.rpc import Call
     from actcd.services.extension_routes import Guard
@@ -35,17 +37,39 @@ FAILURES: Final = frozenset((Code.UNAVAILABLE, Code.INTERNAL))
 """The codes of a guard that has not decided."""
 
 
+class _Write(NamedTuple):
+    call: Call
+    request: WriteRequest
+    author: Sequence[str]
+    """The number of the extension that makes it. An extension that waits for its own write cannot check it."""
+    then: Callable[[], None]
+
+
+class _Asked(NamedTuple):
+    write: _Write
+    guard: Guard
+    cancel_timer: Callable[[], None]
+
+
 class WriteGuards:
     """Belongs to the listener's thread."""
 
     def __init__(self, node: EtcdServer, backend: SupervisorBackend, logger: structlog.stdlib.BoundLogger) -> None:
-        self.guards: Sequence[Guard] = ()
+        self._guards: Sequence[Guard] = ()
+        self._asked: dict[Requester, _Asked] = {}
         self._node = node
         self._backend = backend
         self._logger = logger
         self._counts: Counter[tuple[str, str]] = Counter()
         self._logged_s: dict[tuple[str, str], int] = {}
         """Both by extension and result."""
+
+    def replace(self, guards: Sequence[Guard]) -> None:
+        """Use *guards* from now on. Waiting writes begin again, so that each passes all guards of one configuration."""
+        self._guards = guards
+        for requester, asked in list(self._asked.items()):
+            self._withdraw(requester)
+            self._begin(asked.write)
 
     def check(
         self, call: Call, tag: bytes, body: bytes, identity: AuthInfo, is_inside: bool, then: Callable[[], None]
@@ -54,46 +78,55 @@ class WriteGuards:
         if is_inside and tag == tags.ENTRY_PUT and touches(tag, body, (CURSORS.encode(),)):
             then()  # a guard of all keys must not keep followers from storing their positions
             return
-        # An extension that waits for its own write cannot check it.
-        author = call.metadata.get(AUTHOR, ()) if is_inside else ()
-        guards = [each for each in self.guards if str(each.number) not in author and touches(tag, body, each.prefixes)]
         request = WriteRequest(0, tag, body, Caller(call.peer, identity))
+        write = _Write(call, request, call.metadata.get(AUTHOR, ()) if is_inside else (), then)
 
         def ask_if_permitted(_view: object) -> None:
             if (denial := _denial(self._node.auth, request)) is None:
-                self._ask(call, request, guards, then)
+                self._begin(write)
             else:
                 refuse(call, denial)
 
         # Users without the permission neither occupy a guard, nor see its messages.
         if _denial(self._node.auth, request) is None:
-            self._ask(call, request, guards, then)
+            self._begin(write)
         else:  # another member may just have granted it
             self._node.reads.read(call, ask_if_permitted)
 
     def samples(self) -> list[Sample]:
         return [Sample("actcd_extension_guarded_writes_total", count, key) for key, count in self._counts.items()]
 
-    def _ask(self, call: Call, request: WriteRequest, guards: Sequence[Guard], then: Callable[[], None]) -> None:
+    def _begin(self, write: _Write) -> None:
+        tag, body = write.request.tag, write.request.body
+        others = (each for each in self._guards if str(each.number) not in write.author)
+        self._ask(write, [each for each in others if touches(tag, body, each.prefixes)])
+
+    def _ask(self, write: _Write, guards: Sequence[Guard]) -> None:
         if not guards:
-            then()
+            write.then()
             return
         guard = guards[0]
 
         def decide(verdict: Status) -> None:
-            cancel_timer()
-            refusal = self._refusal(guard, verdict, request.caller)
+            self._withdraw(requester)
+            refusal = self._refusal(guard, verdict, write.request.caller)
             if refusal is not None:
-                call.fail(refusal)
+                write.call.fail(refusal)
             else:
-                self._ask(call, request, guards[1:], then)
+                self._ask(write, guards[1:])
 
         def give_up() -> None:
-            self._backend.withdraw(guard.number, requester)
             decide(Status(Code.UNAVAILABLE, f"no answer within {guard.timeout_s:g} s"))
 
         _, cancel_timer = self._node.call_later(guard.timeout_s, give_up)
-        requester = self._backend.ask_guard(guard.number, request, decide)
+        requester = self._backend.ask_guard(guard.number, write.request, decide)
+        self._asked[requester] = _Asked(write, guard, cancel_timer)
+        write.call.when_cancelled(partial(self._withdraw, requester))
+
+    def _withdraw(self, requester: Requester) -> None:
+        if (asked := self._asked.pop(requester, None)) is not None:
+            asked.cancel_timer()
+            self._backend.withdraw(asked.guard.number, requester)
 
     def _refusal(self, guard: Guard, verdict: Status, caller: Caller) -> Status | None:
         """Count and log *verdict*. Return the status for the client; None if the write goes on."""

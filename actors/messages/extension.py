@@ -195,6 +195,11 @@ class WriteRequest(NamedTuple):
     body: bytes
     caller: Caller
 
+    @property
+    def sender(self) -> str:
+        """The user, or without one the connection. Senders share a guard equally."""
+        return self.caller.identity.user or self.caller.peer
+
 
 class TrackedMessage(NamedTuple):
     """Carries a message from the member to an extension, whose thread sends an Ack when it has handled the message."""
@@ -211,6 +216,8 @@ class Configure(NamedTuple):
     """Run these extensions, by their numbers: start new ones, restart changed ones, and stop all others."""
 
     kinds: Mapping[int, ExtensionSpec]
+    announcements: Sequence[AnyDelivery] = ()
+    """Sent first, so that a listener has the new guards before any verdict of theirs: a number can change its owner."""
 
 
 class StartExtensions(NamedTuple):

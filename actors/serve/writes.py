@@ -138,7 +138,7 @@ class ServerWrites:
 
     def set_extensions(self, additions: ExtensionRoutes) -> None:
         assert self.guards is not None
-        self.guards.guards = additions.guards
+        self.guards.replace(additions.guards)
         self._guarded = additions.guarded_prefixes()
         self._is_inside = additions.is_inside
 

@@ -10,6 +10,7 @@ from actcd.actors.extensions.lives import ExtensionSpec
 from actcd.actors.extensions.supervisor import ExtensionSupervisor
 from actcd.actors.messages.extension import Configure, StartExtensions
 from actcd.actors.messages.serve import SetExtensions
+from actcd.actors.runtime.address import Delivery
 from actcd.services.extension_routes import ExtensionRoutes, Guard
 
 if TYPE_CHECKING:
@@ -54,8 +55,8 @@ class ExtensionActors:
 
     def configure(self, extensions: Sequence[Extension]) -> None:
         """Run *extensions* in place of the earlier ones."""
+        is_first = not self._numbers
         numbered = [(self._numbers.setdefault(each.name, len(self._numbers)), each) for each in extensions]
-        self.supervisor.tell(Configure({number: self._spec(each) for number, each in numbered}))
         additions = ExtensionRoutes(
             methods={path: number for number, each in numbered for path in each.declared.methods},
             streams={path: number for number, each in numbered for path in each.declared.streams},
@@ -72,9 +73,13 @@ class ExtensionActors:
                 if each.declared.guards
             ),
         )
-        for listener in self._clients:
-            listener.tell(SetExtensions(self.supervisor, additions))
-        self.inside.tell(SetExtensions(self.supervisor, additions.for_extensions()))
+        announcements = [Delivery(listener, SetExtensions(self.supervisor, additions)) for listener in self._clients]
+        announcements.append(Delivery(self.inside, SetExtensions(self.supervisor, additions.for_extensions())))
+        kinds = {number: self._spec(each) for number, each in numbered}
+        self.supervisor.tell(Configure(kinds, () if is_first else announcements))
+        if is_first:  # no write waits yet, and the listeners must have their guards before this thread opens them
+            for announcement in announcements:
+                announcement.send()
 
     def start(self) -> None:
         self.supervisor.tell(StartExtensions())

@@ -2,10 +2,15 @@
 
 import json
 from base64 import b64encode
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from dataclasses import dataclass
+from http.client import HTTPConnection
+from threading import Semaphore
 
 import pytest
 
+from actcd.actors.extensions.dispatcher import CHECKS_SLICE_S
 from actcd.client import Client, Delete, InvalidRequest, PermissionDenied, Put, Txn
 from actcd.extension import Refused, guard
 from actcd.testing import ExtensionError, Node
@@ -37,6 +42,14 @@ class Lenient(Strict): ...
 class Reporting(Strict): ...
 
 
+class Slow(Puppet):
+    @guard("s/")
+    def check(self, write):
+        self.keys.append(write.key)
+        self.node.stopping.wait(2 * CHECKS_SLICE_S)
+        assert self.permits.acquire(timeout=WAIT_S)
+
+
 class Frozen(Puppet):
     @staticmethod
     @guard("/")
@@ -62,6 +75,7 @@ def node():
         entry(Hasty, options={"prefix": "h/"}, guard={"timeout": "50ms"}),
         entry(Lenient, options={"prefix": "l/"}, guard={"timeout": "50ms", "on-failure": "allow"}),
         entry(Frozen, guard={"timeout": "60s"}),
+        entry(Slow, guard={"timeout": "60s"}),
     ]
     with Node(extensions=extensions) as node:
         yield node
@@ -113,6 +127,25 @@ def test_a_blocked_guard_follows_its_policy_and_delays_no_other_key(node):
         assert node.client.put("l/a", "bad") < node.client.put("other", "g/")
         assert Hasty.at(node).actor_inbox.empty()
     assert node.dump("h/") == {}
+
+
+def test_another_client_passes_a_long_check_which_ends_with_its_call(node):
+    slow = Slow.at(node)
+    slow.keys, slow.permits = [], Semaphore(0)
+    with ThreadPoolExecutor() as threads, Client(node.endpoint, timeout=WAIT_S) as other:
+        with closing(HTTPConnection(node.endpoint)) as batch:
+            puts = [{"request_put": {"key": b64encode(b"s/%d" % number).decode()}} for number in range(100)]
+            batch.request("POST", "/v3/kv/txn", json.dumps({"success": puts}))
+            wait_for(lambda: slow.keys, WAIT_S, "the first value is checked")
+            put = threads.submit(other.put, "s/other", "")
+            wait_for(lambda: not slow.actor_inbox.empty(), WAIT_S, "the other write waits")
+            slow.permits.release(2)
+            assert put.result(WAIT_S)
+            wait_for(lambda: len(slow.keys) == 3, WAIT_S, "the transaction goes on")
+        wait_for(lambda: not slow.node.is_write_pending(), WAIT_S, "the call has ended")
+        slow.permits.release(100)
+        assert slow.actor_inbox.wait_until_idle(WAIT_S)
+    assert (slow.keys, node.dump("s/")) == (["s/0", "s/other", "s/1"], {"s/other": ""})
 
 
 def test_a_guard_that_returns_false_has_failed(node):
