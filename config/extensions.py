@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 _ACTOR = re.compile(r"[A-Za-z_][\w.]*:[A-Za-z_]\w*")
 
-
+ENTRY_KEYS = ("actor", "options", "guard", "require-login")
 GUARD_TIMEOUT_S_MAX = 60
 
 
@@ -34,6 +34,8 @@ class ExtensionEntry(NamedTuple):
     requires_login: bool = False
     """Whether all its routes refuse anonymous clients while authentication is on."""
     guard: GuardPolicy = GuardPolicy()
+    folder: str = ""
+    """That of the configuration file. A module that is not installed is looked for there."""
 
 
 def read_extensions(value: object) -> tuple[ExtensionEntry, ...]:
@@ -55,7 +57,7 @@ def read_extensions(value: object) -> tuple[ExtensionEntry, ...]:
 def _entry(each: object) -> ExtensionEntry:
     if not isinstance(each, dict):
         raise BadValue(f"expected an object with actor and options, found {each!r}")
-    _check_keys(each, "actor", "options", "guard", "require-login")
+    _check_keys(each, *ENTRY_KEYS)
     actor = each.get("actor")
     if not isinstance(actor, str) or not _ACTOR.fullmatch(actor):
         raise BadValue(f"actor must look like package.module:Class, not {actor!r}")

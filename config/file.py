@@ -7,20 +7,20 @@ parser returned them; load.py converts them by type.  Any text gives values and 
 from __future__ import annotations
 
 import json
-from typing import TYPE_CHECKING, NamedTuple, cast
+from typing import TYPE_CHECKING, NamedTuple
 
 import yaml
 
 from actcd.config.config_warnings import ConfigWarning, nearest
 from actcd.config.deprecated import RETIRED_FILE_KEYS
 from actcd.config.errors import BadValue, Fault
-from actcd.config.go_yaml import first_node, line_of, lines_within, number, parse_yaml
-from actcd.config.limits import LIMIT_KEYS
+from actcd.config.go_yaml import first_node, line_of, nodes_of, number, parse_yaml
+from actcd.config.lost_settings import lost_settings
 from actcd.config.schema import BY_NAME, DECLARED
 from actcd.config.slips import ROOT_PASSWORD_FILE, doubtful_values, lost_root_password
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Mapping
 
 UNKNOWN_KEY = "ignored an unknown key in the file"
 NOT_FOR_FILES = "ignored a key that only flags and environment variables can set"
@@ -55,10 +55,12 @@ def read_file(text: str) -> FileValues:
     by_name: dict[str, object] = {}
     faults: list[Fault] = []
     _walk(root, (), by_name, faults, notes)
-    faults += _lost_limits(text, root, notes)
+    unknown = [str(note.fields["key"]) for note in notes if note.text == UNKNOWN_KEY]
+    documents = list(nodes_of(text))
+    faults += lost_settings(documents, unknown)
     if ROOT_PASSWORD_FILE not in by_name:
-        faults += lost_root_password((str(note.fields["key"]) for note in notes if note.text == UNKNOWN_KEY), 0.66)
-    return FileValues(by_name, tuple(faults), (*notes, *doubtful_values(text)))
+        faults += lost_root_password(unknown, 0.66)
+    return FileValues(by_name, tuple(faults), (*notes, *doubtful_values(next(iter(documents), None))))
 
 
 def with_lines(faults: tuple[Fault, ...], text: str) -> tuple[Fault, ...]:
@@ -69,23 +71,6 @@ def with_lines(faults: tuple[Fault, ...], text: str) -> tuple[Fault, ...]:
     return tuple(
         fault._replace(line=fault.line or line_of(root, (*fault.key.split("."), *fault.inside))) for fault in faults
     )
-
-
-def _lost_limits(text: str, root: Mapping[object, object], notes: list[ConfigWarning]) -> Iterator[Fault]:
-    """Yield faults for the slips that would drop a limit or a part of it. For etcd's keys they are only warnings."""
-    values = {str(key).lower(): value for key, value in root.items()}
-    listed = lines_within(first_node(text), "limits") if any(note.text == REPEATED_KEY for note in notes) else set()
-    for note in notes:
-        key, line = str(note.fields.get("key")).lower(), cast("int", note.fields.get("line", 0))
-        if note.text == REPEATED_KEY and key == "limits":
-            yield Fault(key, None, "limits is given twice; put all limits into one list", line=line)
-        elif note.text == REPEATED_KEY and line in listed:
-            yield Fault("limits", None, f"a limit has {key} twice; each limit begins with a dash", line=line)
-        elif note.text == UNKNOWN_KEY and "limits" in values:
-            if key in LIMIT_KEYS:
-                yield Fault(key, None, f"{key} belongs to a limit; indent it like the other keys of that limit")
-        elif note.fields.get("nearest") == "limits" and isinstance(values.get(key), list):
-            yield Fault(key, None, f"there is no setting {key}; did you mean limits?")
 
 
 def _hint(text: str) -> str:

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 import yaml
 
 if TYPE_CHECKING:
-    from collections.abc import Hashable
+    from collections.abc import Hashable, Iterator
 
 _WHOLE: Final = re.compile(r"[-+]?(0b[01_]+|0o?[0-7_]+|0x[0-9a-fA-F_]+|[1-9][0-9_]*|0)")
 _FLOAT: Final = re.compile(r"[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?|[-+]?\.(inf|Inf|INF)|\.(nan|NaN|NAN)")
@@ -52,10 +52,14 @@ def parse_yaml(text: str) -> Document:
 
 def first_node(text: str) -> yaml.Node | None:
     """Return the tree of the first document, which has the places of its values; None if *text* is not YAML."""
+    return next(nodes_of(text), None)
+
+
+def nodes_of(text: str) -> Iterator[yaml.Node]:
+    """Yield the tree of each document, up to the first error."""
     with suppress(yaml.YAMLError, ValueError, RecursionError):
         _check_size(text)
-        return next(yaml.compose_all(text, _Loader), None)
-    return None
+        yield from yaml.compose_all(text, _Loader)
 
 
 def line_of(node: yaml.Node | None, path: tuple[str | int, ...]) -> int:
@@ -74,12 +78,16 @@ def line_of(node: yaml.Node | None, path: tuple[str | int, ...]) -> int:
     return line
 
 
-def lines_within(node: yaml.Node | None, key: str) -> set[int]:
-    """Return the lines of the keys of the objects in the list *key* of *node*."""
+def pairs_of(node: yaml.Node | None) -> list[tuple[yaml.ScalarNode, yaml.Node]]:
+    """Return the keys and values of an object; nothing for another node."""
     pairs = node.value if isinstance(node, yaml.MappingNode) else ()
-    lists = [value for name, value in pairs if str(name.value).lower() == key and isinstance(value, yaml.SequenceNode)]
-    objects = [item for each in lists for item in each.value if isinstance(item, yaml.MappingNode)]
-    return {name.start_mark.line + 1 for item in objects for name, _ in item.value}
+    return [(key, value) for key, value in pairs if isinstance(key, yaml.ScalarNode)]
+
+
+def repeated_keys(node: yaml.Node) -> list[yaml.ScalarNode]:
+    """Return the keys of an object that replace an earlier one."""
+    first: dict[str, yaml.Node] = {}
+    return [key for key, _ in pairs_of(node) if first.setdefault(key.value, key) is not key and key.value != "<<"]
 
 
 def number(text: str) -> float:

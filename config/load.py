@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import socket
 from enum import Enum
+from pathlib import PurePath
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from actcd.config.config_warnings import ConfigWarning
@@ -132,9 +133,11 @@ def _file_loaded(path: str, machine: SystemInfo, faults: tuple[Fault, ...]) -> L
         for name, value in values.by_name.items()
     }
     try:
-        return _finish(given, machine, faults + values.faults, values.notes)
+        config, notes = _finish(given, machine, faults + values.faults, values.notes)
     except ConfigError as error:
         raise ConfigError(with_lines(error.faults, text)) from None
+    entries = tuple(entry._replace(folder=str(PurePath(path).parent)) for entry in config.own.extensions)
+    return Loaded(config._replace(own=config.own._replace(extensions=entries)), notes)
 
 
 def _finish(

@@ -9,7 +9,7 @@ import yaml
 
 from actcd.config.config_warnings import ConfigWarning, nearest
 from actcd.config.errors import Fault
-from actcd.config.go_yaml import first_node
+from actcd.config.go_yaml import repeated_keys
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -21,25 +21,44 @@ _THOUSANDS: Final = re.compile(r"(?<![\w.])[1-9]\d{0,2}\.\d{3}(?![\w.])")
 _INVISIBLE: Final = re.compile("[\u00a0\u00ad\u2000-\u200b\u200e\u200f\u202f\u2060\ufeff]")
 
 
-def doubtful_values(text: str) -> Iterator[ConfigWarning]:
-    """Yield warnings for the file's *text*. They are no faults, because each of these values can be meant."""
-    for key, node in _scalars(first_node(text), ""):
-        if reason := _doubt(key, node.value):
-            yield ConfigWarning("warning", DOUBTFUL, {"key": key, "line": node.start_mark.line + 1, "reason": reason})
+def doubt(**fields: object) -> ConfigWarning:
+    return ConfigWarning("warning", DOUBTFUL, fields)
 
 
-def _scalars(node: yaml.Node | None, key: str) -> Iterator[tuple[str, yaml.ScalarNode]]:
-    if isinstance(node, yaml.ScalarNode):
+def doubtful_values(root: yaml.Node | None) -> Iterator[ConfigWarning]:
+    """Yield warnings for the file's tree. They are no faults, because each of these values can be meant."""
+    for key, node in _nodes(root, ""):
+        if isinstance(node, yaml.ScalarNode) and (reason := _reason(key, node.value)):
+            yield doubt(key=key, line=node.start_mark.line + 1, reason=reason)
+        if key == "extensions.options":
+            yield from (doubt(key=key, line=line, reason=reason) for line, reason in misread_parts(node))
+
+
+def misread_parts(root: yaml.Node | None) -> Iterator[tuple[int, str]]:
+    """Yield the line and the reason for each part of free-form data, such as a schema, that YAML drops or changes."""
+    for key, node in _nodes(root, ""):
+        for name in repeated_keys(node):
+            yield name.start_mark.line + 1, f"{name.value} is given twice, and only the last one counts"
+        is_choice = key.rpartition(".")[2] in {"enum", "const"}
+        if is_choice and node.tag.endswith(":bool") and node.value.lower() not in {"true", "false"}:
+            yield (
+                node.start_mark.line + 1,
+                f"YAML reads {node.value} as a boolean: put it in quotes, or write true or false",
+            )
+
+
+def _nodes(node: yaml.Node | None, key: str) -> Iterator[tuple[str, yaml.Node]]:
+    if node is not None:
         yield key, node
-    elif isinstance(node, yaml.SequenceNode):
+    if isinstance(node, yaml.SequenceNode):
         for item in node.value:
-            yield from _scalars(item, key)
+            yield from _nodes(item, key)
     elif isinstance(node, yaml.MappingNode):
         for name, value in node.value:
-            yield from _scalars(value, f"{key}.{name.value}".lower().removeprefix("."))
+            yield from _nodes(value, f"{key}.{name.value}".lower().removeprefix("."))
 
 
-def _doubt(key: str, value: str) -> str:
+def _reason(key: str, value: str) -> str:
     """Return the reason without the value, which may be a secret."""
     if _THOUSANDS.fullmatch(value):
         return "the dot is a decimal point; write thousands without a separator"

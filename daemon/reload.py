@@ -1,4 +1,4 @@
-"""ReloadActor: reads the configuration file again while the member runs.
+"""ReloadActor: reads the configuration file, and the files that its extensions name, again while the member runs.
 
 It compares the file's text, not its times or its inode, so the way in which the file was replaced does not matter: by a
 rename, by another target of a link (Kubernetes' ConfigMap), or in place.  A text counts once two readings in a row
@@ -15,19 +15,27 @@ from actcd.actors.runtime.address import Delivery
 from actcd.config.errors import ConfigError
 from actcd.config.load import load_file
 from actcd.config.reload import reload
+from actcd.core.metrics import Sample
+from actcd.core.printable import shortened
 from actcd.daemon.logging.logger import write_notes
-from actcd.daemon.wiring.extension_loader import ExtensionLoadError, find_extensions
+from actcd.daemon.wiring.extension_loader import ExtensionLoadError, are_same, find_extensions, notes_of
 from actcd.override import override
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Mapping, Sequence
+    from pathlib import Path
 
     import structlog
 
     from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.config.load import Loaded, SystemInfo
+    from actcd.daemon.wiring.extension_loader import Extension
 
 POLL_INTERVAL_S: Final = 0.5
+RETRY_POLLS: Final = 4
+"""A refused file is loaded again after this many readings, because a secret or a module may have arrived."""
+REFUSAL_CHARACTERS_MAX: Final = 500
+"""Of the cause in a seat's report. The log has all of it."""
 
 
 class ConfigFile(NamedTuple):
@@ -36,6 +44,27 @@ class ConfigFile(NamedTuple):
     path: str
     loaded: Loaded
     machine: SystemInfo
+    extensions: Sequence[Extension] = ()
+
+
+class _Reading(NamedTuple):
+    text: str
+    fault: str
+    """Why there is no text."""
+    named_files: Sequence[Mapping[Path, bytes | None]]
+
+
+class RefusalGauge:
+    """An observer that keeps the metric of a refused file. For any thread."""
+
+    def __init__(self) -> None:
+        self._is_refused = False
+
+    def tell(self, message: ConfigUpdate) -> None:
+        self._is_refused = bool(message.refusal)
+
+    def sample(self) -> Sample:
+        return Sample("actcd_config_file_refused", int(self._is_refused))
 
 
 class PollFile(NamedTuple):
@@ -64,13 +93,14 @@ class ReloadActor(NodeActor[PollFile | ReloadNow]):
         logger: structlog.stdlib.BoundLogger,
     ) -> None:
         super().__init__(dispatcher)
-        self._path, (self._config, self._notes), self._machine = file
+        self._path, (self._config, self._notes), self._machine, self._extensions = file
         self._observers = observers
         self._later = later
         self._logger = logger
-        self._seen: tuple[str, str] | None = None
-        """The last reading: the text, or the reason why there is none."""
-        self._handled: tuple[str, str] | None = None
+        self._seen: _Reading | None = None
+        self._handled: _Reading | None = None
+        self._refusal = ""
+        self._polls_count = 0
 
     def setup(self) -> None:
         """Start to poll."""
@@ -78,11 +108,14 @@ class ReloadActor(NodeActor[PollFile | ReloadNow]):
 
     @override
     def handle(self, message: PollFile | ReloadNow) -> None:
-        before, self._seen = self._seen, self._read()
+        before, self._seen = self._seen, _Reading(*self._read(), [each.current_files() for each in self._extensions])
+        self._polls_count += 1
         is_asked = isinstance(message, ReloadNow)
-        if is_asked or before == self._seen != self._handled:
-            self._handled = self._seen
-            self._load(*self._seen, is_asked=is_asked)
+        is_due = self._seen != self._handled or (self._refusal and self._polls_count % RETRY_POLLS == 0)
+        if is_asked or (is_due and before == self._seen):
+            self._load(self._seen.text, self._seen.fault, is_asked=is_asked)
+            in_effect = self._seen._replace(named_files=[each.files for each in self._extensions])
+            self._handled = self._seen if self._refusal else in_effect
         if not is_asked:
             self.setup()
 
@@ -99,22 +132,32 @@ class ReloadActor(NodeActor[PollFile | ReloadNow]):
     def _load(self, text: str, fault: str, *, is_asked: bool) -> None:
         try:
             loaded = load_file(self._path, self._machine._replace(read_text=lambda _path: text))
-            if loaded.config.own.extensions != self._config.own.extensions:
-                find_extensions(loaded.config.own.extensions)
+            extensions = find_extensions(loaded.config.own.extensions, self._extensions)
         except ExtensionLoadError as error:
             fault = str(error)
         except ConfigError as error:
             fault = "; ".join(map(str, error.faults))
-        if fault:
+        is_news, self._refusal = fault != self._refusal, fault
+        if not fault:
+            self._adopt(loaded, extensions, is_news=is_news or is_asked)
+        elif is_news or is_asked:
             self._logger.error("the configuration file is refused; the old values stay", path=self._path, error=fault)
-            return
-        write_notes(self._logger, [note for note in loaded.notes if note not in self._notes])
-        self._notes = loaded.notes
+            self._publish()
+
+    def _adopt(self, loaded: Loaded, extensions: Sequence[Extension], *, is_news: bool) -> None:
+        known = (*self._notes, *notes_of(self._extensions))
+        write_notes(self._logger, [note for note in (*loaded.notes, *notes_of(extensions)) if note not in known])
         self._config, changed, need_restart = reload(self._config, loaded.config)
+        if "extensions" not in changed and not are_same(extensions, self._extensions):
+            changed += ("extensions",)
+        self._notes, self._extensions = loaded.notes, extensions
         if need_restart:
             self._logger.warning("changed settings take effect at the next start", keys=list(need_restart))
-        if changed:
-            for observer in self._observers:
-                observer.tell(ConfigUpdate(self._config))
-        if changed or is_asked:
+        if changed or is_news:
+            self._publish()
             self._logger.info("reloaded the configuration file", path=self._path, changed=list(changed))
+
+    def _publish(self) -> None:
+        update = ConfigUpdate(self._config, self._extensions, shortened(self._refusal, REFUSAL_CHARACTERS_MAX))
+        for observer in self._observers:
+            observer.tell(update)

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
 
 from actcd.core.membership.downgrade import Downgrade
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Mapping, Sequence
 
     from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.config.schema import Config
@@ -34,9 +34,13 @@ class Tick(NamedTuple):
 
 
 class ConfigUpdate(NamedTuple):
-    """From ReloadActor: a setting that can be reloaded has changed. All others have their values from the start."""
+    """From ReloadActor, after a change. Settings that cannot be reloaded have their values from the start."""
 
     config: Config
+    extensions: Sequence[Any] = ()
+    """The loaded entries of *config*, for the daemon."""
+    refusal: str = ""
+    """Why the file is refused at present; empty if it is not."""
 
 
 class Barrier(NamedTuple):

@@ -36,6 +36,8 @@ def status_text(found: Status, own_certificates: Sequence[Expiry] = ()) -> str:
             lines.append(f"{report.name} rejects writes, because its disk is full.")
         if isinstance(report, Report) and not each.is_healthy and (size_bytes := missing_bytes(report, store_bytes)):
             lines.append(f"{report.name} needs {human_size(size_bytes)} more disk space for the leader's snapshot.")
+        if isinstance(report, Report) and report.file_refusal:
+            lines.append(f"{report.name} refuses its file, and could not start again: {report.file_refusal}.")
         # An empty seat only repeats what the others wait for.
         is_out = isinstance(report, Report) and report.state not in {State.MEMBER, State.EMPTY}
         if isinstance(report, Report) and is_out and report.waiting not in {"", found.waiting}:
@@ -123,6 +125,7 @@ def _fields(each: SeatStatus) -> dict[str, object]:
         "release": report.release,
         "version": report.version,
         "commit": report.commit,
+        "fileRefusal": report.file_refusal,
         "diskFull": report.is_disk_full,
         "freeBytes": report.free_bytes or None,
         "certificatesExpire": {each.setting: each.until_s for each in report.certificates},

@@ -16,7 +16,7 @@ from actcd.daemon.bootstrap.datadir import Content, DataDirectoryError, identify
 from actcd.daemon.preflight import resource_faults, seat_fault
 from actcd.daemon.process.system import resolve
 from actcd.daemon.tls.load import check_files, unused_missing_files
-from actcd.daemon.wiring.extension_loader import ExtensionLoadError, find_extensions
+from actcd.daemon.wiring.extension_loader import ExtensionLoadError, find_extensions, notes_of
 from actcd.net.tls.context import TlsConfigurationError
 
 if TYPE_CHECKING:
@@ -38,6 +38,10 @@ def findings(path: str, name: str, machine: SystemInfo, *, strict: bool) -> Iter
         # The members' common file is often checked on another machine.
         yield doubt if not name and config.member.name == machine.host_name() else "error", fault
     yield from (("error", fault) for fault in _faults(config))
+    try:
+        notes += tuple(notes_of(find_extensions(config.own.extensions)))
+    except ExtensionLoadError as refused:
+        yield "error", str(refused)
     for note in notes:
         yield doubt if note.text in {UNKNOWN_KEY, NOT_FOR_FILES, DOUBTFUL} else note.level, str(note)
     for missing in unused_missing_files(config).values():
@@ -50,10 +54,6 @@ def _faults(config: Config) -> Iterator[str]:
         if founds and config.own.proxy == "off":  # a proxy does not belong to a cluster
             yield from map(str, validate_bootstrap(config, resolve))
     except DataDirectoryError as refused:
-        yield str(refused)
-    try:
-        find_extensions(config.own.extensions)
-    except ExtensionLoadError as refused:
         yield str(refused)
     try:
         check_files(config)

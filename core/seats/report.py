@@ -101,6 +101,8 @@ class Report(NamedTuple):
     free_bytes: int = 0
     """The free space on its disk if its data were moved aside; 0 if that is unknown, as up to 0.2.0."""
     store_bytes: int = 0
+    file_refusal: str = ""
+    """Why it refuses its configuration file, with which it could not start again."""
 
     @property
     def is_leader(self) -> bool:
@@ -185,6 +187,7 @@ def _decode(fields: dict[str, Any]) -> Report:
         version=_of(str, fields.get("version", _FIRST_VERSION)),
         commit=_of(str, fields.get("commit", "")),
         shares_restore=_of(bool, fields.get("shares_restore", False)),
+        file_refusal=_of(str, fields.get("file_refusal", "")),
         is_copy=_of(bool, fields.get("is_copy", False)),
         vote=_of(str, fields.get("vote", min(fields["listed"], default=""))),  # 0.2.0 waits for the first seat
         free_bytes=_number(fields.get("free_bytes", 0)),

@@ -36,7 +36,7 @@ from actcd.override import override
 from actcd.release import COMMIT, VERSION
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Iterator, Sequence
 
     import structlog
 
@@ -70,9 +70,10 @@ class _Damaged(Exception):
 class _Stay(ThreadActorSystem):
     """The actors of one stay, and the address for their messages to the process."""
 
-    def __init__(self, config: Config, logger: structlog.stdlib.BoundLogger) -> None:
+    def __init__(self, config: Config, extensions: Sequence[Extension], logger: structlog.stdlib.BoundLogger) -> None:
         super().__init__(logger)
         self.config = config
+        self.extensions = extensions
         self.decided: Decided | None = None
         self.is_over = False
 
@@ -85,7 +86,7 @@ class _Stay(ThreadActorSystem):
                 notify_status(f"waiting for {message.reason}" if message.reason else "")
             case ConfigUpdate():
                 if message.config.seats.members:
-                    self.config = message.config
+                    self.config, self.extensions = message.config, message.extensions
             case _:
                 assert_never(message)
 
@@ -123,15 +124,9 @@ class SeatProcess:
         self._injector = injector
         self._launched = launched
         self._folder = SeatFolder(config.member.data_dir, config.member.wal_dir)
-        self._found = find_extensions(config.own.extensions)
+        self._extensions: Sequence[Extension] = find_extensions(config.own.extensions)
         self._process_id = random_id()
         self._reload: Callable[[], None] = lambda: None
-
-    @property
-    def _extensions(self) -> list[Extension]:
-        """Those of the current configuration, which may have been reloaded."""
-        self._found = find_extensions(self._config.own.extensions, self._found)
-        return self._found
 
     def reload(self) -> None:
         """Read the configuration file again now. Can be called in signal handlers."""
@@ -225,21 +220,23 @@ class SeatProcess:
     @contextmanager
     def _stay(self, *, is_held: bool = False) -> Iterator[tuple[_Stay, ConfigFile | None]]:
         """Provide the host of the next actors, which a signal wakes, and the beginning or the end of a hold."""
-        stay, left = _Stay(self._config, self._logger), threading.Event()
+        stay, left = _Stay(self._config, self._extensions, self._logger), threading.Event()
 
         def watch_hold() -> None:
             while not left.wait(HOLD_POLL_S):
                 if self._folder.is_held != is_held or (not is_held and self._folder.recovered.exists()):
                     stay.end()
 
-        file = self._file and self._file._replace(loaded=self._file.loaded._replace(config=self._config))
+        file = self._file and self._file._replace(
+            loaded=self._file.loaded._replace(config=self._config), extensions=self._extensions
+        )
         threading.Thread(target=watch_hold, name="Hold", daemon=True).start()
         self._stop.wakes(stay)
         try:
             yield stay, file
         finally:
             left.set()
-            self._config, self._reload = stay.config, lambda: None
+            self._config, self._extensions, self._reload = stay.config, stay.extensions, lambda: None
 
     @contextmanager
     def _lobby(self, own: Report) -> Iterator[_Step | None]:

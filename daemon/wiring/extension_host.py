@@ -9,7 +9,7 @@ from threading import Lock
 from typing import TYPE_CHECKING
 
 from actcd.actors.messages.common import ConfigUpdate
-from actcd.daemon.wiring.extension_loader import ExtensionLoadError, find_extensions
+from actcd.daemon.wiring.extension_loader import are_same
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -60,16 +60,13 @@ class ExtensionHost:
     def tell(self, message: ConfigUpdate | Collect) -> None:
         """Follow a new configuration, on the sender's thread; or pass on a request for metrics."""
         if isinstance(message, ConfigUpdate):
-            try:
-                self._configure(find_extensions(message.config.own.extensions, self._extensions))
-            except ExtensionLoadError as error:  # a file in the options has changed since ReloadActor's check
-                self._wiring.env.log.error("the configuration file is refused; the old values stay", error=str(error))  # noqa: TRY400
+            self._configure(message.extensions)
         elif self.actors is not None:
             self.actors.supervisor.tell(message)
 
     def _configure(self, extensions: Sequence[Extension]) -> None:
         with self._lock:
-            if self._is_closed or [each.entry for each in extensions] == [each.entry for each in self._extensions]:
+            if self._is_closed or are_same(extensions, self._extensions):
                 return
             if self.actors is None:
                 from actcd.daemon.wiring.extensions import ExtensionActors

@@ -1,23 +1,30 @@
 """Finds the classes of extensions by their names in the configuration, or reports all errors together.
 
-A class can be in any installed package.  Importing it is the first code of the package that runs.
+A class can be in any installed package, or beside the configuration file.
 """
 
 from __future__ import annotations
 
 import importlib
+import importlib.util
 import inspect
+import sys
+from importlib.machinery import PathFinder
 from itertools import chain, count
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from actcd.config.extensions import GuardPolicy
+from actcd.config.slips import doubt
 from actcd.services.extension_routes import method_fault, page_fault
 
 if TYPE_CHECKING:
-    from collections.abc import Container, Sequence
+    from collections.abc import Container, Mapping, Sequence
+    from types import ModuleType
 
     from actcd.actors.extensions.actor import ExtensionActor
     from actcd.actors.extensions.declarations import Declared
+    from actcd.config.config_warnings import ConfigWarning
     from actcd.config.extensions import ExtensionEntry
 
 
@@ -36,6 +43,13 @@ class Extension(NamedTuple):
     options: Any
     declared: Declared
     entry: ExtensionEntry
+    files: Mapping[Path, bytes] = {}
+    """The files that its options have read, with their content at that time."""
+    notes: tuple[ConfigWarning, ...] = ()
+
+    def current_files(self) -> dict[Path, bytes | None]:
+        """Read its files again. None stands for one that cannot be read."""
+        return {path: _content(path) for path in self.files}
 
 
 EARLIER_NAMES: Final = {"extensions.audit": "actcd.extensions.audit", "extensions.backup": "actcd.extensions.backup"}
@@ -45,7 +59,8 @@ EARLIER_NAMES: Final = {"extensions.audit": "actcd.extensions.audit", "extension
 def find_extensions(entries: Sequence[ExtensionEntry], running: Sequence[Extension] = ()) -> list[Extension]:
     """Return the extensions of *entries*, in their order.  Raises ExtensionLoadError with all errors.
 
-    Those of *running* whose entries are unchanged are returned as they are, with their names.
+    Those of *running* whose entries are unchanged keep their names. If their files are unchanged, too, they are
+    returned as they are.
     """
     kept: dict[int, Extension] = {}
     for each in running:
@@ -56,7 +71,11 @@ def find_extensions(entries: Sequence[ExtensionEntry], running: Sequence[Extensi
     taken: dict[str, str] = {}
     for number, entry in enumerate(entries, 1):
         try:
-            extension = kept.get(number) or _found(entry, {each.name for each in (*found, *kept.values())})
+            extension = kept.get(number)
+            if extension is None:
+                extension = _found(entry, {each.name for each in (*found, *kept.values())})
+            elif extension.current_files() != extension.files:
+                extension = _found(entry, ())._replace(name=extension.name)
             _claim(extension, taken)
         except ExtensionLoadError as refused:
             faults.append(f"extension {number} ({entry.actor}): {refused}")
@@ -67,16 +86,43 @@ def find_extensions(entries: Sequence[ExtensionEntry], running: Sequence[Extensi
     return found
 
 
+def are_same(some: Sequence[Extension], others: Sequence[Extension]) -> bool:
+    """Whether both are the same loaded entries. Comparing their options would run foreign code."""
+    return list(map(id, some)) == list(map(id, others))
+
+
+def notes_of(extensions: Sequence[Extension]) -> list[ConfigWarning]:
+    return [note for each in extensions for note in each.notes]
+
+
+def _content(path: Path) -> bytes | None:
+    try:
+        return path.read_bytes()
+    except OSError:
+        return None
+
+
+def _imported(name: str, folder: str) -> ModuleType:
+    importlib.invalidate_caches()  # the module may be newer than the process
+    package = name.partition(".")[0]
+    if folder and package not in sys.modules and importlib.util.find_spec(package) is None:
+        place = str(Path(folder).absolute())
+        if PathFinder.find_spec(package, [place]) is None:
+            raise ModuleNotFoundError(f"No module named {package!r} is installed, or in {place}")
+        sys.path.append(place)
+    return importlib.import_module(name)
+
+
 def _found(entry: ExtensionEntry, taken_names: Container[str]) -> Extension:
     from actcd.actors.extensions.actor import ExtensionActor  # these are only needed with extensions
     from actcd.actors.extensions.declarations import DeclarationError, read_declarations
+    from actcd.actors.extensions.option_files import recording
     from actcd.actors.extensions.options import OptionsError, read_options
 
     module_name, _, class_name = entry.actor.partition(":")
     module_name = EARLIER_NAMES.get(module_name, module_name)
     try:
-        importlib.invalidate_caches()  # the module may be newer than the process
-        module = importlib.import_module(module_name)
+        module = _imported(module_name, entry.folder)
     except BaseException as error:  # a foreign module may raise anything
         raise ExtensionLoadError(f"cannot import {module_name}: {type(error).__name__}: {error}") from error
     make = getattr(module, class_name, None)
@@ -87,7 +133,8 @@ def _found(entry: ExtensionEntry, taken_names: Container[str]) -> Extension:
             f"{class_name} is not an extension: it must inherit from actcd.extension.ExtensionActor"
         )
     try:
-        options = read_options(make.Options, entry.options)
+        with recording() as recorded:
+            options = read_options(make.Options, entry.options)
         declared = read_declarations(make, options)
     except (OptionsError, DeclarationError) as refused:
         raise ExtensionLoadError(str(refused)) from refused
@@ -96,9 +143,9 @@ def _found(entry: ExtensionEntry, taken_names: Container[str]) -> Extension:
     if entry.guard != GuardPolicy() and not declared.guards:
         raise ExtensionLoadError(f"the key guard has no effect, because {class_name} guards nothing")
     names = chain([make.__name__], (f"{make.__name__}-{number}" for number in count(2)))
-    return Extension(
-        next(name for name in names if name not in taken_names), entry.actor, make, options, declared, entry
-    )
+    name = next(name for name in names if name not in taken_names)
+    notes = tuple(doubt(key="extensions", actor=entry.actor, reason=reason) for reason in recorded.warnings)
+    return Extension(name, entry.actor, make, options, declared, entry, recorded.files, notes)
 
 
 def _claim(extension: Extension, taken: dict[str, str]) -> None:

@@ -9,10 +9,13 @@ from typing import TYPE_CHECKING, NamedTuple
 from actcd.actors.metrics import MetricsActor
 from actcd.actors.serve.options import ActorRefs
 from actcd.actors.usage.actor import UsageActor
+from actcd.daemon.logging.logger import write_notes
+from actcd.daemon.reload import RefusalGauge
 from actcd.daemon.wiring.clients import spawn_listeners
 from actcd.daemon.wiring.cluster import spawn_cluster, spawn_initial_root, spawn_maintenance, spawn_seat
 from actcd.daemon.wiring.environment import Environment, Wiring
 from actcd.daemon.wiring.extension_host import ExtensionHost
+from actcd.daemon.wiring.extension_loader import notes_of
 from actcd.daemon.wiring.storage import spawn_storage
 
 if TYPE_CHECKING:
@@ -66,8 +69,10 @@ def assemble(
     secured = spawn_initial_root(wiring, storage, cluster)
     space = spawn_maintenance(wiring, storage, cluster, published, stranded, may_serve, secured)
 
+    refused = RefusalGauge()
+
     def own_samples() -> list[Sample]:
-        return [*env.samples(), *(sample for each in env.certificates() for sample in each.samples())]
+        return [*env.samples(), refused.sample(), *(sample for each in env.certificates() for sample in each.samples())]
 
     metrics = wiring.spawn(MetricsActor, own=own_samples, clock=env.clock)
     hosted = ExtensionHost(wiring)
@@ -97,9 +102,9 @@ def assemble(
     clients, spawn_inside = spawn_listeners(wiring, storage, refs)
     hosted.attach(refs, clients, spawn_inside, extensions)
     wiring.connect(metrics)
-    reloader = wiring.follow(
-        env.config_file, env.log_of("reload"), [hosted, env.seat.process] if env.seat else [hosted]
-    )
+    write_notes(env.log, notes_of(extensions))
+    file = env.config_file and env.config_file._replace(extensions=extensions)
+    reloader = wiring.follow(file, env.log_of("reload"), [hosted, refused, *([env.seat.process] if env.seat else [])])
     return MemberActors(
         clients,
         cluster.peers,

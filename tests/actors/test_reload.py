@@ -1,10 +1,14 @@
 """ReloadActor: a member follows its configuration file, however the file is replaced."""
 
+import sys
+from dataclasses import dataclass
+
 import pytest
 
 from actcd.config.load import load_file
 from actcd.daemon.process.system import THIS_MACHINE
 from actcd.daemon.reload import POLL_INTERVAL_S, ConfigFile, ReloadActor, ReloadNow
+from actcd.extension import ExtensionActor, read_option_file
 from tests.actors.dispatcher import TestDispatcher
 from tests.fakes import FakeMailbox
 
@@ -105,7 +109,47 @@ def test_a_bad_file_is_logged_once_with_its_cause(file, content, error):
     (line,) = file.poll(6)
     assert line["event"] == REFUSED
     assert error in line["error"]
-    assert file.observer.take() == []
+    (refused,) = file.observer.take()
+    assert error in refused.refusal
+    file.overwrite(FIRST)
+    file.poll()
+    assert file.observer.take() == [refused._replace(refusal="")]
+
+
+class Reader(ExtensionActor):
+    @dataclass
+    class Options:
+        file: str
+
+        def __post_init__(self):
+            self.number = int(read_option_file(self.file))
+
+
+def test_a_named_file_may_arrive_late_and_change_and_only_its_entry_is_loaded_again(file):
+    def after(text):
+        (file.folder / "late").write_text(text)
+        file.poll(8)
+        (update,) = file.observer.take()
+        return update
+
+    (file.folder / "early").write_text("0")
+    entries = [{"actor": f"{__name__}:Reader", "options": {"file": str(file.folder / it)}} for it in ("early", "late")]
+    file.rename(f"{FIRST}extensions: {entries}")
+    assert [line["event"] for line in file.poll(12)] == [REFUSED]
+    assert "late: No such file" in file.observer.take()[0].refusal
+    updates = [after(text) for text in ("1", "2", "two", "3")]
+    assert [(it.extensions[1].options.number, bool(it.refusal)) for it in updates] == [(1, 0), (2, 0), (2, 1), (3, 0)]
+    assert updates[0].extensions[0] is updates[-1].extensions[0]
+
+
+def test_a_module_is_found_beside_the_file_even_if_it_arrives_late(file, monkeypatch):
+    monkeypatch.setattr(sys, "path", sys.path.copy())
+    file.rename(FIRST + 'extensions: [{actor: "beside_the_file:Mine"}]')
+    assert f"is installed, or in {file.folder}" in file.poll()[0]["error"]
+    (file.folder / "beside_the_file.py").write_text("from actcd.extension import *\nclass Mine(ExtensionActor): ...")
+    file.poll(4)
+    del sys.modules["beside_the_file"]
+    assert [each.name for each in file.observer.take()[-1].extensions] == ["Mine"]
 
 
 def test_a_request_is_answered_at_once_even_without_a_change(file):

@@ -68,3 +68,9 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: "The certificate in {{ $labels.setting }} of {{ $labels.instance }} has {{ $value | humanizeDuration }} left. After that, no new connection succeeds."
+  - alert: ActcdConfigFileRefused
+    expr: actcd_config_file_refused{job="actcd"} > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.instance }} refuses its configuration file, and could not start again. Its log and `actcd cluster status` name the cause."

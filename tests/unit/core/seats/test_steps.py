@@ -254,6 +254,13 @@ def test_the_status_names_two_clusters_and_lets_nothing_be_stopped():
     assert all(why_not_stop(name, found) for name in "abc")
 
 
+def test_only_the_seat_that_refuses_its_file_is_not_safe_to_stop():
+    scene = Scene()
+    scene.change("b", file_refusal="a secret is missing")
+    found = status(scene.survey, None)
+    assert ["a secret is missing" in why_not_stop(name, found) for name in "abc"] == [False, True, False]
+
+
 def test_a_founder_is_not_advised_to_recover():
     scene = Scene(voters="")
     founders = scene.own("a", scene.survey).members

@@ -1,0 +1,78 @@
+"""Finds slips in the file by which a running member would lose a setting that it reloads, or a part of one.
+
+They are faults. In etcd's settings the same slips are only warnings, because etcd accepts such a file.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+import yaml
+
+from actcd.config.config_warnings import nearest
+from actcd.config.errors import Fault
+from actcd.config.extensions import ENTRY_KEYS
+from actcd.config.go_yaml import pairs_of, repeated_keys
+from actcd.config.limits import LIMIT_KEYS
+from actcd.config.schema import DECLARED
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Sequence
+
+PROTECTED: Final = frozenset(each.setting.file_key for each in DECLARED if each.setting.reloads) - {"log-level"}
+_ITEMS: Final = {"limits": ("a limit", LIMIT_KEYS), "extensions": ("an extension", frozenset(ENTRY_KEYS))}
+"""The lists of objects, with the keys of these."""
+
+
+def lost_settings(documents: Sequence[yaml.Node], unknown_keys: Iterable[str]) -> Iterator[Fault]:
+    """Yield the faults of a file. Its *unknown_keys* are in lower case, with dots between the levels."""
+    top: dict[str, yaml.Node] = {}
+    for number, document in enumerate(documents):
+        for name, value in pairs_of(document):
+            key, line = name.value.lower(), name.start_mark.line + 1
+            if key in PROTECTED and number:
+                yield Fault(key, None, f"{key} would be ignored; remove the --- above it", line=line)
+            elif key in PROTECTED and key in top:
+                remedy = f"put all {key} into one list" if isinstance(value, yaml.SequenceNode) else "remove one"
+                yield Fault(key, None, f"{key} is given twice; {remedy}", line=line)
+            elif not number:
+                top[key] = value
+    for key in _ITEMS:
+        yield from _merged_items(key, top.get(key))
+    for key in unknown_keys:
+        if reason := _misplaced(key, top) or _misspelt(key, top):
+            yield Fault(key, None, reason)
+
+
+def _merged_items(key: str, items: yaml.Node | None) -> Iterator[Fault]:
+    one = _ITEMS[key][0]
+    for item in _items(items):
+        for name in repeated_keys(item)[:1]:
+            reason = f"{one} has {name.value} twice; each {one.split()[1]} begins with a dash"
+            yield Fault(key, None, reason, line=name.start_mark.line + 1)
+        for section, value in pairs_of(item):
+            for name in repeated_keys(value):
+                yield Fault(key, None, f"{one} has {section.value}.{name.value} twice", line=name.start_mark.line + 1)
+
+
+def _misplaced(key: str, top: dict[str, yaml.Node]) -> str:
+    if (name := key.rpartition(".")[2]) in PROTECTED:
+        return f"{name} would be ignored; write it without indentation"
+    for setting, (one, keys) in _ITEMS.items():
+        if setting in top and key in keys:
+            return f"{key} belongs to {one}; indent it like the other keys of that {one.split()[1]}"
+    return ""
+
+
+def _misspelt(key: str, top: dict[str, yaml.Node]) -> str:
+    value = top.get(key)
+    meant = nearest(key, PROTECTED, 0.6 if _items(value) else 0.8)
+    if meant is None:
+        return ""
+    if meant in top and (key.startswith("x-") or {value, *_items(value)} & {top[meant], *_items(top[meant])}):
+        return ""  # a place for anchors
+    return f"there is no setting {key}; did you mean {meant}?"
+
+
+def _items(node: yaml.Node | None) -> list[yaml.Node]:
+    return node.value if isinstance(node, yaml.SequenceNode) else []

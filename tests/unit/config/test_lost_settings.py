@@ -1,0 +1,61 @@
+"""Slips by which a running member would lose a setting are faults, and texts that only resemble them are not."""
+
+import pytest
+
+from actcd.config.file import read_file
+from actcd.config.lost_settings import PROTECTED
+from actcd.config.slips import DOUBTFUL
+
+ENTRY = "extensions:\n- actor: a:B\n"
+
+
+@pytest.mark.parametrize("key", sorted(PROTECTED))
+@pytest.mark.parametrize(
+    ("text", "cause"),
+    [
+        ("KEY: 1\nKEY: 2", "KEY is given twice"),
+        ('{\n\t"KEY": 1,\n\t"KEY": 2}', "KEY is given twice"),
+        ("SHORT: 1", "did you mean KEY?"),
+        ("SHORT: [a]\nKEY: [b]", "did you mean KEY?"),
+        ("peer-transport-security:\n  KEY: 1", "without indentation"),
+        ("name: a\n---\nKEY: 1", "remove the ---"),
+    ],
+)
+def test_each_setting_is_protected(key, text, cause):
+    (fault,) = read_file(text.replace("KEY", key).replace("SHORT", key[:-1])).faults
+    assert cause.replace("KEY", key) in str(fault)
+
+
+@pytest.mark.parametrize(
+    ("text", "cause"),
+    [
+        ("  actor: c:D", "each extension begins with a dash"),
+        ("require-login: true", "belongs to an extension"),
+        ("  options: {prefix: a, prefix: b}", "options.prefix twice"),
+    ],
+)
+def test_no_part_of_an_entry_is_lost(text, cause):
+    (fault,) = read_file(ENTRY + text).faults
+    assert cause in str(fault)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "log-level: info\nlog-level: warn\nlog-levl: warn",
+        "my-extensions: [&one {actor: a:B}]\nextensions: [*one]",
+        f"---\n{ENTRY}---\n",
+        ENTRY + "  options: {prune: yes, schema: {enum: [true, 'on'], properties: {id: {}, ID: {}}}}",
+        "extensions:\n# - actor: a:B",
+        "member-name: a\ncluster: b\nnew-cluster: true",
+    ],
+)
+def test_innocent_files_pass(text):
+    _, faults, notes = read_file(text)
+    assert (faults, [note for note in notes if note.text == DOUBTFUL]) == ((), [])
+
+
+@pytest.mark.parametrize("schema", ["{required: [a], required: [b]}", "{items: {enum: [de, no]}}"])
+def test_a_misread_schema_in_an_entry_gets_a_warning(schema):
+    _, faults, notes = read_file(f"{ENTRY}  options: {{schema: {schema}}}")
+    assert (faults, [note.fields["line"] for note in notes if note.text == DOUBTFUL]) == ((), [3])
