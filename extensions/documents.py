@@ -15,6 +15,16 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
 
+class _Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader), yaml.composer.Composer):  # type: ignore[misc]  # of one interface
+    """Parses in C, but builds the tree in Python: in C, deep nesting would end the process."""
+
+    get_single_node = yaml.composer.Composer.get_single_node
+
+    def __init__(self, text: str) -> None:
+        super().__init__(text)  # type: ignore[call-arg]  # that of the loader
+        self.anchors = {}
+
+
 def read_json(text: str) -> object:
     if text.startswith("\ufeff"):
         raise ValueError("it begins with a byte order mark")
@@ -23,7 +33,7 @@ def read_json(text: str) -> object:
 
 def read_yaml(text: str) -> object:
     try:
-        loader = yaml.SafeLoader(text)  # not the one in C, in which deep nesting ends the process
+        loader = _Loader(text)
         root = loader.get_single_node()
         return None if root is None else _data(loader, root, set())
     except yaml.MarkedYAMLError as error:

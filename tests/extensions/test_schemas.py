@@ -1,12 +1,17 @@
 """SchemaActor names the wrong field, and refuses schemas and values that it cannot check."""
 
+import json
+import re
+from contextlib import closing
 from datetime import date
 from types import SimpleNamespace
 
 import pytest
 
+from actcd.actors.extensions.option_files import recording
 from actcd.actors.extensions.options import OptionsError, read_options
 from actcd.extension import Refused, Write
+from actcd.extensions.schema_checks import MISMATCH, Checker, validator_of, verdicts
 from actcd.extensions.schemas import SchemaActor
 
 SCHEMA = {
@@ -17,8 +22,11 @@ SCHEMA = {
 
 def check(write, **given):
     options = read_options(SchemaActor.Options, {"prefix": "", "schema": SCHEMA, **given})
+    validator = validator_of(options.content)
+    checker = SimpleNamespace(fault=lambda text, _: list(verdicts(validator, options.format, text))[-1])
+    node = SimpleNamespace(options=options, is_write_pending=None)
     try:
-        SchemaActor.check(SimpleNamespace(node=SimpleNamespace(options=options)), write)
+        SchemaActor.check(SimpleNamespace(node=node, _checker=checker), write)
     except Refused as refused:
         return str(refused)
     return "accepted"
@@ -28,8 +36,8 @@ def check(write, **given):
     ("kind", "value", "result"),
     [
         ("json", b'{"ports": [80]}\r\n', "accepted"),
-        ("json", b'{"ports": [80, "x"]}', "$.ports[1]: 'x' is not of type 'integer'"),
-        ("json", b'{"ports": ["' + b"x" * 5000 + b'"]}', "xx' is not of type 'integer'"),
+        ("json", b'{"ports": [80, "x"]}', '$.ports[1]: "x" is not of type "integer"'),
+        ("json", b'{"ports": ["' + b"x" * 5000 + b'"]}', 'xx" is not of type "integer"'),
         ("json", b'{"since": 1, "since": ""}', "occurs twice"),
         ("json", b"NaN", "not a number"),
         ("json", b"[0.5, -1e999]", "-1e999 is not a number"),
@@ -60,14 +68,14 @@ def test_writes_without_a_value_pass():
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
 def test_a_schema_can_be_a_file(tmp_path, name, encoding):
     (tmp_path / name).write_text('{"type": "string"}\r\n', encoding)
-    assert check(Write("k", b"1"), schema=str(tmp_path / name)) == "$: 1 is not of type 'string'"
+    assert check(Write("k", b"1"), schema=str(tmp_path / name)) == '$: 1 is not of type "string"'
 
 
 @pytest.mark.parametrize(
     ("schema", "text"),
     [
         ({"items": {"$ref": "other.json"}}, "other documents are not loaded"),
-        ({"$ref": "#/$defs/absent"}, "does not contain"),
+        ({"$ref": "#/$defs/absent"}, "does not exist"),
         ({"type": "text"}, "the schema is invalid"),
         ({"properties": {True: {}}}, "properties: YAML reads a name as True"),
         ({"allOf": [{"properties": {404: {}}}]}, "YAML reads a name as 404"),
@@ -78,3 +86,54 @@ def test_a_schema_can_be_a_file(tmp_path, name, encoding):
 def test_an_unusable_schema_is_refused_at_the_start(schema, text):
     with pytest.raises(OptionsError, match=text):
         check(Write("k"), schema=schema)
+
+
+def test_a_reference_to_an_existing_file_is_not_followed(tmp_path):
+    (tmp_path / "other.json").write_text("{}")
+    with pytest.raises(OptionsError, match="other documents are not loaded"):
+        check(Write("k"), schema={"$ref": (tmp_path / "other.json").as_uri()})
+
+
+@pytest.mark.parametrize(
+    ("text", "warning"),
+    [
+        ("required: [a]\nrequired: [b]", "line 2: required is given twice"),
+        ('{"required": ["a"], "required": ["b"]}', "required is given twice"),
+        ("items: {anyOf: [{require: [a]}]}", "$.items.anyOf[0]: require has no effect; did you mean required?"),
+        ("id: {type: integer}", "belongs below properties"),
+        ("enum: [de, no]", "reads no as a boolean"),
+        ("then: {type: string}", "without if"),
+        ("$schema: draft7", "is not supported"),
+        ("$schema: https://json-schema.org/draft-07/schema\nprefixItems: []", "no effect in http://"),
+        ("$schema: http://json-schema.org/draft-07/schema#\nitems: {$ref: '#', maxItems: 1}", "beside $ref"),
+        ("x-owner: me\nproperties: {require: {default: {a: 1}, enum: [true, 'on']}}\nuniqueItems: yes", None),
+    ],
+)
+def test_a_part_without_its_effect_gets_a_warning(tmp_path, text, warning):
+    path = tmp_path / ("schema.json" if text.startswith("{") else "schema.yaml")
+    path.write_text(text)
+    with recording() as recorded:
+        check(Write("k", b"1"), schema=str(path))
+    assert [warning in each for each in recorded.warnings] == [True] * bool(warning)
+
+
+@pytest.mark.filterwarnings("ignore::FutureWarning")
+@pytest.mark.parametrize(
+    "pattern",
+    [r"^a\Z", r"^a{,2}$", r"^\${a}$", r"^\w{1,3}$", r"^[[\]]$", r"^[]a]$", r"^\<a\>$", r"^[a&&b]$", r"(?i)^A", r"^(?!a)", r"^(?P<x>a)(?P=x)", r"\u00e9", r"[\_\-\/]", r"^[^\0]$"],
+)
+def test_patterns_mean_the_same_as_in_python(pattern):
+    for text in ("a", "aaa", "${a}", "é", "[", "]", "<a>", "&", "-"):
+        result = check(Write("k", json.dumps(text).encode()), schema={"pattern": pattern})
+        assert (result == "accepted") == bool(re.search(pattern, text)), text
+
+
+@pytest.mark.e2e
+def test_a_check_without_end_is_refused_and_the_next_one_works():
+    tree = {"type": "object", "properties": {"a": {"$ref": "#"}}}
+    schema = {"anyOf": [tree, tree, {"type": "string", "pattern": r"(?=.*[A-Z])(?=.*\d).{8,}"}]}
+    with closing(Checker(schema, "json")) as checker:
+        assert checker.fault('{"a":' * 40 + "1" + "}" * 40, lambda: True) == MISMATCH
+        assert checker.fault(json.dumps("a" * 65_000), lambda: True) == "checking the value takes more than 0.5 s"
+        assert checker.fault(json.dumps("a" * 20_000_000), lambda: False)  # its client has left
+        assert checker.fault('{"a": "Password1"}', lambda: True) == ""

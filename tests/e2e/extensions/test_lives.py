@@ -112,7 +112,7 @@ def test_entries_follow_the_file(tmp_path, program):
         wait_for(lambda: not accepts("anything"), WAIT_S, "the listener has the routes and the guard")
         first = greet()
         refused = run_etcdctl(server, "--command-timeout=20s", "put", "/c/web", '{"port": "http"}')
-        assert "SchemaActor refuses /c/web: $.port: 'http' is not of type 'integer'" in refused.stderr
+        assert 'SchemaActor refuses /c/web: $.port: "http" is not of type "integer"' in refused.stderr
         configure(entry(Greeter), schema("string"))
         wait_for(lambda: accepts('{"port": "http"}'), WAIT_S, "the new schema applies")
         configure(schema("no type"), until="the schema is invalid")

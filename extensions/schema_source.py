@@ -1,0 +1,153 @@
+"""Reads a JSON Schema as people write it, and warns of the parts that would have no effect. Raises ValueError."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import Counter
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+import yaml
+
+from actcd.config.config_warnings import nearest
+from actcd.config.slips import misread_parts
+from actcd.extension import read_option_file, warn_of_option
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+
+def _words(text: str) -> frozenset[str]:
+    return frozenset(text.split())
+
+
+_NO_RULES: Final = _words(
+    "$schema $id id $anchor $comment $defs $vocabulary definitions title description default examples deprecated"
+    " readOnly writeOnly format contentEncoding contentMediaType contentSchema"
+)
+_RULES_4: Final = _words(
+    "$ref type enum allOf anyOf oneOf not multipleOf minimum maximum exclusiveMinimum exclusiveMaximum minLength"
+    " maxLength pattern items additionalItems minItems maxItems uniqueItems required properties patternProperties"
+    " additionalProperties minProperties maxProperties dependencies"
+)
+_RULES_6: Final = _RULES_4 | _words("const contains propertyNames")
+_RULES_7: Final = _RULES_6 | _words("if then else")
+_RULES_LATER: Final = _RULES_7 | _words(
+    "dependentRequired dependentSchemas minContains maxContains unevaluatedItems unevaluatedProperties"
+)
+_NEWEST: Final = "https://json-schema.org/draft/2020-12/schema"
+_RULES: Final = {
+    "http://json-schema.org/draft-04/schema": _RULES_4,
+    "http://json-schema.org/draft-06/schema": _RULES_6,
+    "http://json-schema.org/draft-07/schema": _RULES_7,
+    "https://json-schema.org/draft/2019-09/schema": _RULES_LATER | _words("$recursiveRef $recursiveAnchor"),
+    _NEWEST: (_RULES_LATER - {"additionalItems"}) | _words("$dynamicRef $dynamicAnchor prefixItems"),
+}
+_NEEDS: Final = {"then": "if", "else": "if", "minContains": "contains", "maxContains": "contains"}
+_WITH_SCHEMAS: Final = _words(
+    "allOf anyOf oneOf not if then else items prefixItems additionalItems unevaluatedItems contains propertyNames"
+    " additionalProperties unevaluatedProperties"
+)
+_WITH_NAMED_SCHEMAS: Final = _words("properties patternProperties dependencies dependentSchemas $defs definitions")
+
+_PATTERN_PART: Final = re.compile(r"\\[pPxu]\{[^}]*\}|\\.|\[\^?\]?(?:\\.|[^\]\\])*\]|\{(?:\d+|\d*,\d*)\}|\{", re.DOTALL)
+_SET_PART: Final = re.compile(r"\\.|\[|&&|~~", re.DOTALL)
+_ESCAPES: Final = {r"\Z": r"\z", r"\<": "<", r"\>": ">", r"\0": r"\x00", "{": r"\{", "[": r"\[", "&&": "&", "~~": "~"}
+
+
+def read_schema(source: dict[str, object] | Path) -> dict[str, Any]:
+    """Return a copy of the schema, in the form that the library expects."""
+    try:
+        schema = _as_json(_parsed(source) if isinstance(source, Path) else source, "$")
+    except (yaml.YAMLError, RecursionError) as error:
+        raise ValueError(" ".join(str(error).split())) from None
+    if not isinstance(schema, dict):
+        raise ValueError("it is not an object")  # noqa: TRY004 - the file's content is wrong
+    for reason in _adapt(schema, "$", _NEWEST):
+        warn_of_option(f"{source if isinstance(source, Path) else 'the schema'}: {reason}")
+    return schema
+
+
+def _parsed(path: Path) -> object:
+    def noting_repeats(pairs: list[tuple[str, object]]) -> dict[str, object]:
+        for name, count in Counter(name for name, _ in pairs).items():
+            if count > 1:
+                warn_of_option(f"{path}: {name} is given twice, and only the last one counts")
+        return dict(pairs)
+
+    content = read_option_file(path)
+    if path.suffix.lower() == ".json":
+        return json.loads(content, object_pairs_hook=noting_repeats)
+    for line, reason in misread_parts(yaml.compose(content, yaml.SafeLoader)):
+        warn_of_option(f"{path}, line {line}: {reason}")
+    return yaml.safe_load(content)
+
+
+def _as_json(part: object, path: str) -> object:
+    """Return a copy. Names and values that only YAML has are refused, because no document would match them."""
+    if isinstance(part, dict):
+        for name in part:
+            if type(name) is not str:
+                raise ValueError(f"{path}: YAML reads a name as {name}: put names such as on, y and 404 in quotes")
+        return {name: _as_json(inner, f"{path}.{name}") for name, inner in part.items()}
+    if isinstance(part, list):
+        return [_as_json(inner, f"{path}[{position}]") for position, inner in enumerate(part)]
+    if part is not None and not isinstance(part, str | int | float):
+        raise ValueError(f"{path}: YAML reads {part} as a {type(part).__name__}: put it in quotes")
+    return part
+
+
+def _adapt(part: object, path: str, draft: str) -> Iterator[str]:
+    """Change a schema, or a list of them, in place. Yield the warnings."""
+    if isinstance(part, list):
+        for position, inner in enumerate(part):
+            yield from _adapt(inner, f"{path}[{position}]", draft)
+    if not isinstance(part, dict):
+        return
+    if isinstance(named := part.get("$schema"), str):
+        meant = next((each for each in _RULES if each.partition("//")[2] == named.split("//")[-1].rstrip("#/")), None)
+        part["$schema"] = draft = meant or draft
+        if meant is None:
+            yield f"{path}: the draft {named} is not supported, so {draft} is used"
+    for keyword in ("contentEncoding", "contentMediaType"):
+        part.pop(keyword, None)  # like format, they are not checked; the library would check them in some drafts
+    if isinstance(part.get("pattern"), str):
+        part["pattern"] = _for_engine(part["pattern"])
+    if isinstance(part.get("patternProperties"), dict):
+        part["patternProperties"] = {_for_engine(name): each for name, each in part["patternProperties"].items()}
+    for keyword, value in part.items():
+        if reason := _why_ignored(keyword, part, draft):
+            yield f"{path}: {keyword} has no effect{reason}"
+        if keyword in _WITH_SCHEMAS:
+            yield from _adapt(value, f"{path}.{keyword}", draft)
+        elif keyword in _WITH_NAMED_SCHEMAS and isinstance(value, dict):
+            for name, inner in value.items():
+                yield from _adapt(inner, f"{path}.{keyword}.{name}", draft)
+
+
+def _why_ignored(keyword: str, part: dict[str, Any], draft: str) -> str:
+    rules, is_object = _RULES[draft], isinstance(part[keyword], dict)
+    if keyword in rules:
+        if "$ref" in part and keyword != "$ref" and rules <= _RULES_7:
+            return " beside $ref in this draft; put both into allOf"
+        return "" if _NEEDS.get(keyword, keyword) in part else f" without {_NEEDS[keyword]}"
+    if keyword.startswith("x-") or (keyword in _NO_RULES and not (keyword == "id" and is_object)):
+        return ""
+    if any(keyword in others for others in _RULES.values()):
+        return f" in {draft}"
+    if meant := nearest(keyword, (rules | _NO_RULES) - {"id", "$id"}, 0.75):
+        return f"; did you mean {meant}?"
+    return "; a field belongs below properties" if is_object else "; begin names of your own with x-"
+
+
+def _for_engine(pattern: str) -> str:
+    """Return a pattern of Python's re with the same meaning for Rust's engine, which reserves more characters."""
+
+    def replaced(found: re.Match[str]) -> str:
+        text = found[0]
+        if text.startswith("["):
+            return "[" + _SET_PART.sub(lambda inner: _ESCAPES.get(inner[0], inner[0]), text[1:])
+        return _ESCAPES.get(text, text.replace("{,", "{0,"))
+
+    return _PATTERN_PART.sub(replaced, pattern)
