@@ -15,6 +15,7 @@ from actcd.core.apply.guarded import touches
 from actcd.core.errors import EtcdError
 from actcd.core.metrics import Sample
 from actcd.core.wire import tags
+from actcd.net import supervision
 from actcd.net.rpc import OK, Code, Status
 from actcd.proto.rpc_pb2 import DeleteRangeRequest, PutRequest, TxnRequest
 from actcd.services.extension_routes import AUTHOR, CURSORS
@@ -49,6 +50,7 @@ class _Asked(NamedTuple):
     write: _Write
     guard: Guard
     cancel_timer: Callable[[], None]
+    owner: supervision.Owner | None
 
 
 class WriteGuards:
@@ -69,7 +71,7 @@ class WriteGuards:
         self._guards = guards
         for requester, asked in list(self._asked.items()):
             self._withdraw(requester)
-            self._begin(asked.write)
+            supervision.run(asked.owner, self._begin, asked.write)
 
     def check(
         self, call: Call, tag: bytes, body: bytes, identity: AuthInfo, is_inside: bool, then: Callable[[], None]
@@ -120,7 +122,7 @@ class WriteGuards:
 
         _, cancel_timer = self._node.call_later(guard.timeout_s, give_up)
         requester = self._backend.ask_guard(guard.number, write.request, decide)
-        self._asked[requester] = _Asked(write, guard, cancel_timer)
+        self._asked[requester] = _Asked(write, guard, cancel_timer, supervision.owner())
         write.call.when_cancelled(partial(self._withdraw, requester))
 
     def _withdraw(self, requester: Requester) -> None:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from actcd.core.membership.strict_reconfig import quorum
 from actcd.core.seats.report import NoReport, State
 from actcd.core.seats.space import joining_bytes, missing_bytes
-from actcd.core.seats.status import why_not_stop
+from actcd.core.seats.status import why_needed
 from actcd.core.seats.survey import names, place_of
 from actcd.core.sizes import human_size
 
@@ -164,5 +164,5 @@ def plan_recovery(name: str, survey: Survey) -> Recovery:
 
 def check_rejoin(name: str, found: Status) -> None:
     """Raise Refused unless a cluster runs that does not need the data of the seat *name*."""
-    if reason := why_not_stop(name, found):
+    if reason := why_needed(name, found):
         raise Refused(f"the data of {name} may still be needed: {reason}")

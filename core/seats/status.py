@@ -92,6 +92,11 @@ def why_not_stop(name: str, found: Status) -> str:
     for each in found.seats:
         if each.seat.name == name and not isinstance(each.answer, NoReport) and each.answer.file_refusal:
             return f"{name} could not start again, because it refuses its file: {each.answer.file_refusal}"
+    return why_needed(name, found)
+
+
+def why_needed(name: str, found: Status) -> str:
+    """Return why the cluster would lose its majority without the seat *name*; empty if it would not."""
     if found.leader is None:
         return f"the cluster has no leader, and waits for {found.waiting}"
     others = [it for it in found.seats if it.is_healthy and it.role != "learner" and it.seat.name != name]

@@ -120,7 +120,22 @@ def test_a_part_without_its_effect_gets_a_warning(tmp_path, text, warning):
 @pytest.mark.filterwarnings("ignore::FutureWarning")
 @pytest.mark.parametrize(
     "pattern",
-    [r"^a\Z", r"^a{,2}$", r"^\${a}$", r"^\w{1,3}$", r"^[[\]]$", r"^[]a]$", r"^\<a\>$", r"^[a&&b]$", r"(?i)^A", r"^(?!a)", r"^(?P<x>a)(?P=x)", r"\u00e9", r"[\_\-\/]", r"^[^\0]$"],
+    [
+        r"^a\Z",
+        r"^a{,2}$",
+        r"^\${a}$",
+        r"^\w{1,3}$",
+        r"^[[\]]$",
+        r"^[]a]$",
+        r"^\<a\>$",
+        r"^[a&&b]$",
+        r"(?i)^A",
+        r"^(?!a)",
+        r"^(?P<x>a)(?P=x)",
+        r"\u00e9",
+        r"[\_\-\/]",
+        r"^[^\0]$",
+    ],
 )
 def test_patterns_mean_the_same_as_in_python(pattern):
     for text in ("a", "aaa", "${a}", "é", "[", "]", "<a>", "&", "-"):
