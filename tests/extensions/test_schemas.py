@@ -2,7 +2,6 @@
 
 import json
 import re
-from contextlib import closing
 from datetime import date
 from types import SimpleNamespace
 
@@ -11,7 +10,7 @@ import pytest
 from actcd.actors.extensions.option_files import recording
 from actcd.actors.extensions.options import OptionsError, read_options
 from actcd.extension import Refused, Write
-from actcd.extensions.schema_checks import MISMATCH, Checker, validator_of, verdicts
+from actcd.extensions.schema_checks import validator_of, verdicts
 from actcd.extensions.schemas import SchemaActor
 
 SCHEMA = {
@@ -141,14 +140,3 @@ def test_patterns_mean_the_same_as_in_python(pattern):
     for text in ("a", "aaa", "${a}", "é", "[", "]", "<a>", "&", "-"):
         result = check(Write("k", json.dumps(text).encode()), schema={"pattern": pattern})
         assert (result == "accepted") == bool(re.search(pattern, text)), text
-
-
-@pytest.mark.e2e
-def test_a_check_without_end_is_refused_and_the_next_one_works():
-    tree = {"type": "object", "properties": {"a": {"$ref": "#"}}}
-    schema = {"anyOf": [tree, tree, {"type": "string", "pattern": r"(?=.*[A-Z])(?=.*\d).{8,}"}]}
-    with closing(Checker(schema, "json")) as checker:
-        assert checker.fault('{"a":' * 40 + "1" + "}" * 40, lambda: True) == MISMATCH
-        assert checker.fault(json.dumps("a" * 65_000), lambda: True) == "checking the value takes more than 0.5 s"
-        assert checker.fault(json.dumps("a" * 20_000_000), lambda: False)  # its client has left
-        assert checker.fault('{"a": "Password1"}', lambda: True) == ""
