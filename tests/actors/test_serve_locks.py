@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+from contextlib import closing
+
 import pytest
 
 from actcd.actors.messages.raft import Propose
-from actcd.actors.messages.serve import Completed, DiskSpaceUpdate, LagUpdate
+from actcd.actors.messages.serve import AuthUpdate, Completed, DiskSpaceUpdate, LagUpdate
+from actcd.core.auth.tokens import TokensDropped
 from actcd.core.errors import NoSpace
 from actcd.core.raft.lag import Standing
 from actcd.proto.lock_pb2 import LockRequest, LockResponse
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
+from tests.actors.test_auth import Guarded, rules
 from tests.actors.test_serve import TIMEOUT_S, Listener, role
 from tests.fakes import FakeCall
 from tests.unit.services.test_steps import claimed
@@ -22,8 +26,9 @@ def listener():
     made.loop.close()
 
 
-def lock(listener):
+def lock(listener, **metadata):
     call, request = FakeCall(), LockRequest(name=b"l", lease=7).SerializeToString()
+    call.metadata = metadata
     listener.turn(lambda: listener.routes.unary["/v3lockpb.Lock/Lock"](call, request))
     return call
 
@@ -61,3 +66,14 @@ def test_a_claim_that_fills_the_quota_gets_its_lock(listener):
     call = lock(listener)
     listener.tell(Completed([(listener.ids()[0], NoSpace(claimed(5, first=5).SerializeToString()))]))
     assert LockResponse.FromString(call.answer).key == b"l/7"
+
+
+def test_the_clean_up_is_made_for_the_user_whose_token_has_ended():
+    listener = Guarded()
+    with closing(listener.loop):
+        call = lock(listener, token=[Guarded.TOKEN])
+        listener.tell(Completed([(listener.ids()[0], claimed(5, first=3).SerializeToString())]))
+        listener.tell(AuthUpdate(rules(6), [TokensDropped(None)]))
+        listener.turn(call.leave)
+        assert (deleted(listener), listener.headers()[-1]) == ((b"l/7", 5), ("joe", 6))
+        assert "invalid auth token" in lock(listener, token=[Guarded.TOKEN]).status.message
