@@ -25,7 +25,8 @@ if TYPE_CHECKING:
     Then = Callable[[Answer | None], None]
 
 CONNECTIONS_MAX: Final = 64
-DEPTH: Final = 256
+DEPTH: Final = 16
+"""A member serves one request of each connection per turn of its loop, and under load a turn is long."""
 SLOW_S: Final = 0.2
 """A connection is busy if DEPTH requests wait on it, or if it has had no response for this long."""
 
