@@ -88,9 +88,7 @@ def is_wanted(seen: AuditEvent, *, reads: bool) -> bool:
 def record(seen: AuditEvent, member: str) -> dict[str, Any]:
     """Return the record of a call, ready to be encoded as JSON."""
     has_effect = seen.status.code is Code.OK or seen.status.message.startswith(_MAY_HAVE_AN_EFFECT)
-    fields = _Fields(REQUEST_CHARACTERS_MAX if has_effect else REFUSED_CHARACTERS_MAX)
-    message = _decoded(seen.method, seen.request)
-    request = {} if message is None else fields.of(message)
+    request = described(seen.method, seen.request, REQUEST_CHARACTERS_MAX if has_effect else REFUSED_CHARACTERS_MAX)
     line: dict[str, Any] = {
         "ts": datetime.fromtimestamp(seen.ended_s, UTC).isoformat(timespec="milliseconds"),
         "member": member,
@@ -102,8 +100,6 @@ def record(seen: AuditEvent, member: str) -> dict[str, Any]:
         "took_ms": round(seen.took_s * 1000, 3),
         "request": request,
     }
-    if fields.is_cut:
-        line["truncated"] = True
     if seen.common_name:
         line["common_name"] = _cut(seen.common_name)
     if seen.by_gateway:
@@ -118,17 +114,18 @@ def record(seen: AuditEvent, member: str) -> dict[str, Any]:
     return line
 
 
-def _decoded(method: str, payload: bytes) -> Message | None:
-    """Return a request; None for an unknown method or a malformed message."""
+def described(method: str, payload: bytes, characters_max: int = REQUEST_CHARACTERS_MAX) -> dict[str, Any]:
+    """Return the recorded fields of a request; empty for an unknown method or a malformed message."""
     if not payload:
-        return None  # also for unknown methods, whose types must not be looked up
+        return {}  # also for unknown methods, whose types must not be looked up
     kind = _request_of(method)
     if kind is None:
-        return None
+        return {}
+    fields = _Fields(characters_max)
     try:
-        return kind.FromString(payload)
+        return fields.of(kind.FromString(payload)) | ({"truncated": True} if fields.is_cut else {})
     except DecodeError:
-        return None
+        return {}
 
 
 @cache

@@ -346,6 +346,8 @@ class Applier:
         return self._kv.delete_range(delete.key, delete.range_end, delete.prev_kv)
 
     def _txn(self, request: InternalRaftRequest) -> Steps[bytes]:
+        if self._auth_book.enabled:
+            yield from self.auth.check_txn(request)
         if self._size_bytes <= self._fits_bytes and not self.alarms.any:
             return (yield from self._kv.txn(request.txn))
         cost = txn_cost(request.txn)

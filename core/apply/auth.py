@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import base64
 import binascii
+from functools import partial
 from typing import TYPE_CHECKING
 
 from actcd.core.apply.foreign_entry import bytes_of, decode_any, text_of
@@ -25,6 +26,7 @@ from actcd.core.errors import (
     UserEmpty,
 )
 from actcd.core.mvcc.key_encoding import Bucket
+from actcd.core.steps import Meter, Steps, finish
 from actcd.core.wire.varint import field
 from actcd.proto import auth_pb2
 from actcd.proto.rpc_pb2 import (
@@ -136,20 +138,15 @@ class AuthApplier:
     def check(self, kind: str, request: InternalRaftRequest) -> None:
         """Raise an error if the user may not have *request* applied.
 
-        *kind* is the name of its field. Auth is enabled.
+        *kind* is the name of its field. Auth is enabled. Transactions need `check_txn` instead.
         """
         rules, identity = self.book.rules, identity_of(request)
-
-        def lease_keys(lease: LeaseId) -> list[bytes]:  # checking all of them for each put would take quadratic time
-            return rules.decisive_keys(identity, lambda start: self._first_key(lease, start), WRITE)
-
+        lease_keys = partial(self._lease_keys, identity)
         match kind:
             case "put":
                 check_put(rules, identity, request.put, lease_keys)
             case "delete_range":
                 check_delete(rules, identity, request.delete_range)
-            case "txn":
-                check_txn(rules, identity, request.txn, lease_keys)
             case "range":
                 rules.check_key(identity, request.range.key, request.range.range_end, READ)
             case "lease_revoke":
@@ -164,6 +161,14 @@ class AuthApplier:
                     rules.check_root(identity)
             case _ if kind in _ROOT_ONLY:
                 rules.check_root(identity)
+
+    def check_txn(self, request: InternalRaftRequest) -> Steps[None]:
+        identity = identity_of(request)
+        return _check_txn(self.book.rules, identity, request.txn, partial(self._lease_keys, identity), Meter())
+
+    def _lease_keys(self, identity: AuthInfo, lease: LeaseId) -> list[bytes]:
+        """Return a few keys of *lease*, because checking all of them for each put would take quadratic time."""
+        return self.book.rules.decisive_keys(identity, lambda start: self._first_key(lease, start), WRITE)
 
     # -- administration ----------------------------------------------------------------------------------------------
 
@@ -297,11 +302,24 @@ def check_txn(rules: AuthRules, identity: AuthInfo, request: TxnRequest, lease_k
     Both branches need permission, because even the one that is not taken reveals the result of the compares. Raises the
     errors of AuthRules.check_key.
     """
+    finish(_check_txn(rules, identity, request, lease_keys, Meter()))
+
+
+def _check_txn(
+    rules: AuthRules, identity: AuthInfo, request: TxnRequest, lease_keys: LeaseKeys, meter: Meter
+) -> Steps[None]:
     for compare in request.compare:
         rules.check_key(identity, compare.key, compare.range_end, READ)
     for branch in (request.success, request.failure):
         for op in branch:
-            _check_operation(rules, identity, op, lease_keys)
+            if op.HasField("request_txn"):
+                nested = op.request_txn
+                yield from _check_txn(rules, identity, nested, lease_keys, meter)
+                meter.spend(1 + len(nested.compare) + len(nested.success) + len(nested.failure))
+                if meter.ends_step():
+                    yield
+            else:
+                _check_operation(rules, identity, op, lease_keys)
 
 
 def _check_operation(rules: AuthRules, identity: AuthInfo, op: RequestOp, lease_keys: LeaseKeys) -> None:
@@ -312,8 +330,6 @@ def _check_operation(rules: AuthRules, identity: AuthInfo, op: RequestOp, lease_
             check_put(rules, identity, op.request_put, lease_keys)
         case "request_delete_range":
             check_delete(rules, identity, op.request_delete_range)
-        case "request_txn":
-            check_txn(rules, identity, op.request_txn, lease_keys)
         case _:
             raise PermissionDenied  # validation rejects unknown operations, so another server has proposed this one
 

@@ -118,7 +118,7 @@ class KvExecutor:
         """
         transaction = self._store.transaction(self._moves)
         plan = yield from plan_txn(transaction, request)
-        plan.check(transaction, self._leases.exists)
+        yield from plan.check(transaction, self._leases.exists, [])
         executor = _TransactionExecutor(transaction, self.is_awaited)
         fields = yield from plan.run(executor, transaction.meter)
         # As in etcd, the reads before the first write count as a transaction of their own.

@@ -141,23 +141,28 @@ class Plan:
         self.succeeded = succeeded
         self.compares_count = compares_count
 
-    def check(self, state: State, lease_exists: Callable[[int], bool]) -> None:
+    def check(
+        self, state: State, lease_exists: Callable[[int], bool], deletes: list[DeleteRangeRequest]
+    ) -> Steps[None]:
         """Raise the error of the first chosen operation that is invalid in the state before the transaction.
 
-        This is the order of etcd 3.6. Version 3.5 checks all puts first.
+        This is the order of etcd 3.6. Version 3.5 checks all puts first. *deletes* collects the deletions so far.
         """
-        self._check(state, lease_exists, [])
-
-    def _check(self, state: State, lease_exists: Callable[[int], bool], deletes: list[DeleteRangeRequest]) -> None:
+        meter = state.meter
         for op in self.operations:
             if isinstance(op, Put):
                 _check_put(state, op, lease_exists, deletes)
+                if op.ignore_value or op.ignore_lease:
+                    meter.spend(len(deletes))
             elif isinstance(op, Plan):
-                op._check(state, lease_exists, deletes)  # noqa: SLF001 (same class)
+                yield from op.check(state, lease_exists, deletes)
+                meter.spend(1)
             elif isinstance(op, RangeRequest):
                 _check_revision(state, op.revision)
             elif isinstance(op, DeleteRangeRequest):
                 deletes.append(op)
+            if meter.ends_step():
+                yield
 
     def run(self, executor: Executor, meter: Meter) -> Steps[list[bytes]]:
         """Execute the chosen operations in order, and return the fields of TxnResponse after the header, in pieces."""
@@ -222,7 +227,7 @@ def read_only_txn_response(view: View, request: TxnRequest, header: bytes) -> St
     """Return the TxnResponse of a read-only transaction. Raises FutureRevision or Compacted."""
     transaction = ReadOnlyTxn(view)
     plan = yield from plan_txn(transaction, request)
-    plan.check(transaction, _no_lease)
+    yield from plan.check(transaction, _no_lease, [])
     pieces = yield from plan.run(transaction, transaction.meter)
     return (yield from joined([header, *pieces]))
 

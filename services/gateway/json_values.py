@@ -60,7 +60,8 @@ def values(body: bytes) -> Iterator[Any]:
     except UnicodeDecodeError:
         # In strings, Go replaces each byte that is not valid UTF-8 by U+FFFD.
         lossless = body.decode("utf-8", "surrogateescape")
-        text = _ESCAPED_BYTE.sub("\N{REPLACEMENT CHARACTER}", lossless)
+        pieces = (lossless[at : at + 8192] for at in range(0, len(lossless), 8192))  # threads switch between them
+        text = "".join(_ESCAPED_BYTE.sub("\N{REPLACEMENT CHARACTER}", piece) for piece in pieces)
     position = _skip_space(text, 0)
     while position < len(text):
         try:

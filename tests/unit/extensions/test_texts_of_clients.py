@@ -38,8 +38,8 @@ def test_the_record_of_a_refused_call_is_small(method, refused):
 
 
 def test_an_ordinary_transaction_is_recorded_whole_and_a_cut_one_says_so():
-    assert "truncated" not in recorded("KV/Txn", FULL_TXN, OK)
-    assert recorded("KV/Txn", rpc_pb2.TxnRequest(success=[{"request_txn": FULL_TXN}] * 9), OK)["truncated"]
+    assert "truncated" not in recorded("KV/Txn", FULL_TXN, OK)["request"]
+    assert recorded("KV/Txn", rpc_pb2.TxnRequest(success=[{"request_txn": FULL_TXN}] * 9), OK)["request"]["truncated"]
 
 
 def test_each_field_of_a_log_line_is_bounded():
