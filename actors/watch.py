@@ -150,8 +150,10 @@ class WatchActor(NodeActor[WatchMessage | _BatchDue]):
                 self._request(message)
                 self._control_times.observe(self._clock.monotonic_s() - started_s)
             case AuthUpdate():
-                self._rules = message.rules
-                self._send(hub.cancel_where(self._why_not))
+                before, self._rules = self._rules, message.rules
+                users = self._rules.users_with_less(before) if before.enabled == self._rules.enabled else None
+                if users is None or users:
+                    self._send(hub.cancel_where(users, self._why_not))
             case TokensUsed():
                 pass  # for listeners
             case StreamBlocked():

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.actors.messages.watch import BATCHED, StreamBlocked, StreamClosed, StreamDrained, WatchRequestReceived
 from actcd.actors.runtime.scheduler import APPLYING, Share
-from actcd.core.mvcc.watch.budget import CROWDED_STREAM_BYTES_MAX, SLOW_STREAMS_MAX, STREAM_BYTES_MAX
+from actcd.core.mvcc.watch.budget import STREAM_BYTES_MIN, budget_bytes
 from actcd.core.mvcc.watch.streams import StreamId
 from actcd.core.request_id import OWNERS_MAX
 from actcd.core.steps import joined, size_of
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
 SHARED_BYTES_MIN: Final = 4096
 """Smaller events are copied into their message, which is faster than sending pieces. So are events up to
-CROWDED_STREAM_BYTES_MAX, if their stream has no unsent bytes."""
+STREAM_BYTES_MIN, if their stream has no unsent bytes."""
 
 COPIED_BYTES_MAX: Final = 4 << 20
 """Size of the messages that are built at once. A job builds the others."""
@@ -52,8 +52,8 @@ class WatchStreams:
         self._streams: dict[StreamId, Stream] = {}
         self._owners: dict[StreamId, supervision.Owner | None] = {}
         self._scheduler = scheduler
-        self._slow: set[StreamId] = set()
-        """The streams that have the larger budget, until they have drained."""
+        self._taken_bytes: dict[StreamId, int] = {}
+        """The size of the events that each open stream has been given."""
         self._blocked: dict[StreamId, deque[Frame]] = {}
         self._resuming: set[StreamId] = set()
         """Blocked streams with a running _send_queued job."""
@@ -65,6 +65,7 @@ class WatchStreams:
         self._opened_count += 1
         number = StreamId(self._opened_count * OWNERS_MAX + self._owner)
         self._streams[number] = stream
+        self._taken_bytes[number] = 0
         self._owners[number] = supervision.owner()
         return number
 
@@ -76,7 +77,6 @@ class WatchStreams:
 
     def drained(self, number: StreamId) -> None:
         """Resume the stream's watchers if they were paused."""
-        self._slow.discard(number)
         if self._blocked.get(number):
             self._resume(number)
         elif number in self._blocked and number not in self._resuming:
@@ -84,8 +84,7 @@ class WatchStreams:
 
     def close(self, number: StreamId) -> None:
         """Remove the stream, and let WatchActor remove its watchers."""
-        del self._streams[number], self._owners[number]
-        self._slow.discard(number)
+        del self._streams[number], self._owners[number], self._taken_bytes[number]
         self._blocked.pop(number, None)
         self._watch.tell(StreamClosed(self._listener, number))
 
@@ -103,8 +102,9 @@ class WatchStreams:
             if number in self._blocked:
                 self._blocked[number].append(frame)
                 continue
+            self._taken_bytes[number] += size_bytes
             is_shared = size_bytes >= SHARED_BYTES_MIN and (
-                size_bytes > min(CROWDED_STREAM_BYTES_MAX, left_bytes) or stream.unsent_bytes > 0
+                size_bytes > min(STREAM_BYTES_MIN, left_bytes) or stream.unsent_bytes > 0
             )
             if is_shared and (send_pieces := piece_sender(stream)) is not None:
                 send_pieces(_pieces(frame))
@@ -112,6 +112,7 @@ class WatchStreams:
                 left_bytes -= size_bytes
                 supervision.run(self._owners[number], stream.send, head + b"".join(body))
             else:
+                self._taken_bytes[number] -= size_bytes
                 self._block(number, stream).append(frame)
                 self._resume(number)
                 continue
@@ -127,11 +128,9 @@ class WatchStreams:
 
     def _is_full(self, number: StreamId, stream: Stream) -> bool:
         unsent_bytes = stream.unsent_bytes
-        if unsent_bytes <= CROWDED_STREAM_BYTES_MAX or number not in self._streams:
+        if unsent_bytes <= STREAM_BYTES_MIN or number not in self._streams:
             return False
-        if len(self._slow) < SLOW_STREAMS_MAX:
-            self._slow.add(number)
-        return unsent_bytes > STREAM_BYTES_MAX or number not in self._slow
+        return unsent_bytes > budget_bytes(max(self._taken_bytes[number] - unsent_bytes, 0))
 
     def _block(self, number: StreamId, stream: Stream) -> deque[Frame]:
         self._blocked[number] = deque()
@@ -154,6 +153,7 @@ class WatchStreams:
         send_pieces = piece_sender(stream)
         while self._blocked.get(number) and not self._is_full(number, stream):
             pieces = _pieces(self._blocked[number].popleft())
+            self._taken_bytes[number] += size_of(pieces)
             if send_pieces is None or len(pieces) == 1:
                 message = yield from joined(pieces)
                 supervision.run(self._owners.get(number), stream.send, message)

@@ -70,6 +70,21 @@ class AuthRules:
         user = self.users.get(identity.user)
         return user is not None and ROOT_ROLE in user.roles
 
+    def users_with_less(self, before: AuthRules) -> set[str]:
+        """Return the users who may have lost a permission since *before*."""
+        if self is before or not self.enabled:
+            return set()
+        kept = {
+            name
+            for name, old in before.roles.items()
+            if (new := self.roles.get(name)) is old or (new and set(old.permissions) <= set(new.permissions))
+        } | {ROOT_ROLE}
+        return {
+            name
+            for name, old in before.users.items()
+            if name not in self.users or not kept.intersection(self.users[name].roles).issuperset(old.roles)
+        }
+
     def has_role(self, identity: AuthInfo, role: str) -> bool:
         """Whether the user has *role*."""
         user = self.users.get(identity.user)

@@ -10,6 +10,7 @@ The time is passed in as monotonic seconds. Behaviour: section Auth of the etcd 
 
 from __future__ import annotations
 
+from itertools import takewhile
 from typing import TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:
@@ -62,6 +63,7 @@ class SimpleTokens:
         self._ttl_s = ttl_s
         self._users: dict[str, str] = {}
         self._ends_s: dict[str, float] = {}
+        """Roughly in the order of their expiry: a token that is used moves to the end."""
         self._used_s: dict[str, float] = {}
 
     def __len__(self) -> int:
@@ -94,6 +96,7 @@ class SimpleTokens:
         if self._ends_s[token] <= now_s:
             self._forget(token)
             return None
+        del self._ends_s[token]
         self._ends_s[token] = now_s + self._ttl_s
         self._used_s[token] = now_s
         return user
@@ -107,11 +110,11 @@ class SimpleTokens:
         """Extend the lives of tokens that were used at other listeners. Invalid ones stay invalid."""
         for token, at_s in used_s.items():
             if token in self._users:
-                self._ends_s[token] = max(self._ends_s[token], at_s + self._ttl_s)
+                self._ends_s[token] = max(self._ends_s.pop(token), at_s + self._ttl_s)
 
     def expire(self, now_s: float) -> None:
         """Remove expired tokens."""
-        for token in [token for token, end_s in self._ends_s.items() if end_s <= now_s]:
+        for token in list(takewhile(lambda each: self._ends_s[each] <= now_s, self._ends_s)):
             self._forget(token)
 
     def _forget(self, token: str) -> None:

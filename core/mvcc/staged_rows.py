@@ -6,8 +6,8 @@ from bisect import bisect_left, insort
 from itertools import islice
 from typing import Final
 
-_COMPARISONS_PER_INSERT: Final = 100
-"""Cost of inserting one key. Sorting all keys again takes about one comparison for each old one."""
+_RECENT_MAX: Final = 1024
+"""Keys in the short list of the order, which is copied whenever a read follows a change."""
 
 
 class StagedRows:
@@ -17,8 +17,9 @@ class StagedRows:
 
     def __init__(self, rows: dict[bytes, bytes | None]) -> None:
         self.rows = rows
-        self._order: list[bytes] = []
-        """The sorted keys. Recent ones are added when the order is needed. The list is replaced, never changed."""
+        self._order: list[list[bytes]] = [[], []]
+        """The keys in two sorted lists: most of them, and the recent ones. New keys are added when the order is needed.
+        The lists are replaced, never changed, because copies and other threads share them."""
 
     def copy(self) -> StagedRows:
         copied = StagedRows(self.rows.copy())
@@ -27,34 +28,41 @@ class StagedRows:
 
     def between(self, start: bytes, stop: bytes) -> list[bytes]:
         """Return the keys of [start, stop) in order."""
-        order = self._sorted()
-        return order[bisect_left(order, start) : bisect_left(order, stop)]
+        old, recent = self._sorted()
+        keys = old[bisect_left(old, start) : bisect_left(old, stop)]
+        if _has_between(recent, start, stop):
+            keys += recent[bisect_left(recent, start) : bisect_left(recent, stop)]
+            keys.sort()
+        return keys
 
     def has_between(self, start: bytes, stop: bytes) -> bool:
         """Return whether a key is in [start, stop)."""
-        order = self._sorted()
-        first = bisect_left(order, start)
-        return first < len(order) and order[first] < stop
+        old, recent = self._sorted()
+        return _has_between(old, start, stop) or _has_between(recent, start, stop)
 
     def values_of(self, keys: list[bytes]) -> list[bytes | None]:
         """Return the rows of staged *keys*."""
         rows = self.rows
         return [rows[key] for key in keys]
 
-    def _sorted(self) -> list[bytes]:
-        rows, order = self.rows, self._order
-        new_count = len(rows) - len(order)
+    def _sorted(self) -> tuple[list[bytes], list[bytes]]:
+        old, recent = self._order
+        new_count = len(self.rows) - len(old) - len(recent)
         if new_count:
-            new_keys = islice(reversed(rows), new_count)  # a dictionary has its newest keys at the end
-            order = order.copy()
-            if new_count * _COMPARISONS_PER_INSERT > len(order):
-                order.extend(new_keys)
-                order.sort()
+            new_keys = islice(reversed(self.rows), new_count)  # a dictionary has its newest keys at the end
+            if len(recent) + new_count > _RECENT_MAX:
+                old, recent = sorted([*old, *recent, *new_keys]), []
             else:
+                recent = recent.copy()
                 for key in new_keys:
-                    insort(order, key)
-            self._order = order
-        return order
+                    insort(recent, key)
+            self._order = [old, recent]
+        return old, recent
+
+
+def _has_between(keys: list[bytes], start: bytes, stop: bytes) -> bool:
+    first = bisect_left(keys, start)
+    return first < len(keys) and keys[first] < stop
 
 
 class Generation:

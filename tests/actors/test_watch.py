@@ -295,3 +295,14 @@ def test_no_view_stays_open_after_a_large_deletion(watching, monkeypatch):
     revised, view = transaction.end(), watching.view()
     watching.tell(RevisionsApplied([revised._replace(events=revised.events.events(view))], view, Term(3)))
     assert (revisions(watching.sent()), store.backend.open_snapshots.count) == ([5, 5, 5], 0)
+
+
+def test_a_watcher_that_reads_catches_up_in_large_messages_beside_stalled_streams(watching):
+    for number in range(100, 148):
+        watching.create(StreamId(number))
+        watching.tell(StreamBlocked(watching.listener, StreamId(number)))
+    watching.tell(watching.write(*[b"b" * 10_000] * 1000))
+    watching.create(range_end=b"c", start_revision=1)
+    responses = watching.sent()
+    assert sum(len(each.events) for each in responses) == 1000
+    assert len(responses) < 40

@@ -9,13 +9,10 @@ from __future__ import annotations
 from typing import Final
 
 STREAM_BYTES_MAX: Final = 1 << 20
-"""Budget of a stream, and the size of the events that a round reads from the history."""
+"""Largest budget of a stream, and the size of the events that a round reads from the history."""
 
-SLOW_STREAMS_MAX: Final = 16
-"""Number of slow streams with that budget."""
-
-CROWDED_STREAM_BYTES_MAX: Final = 16 << 10
-"""Budget of each further stream."""
+STREAM_BYTES_MIN: Final = 16 << 10
+"""Budget of a new stream."""
 
 HELD_PER_WATCHER_MAX = 128
 """Number of new messages that wait for a watcher that cannot be sent any. With more, it reads the history later."""
@@ -23,3 +20,8 @@ HELD_PER_WATCHER_MAX = 128
 HELD_PER_STREAM_BYTES_MAX = 8 << 20
 HELD_BYTES_MAX: Final = 32 << 20
 """Size of these messages for one stream, and for the whole member."""
+
+
+def budget_bytes(read_bytes: int) -> int:
+    """Return the budget of a stream whose client has read so much. It depends on no other stream."""
+    return min(STREAM_BYTES_MIN + read_bytes // 4, STREAM_BYTES_MAX)

@@ -13,12 +13,13 @@ etcd's.
 from __future__ import annotations
 
 from collections import deque
+from math import inf
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.errors import Compacted
 from actcd.core.mvcc.key_encoding import FROM_KEY
 from actcd.core.mvcc.watch import messages as watch_messages
-from actcd.core.mvcc.watch.budget import CROWDED_STREAM_BYTES_MAX, SLOW_STREAMS_MAX, STREAM_BYTES_MAX
+from actcd.core.mvcc.watch.budget import STREAM_BYTES_MAX, budget_bytes
 from actcd.core.mvcc.watch.event import ManyEvents
 from actcd.core.mvcc.watch.frames import Body, Frame, fragments
 from actcd.core.mvcc.watch.held import HeldMessage, HeldMessages
@@ -74,6 +75,8 @@ class WatchHub:
         self._held = HeldMessages()
         self._deliveries: deque[LargeDelivery] = deque()
         self._progress_wanted: dict[StreamId, int] = {}
+        self._progress_due_s = inf
+        """No stream needs a progress notification before this time."""
         self._event_count = 0
 
     @property
@@ -128,6 +131,7 @@ class WatchHub:
         """
         assert stream not in self._streams, stream
         self._streams[stream] = WatchStream(progress_interval_s, now_s + progress_interval_s)
+        self._progress_due_s = min(self._progress_due_s, now_s + progress_interval_s)
 
     def close_stream(self, stream: StreamId) -> None:
         """Remove a stream and its watchers. An unknown stream has no effect."""
@@ -175,11 +179,11 @@ class WatchHub:
         id_field = watch_messages.watch_id_field(watch_id)
         return [Frame(stream, watch_messages.canceled(self._header(self._current), id_field), [])]
 
-    def cancel_where(self, reason_for: Callable[[Watcher], str]) -> list[Frame]:
-        """Cancel every watcher for which *reason_for* returns a reason, and notify its client. "" means no reason."""
+    def cancel_where(self, users: set[str] | None, reason_for: Callable[[Watcher], str]) -> list[Frame]:
+        """Cancel each watcher of *users* (None: all) for which *reason_for* returns a reason, and notify its client."""
         frames: list[Frame] = []
         for stream, watching in self._streams.items():
-            for watcher in list(watching.watchers.values()):
+            for watcher in [each for each in watching.watchers.values() if users is None or each.user in users]:
                 reason = reason_for(watcher)
                 if reason:
                     del watching.watchers[watcher.watch_id]
@@ -277,6 +281,9 @@ class WatchHub:
     def tick(self, now_s: float) -> list[Frame]:
         """Send progress notifications to the watchers that requested them and received nothing for an interval."""
         frames: list[Frame] = []
+        if now_s < self._progress_due_s:
+            return frames
+        self._progress_due_s = inf
         for stream, watching in self._streams.items():
             if watching.progress_due_s <= now_s and stream not in self._blocked:
                 watching.progress_due_s = now_s + watching.progress_interval_s
@@ -285,6 +292,7 @@ class WatchHub:
                     if watcher.quiet and self._is_at(watcher, self._revision):
                         frames.append(Frame(stream, watch_messages.progress(header, watcher.id_field), []))
                     watcher.quiet = watcher.progress_notify
+            self._progress_due_s = min(self._progress_due_s, watching.progress_due_s)
         return frames
 
     def _update_current(self, history: EventHistory) -> None:
@@ -414,6 +422,7 @@ class WatchHub:
         """Send these events in one message, or in fragments if the watcher has requested them."""
         watcher.quiet = False
         self._event_count += body.events_count
+        self._streams[watcher.stream].sent_bytes += body.size_bytes
         frame = make_tuple(Frame, (watcher.stream, header + watcher.id_field, body.pieces))
         if watcher.fragment:
             frames.extend(fragments(frame, self._fragment_size_bytes))
@@ -433,8 +442,9 @@ class WatchHub:
         start = min([watcher.next_revision for watcher in readers])
         want_prev = any(wants_prev_kv(watcher.variant) for watcher in readers)
         ranges, size_bytes = self._unsynced.ranges, STREAM_BYTES_MAX
-        if len(self._blocked) >= SLOW_STREAMS_MAX:
-            size_bytes = min(size_bytes, CROWDED_STREAM_BYTES_MAX * len({watcher.stream for watcher in readers}))
+        if self._blocked:  # these readers may stall, too
+            streams = {watcher.stream for watcher in readers}
+            size_bytes = min(size_bytes, sum([budget_bytes(self._streams[each].sent_bytes) for each in streams]))
         revisions = history.revised(start, REVISIONS_PER_MESSAGE_MAX, want_prev, ranges, size_bytes)
         # The result may be empty: a restored store may skip revisions.
         reached = revisions[-1].revision if revisions else history.revision

@@ -5,7 +5,7 @@ import pytest
 from actcd.actors.messages.watch import StreamBlocked, StreamDrained
 from actcd.actors.runtime.scheduler import unsliced
 from actcd.actors.serve.watch_streams import COPIED_BYTES_MAX, WatchStreams
-from actcd.core.mvcc.watch.budget import CROWDED_STREAM_BYTES_MAX, SLOW_STREAMS_MAX, STREAM_BYTES_MAX
+from actcd.core.mvcc.watch.budget import STREAM_BYTES_MAX, STREAM_BYTES_MIN
 from actcd.core.mvcc.watch.frames import Frame
 from tests.fakes import FakeMailbox, FakeStream
 
@@ -41,6 +41,9 @@ def test_a_crowd_of_stalled_streams_shares_a_budget_and_delays_no_other():
     numbers = [streams.open(stream) for stream in (*stalled, prompt)]
     for _ in range(150):
         streams.send([Frame(number, b"h", body) for number in numbers])
-    budget_bytes = SLOW_STREAMS_MAX * STREAM_BYTES_MAX + 200 * (CROWDED_STREAM_BYTES_MAX + 10_001)
+    budget_bytes = 200 * (STREAM_BYTES_MIN + 10_001)
     assert sum(stream.unsent_bytes for stream in stalled) <= budget_bytes
     assert len(prompt.sent) == 150
+    prompt.unsent_bytes = 10 * STREAM_BYTES_MIN
+    streams.send([Frame(numbers[-1], b"h", body)])
+    assert prompt.reading  # it has earned a larger budget
