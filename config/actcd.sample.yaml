@@ -51,7 +51,7 @@
 #max-request-bytes: 1572864
 # Maximum number of concurrent calls on one client connection.
 #max-concurrent-streams: 4294967295
-# Shortest time between two pings of a client; one that pings more often is disconnected. Default: 5s.
+# Shortest time between two pings of a client without TLS; one that pings more often is disconnected. Default: 5s.
 #grpc-keepalive-min-time: 5000000000
 # Time without traffic after which a client is pinged (0 means never). Default: 2h0m0s.
 #grpc-keepalive-interval: 7200000000000

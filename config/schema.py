@@ -168,7 +168,7 @@ class MemberSettings(NamedTuple):
         "grpc-keepalive-min-time",
         DURATION_S,
         5.0,
-        "Shortest time between two pings of a client; one that pings more often is disconnected.",
+        "Shortest time between two pings of a client without TLS; one that pings more often is disconnected.",
         check=checks.not_negative_s("grpc-keepalive-min-time"),
     )
     grpc_keepalive_interval_s: float = setting(

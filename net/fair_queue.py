@@ -25,6 +25,10 @@ FLOOD_WEIGHT: Final = 8
 """A piece after which its connection has more input counts this many times for the turn.  Requests cause several times
 the work of reading them, and a light client waits for that work in each of the turns that its own request takes."""
 
+HURRIED_TURN_S: Final = 0.008
+HURRY_S: Final = 5.0
+"""The time for input in each turn after `hurry`, and how long that lasts."""
+
 CLAIM_S: Final = 0.005
 """Credit of a new or idle connection: it starts at most this far below the average use."""
 
@@ -60,6 +64,7 @@ class FairQueue:
         self._fair_share_s = 0.0
         """Time that a connection with input at every moment would have used so far."""
         self._spent_s = 0.0
+        self._hurried_until_s = 0.0
 
     def __len__(self) -> int:
         return len(self._waiting)
@@ -67,6 +72,13 @@ class FairQueue:
     def begin_turn(self) -> None:
         """Start a new turn with its full time for input."""
         self._spent_s = 0.0
+
+    def hurry(self) -> None:
+        """Read faster than requests are served, because they expire unseen in a socket.  Services drop late ones."""
+        self._hurried_until_s = self._now() + HURRY_S
+
+    def is_hurried(self, now_s: float) -> bool:
+        return now_s < self._hurried_until_s
 
     def take(self, reader: QueuedConnection) -> None:
         """Let *reader* proceed now if this turn has time left and no waiting connection used less; else queue it."""
@@ -107,7 +119,10 @@ class FairQueue:
             supervision.contain(reader.abort, error)
         finally:
             took_s = self._now() - began_s
-            self._spent_s += took_s * FLOOD_WEIGHT if more else took_s
+            if self.is_hurried(began_s):
+                self._spent_s += took_s * TURN_S / HURRIED_TURN_S
+            else:
+                self._spent_s += took_s * FLOOD_WEIGHT if more else took_s
             self._fair_share_s += took_s / (len(self._waiting) + 1)
             reader.used_s += took_s
         if more:

@@ -205,6 +205,8 @@ class Routes:
     """Counters of the calls of these methods."""
     on_refused: Callable[[Context, Status], None] | None = field(default=None, compare=False)
     """Called for each call that is rejected before it reaches a method."""
+    on_congestion: Callable[[str, bool], None] | None = field(default=None, compare=False)
+    """Called with a client's address when its connection begins or ceases to have many unsent responses."""
 
     def become(self, newer: Routes) -> None:
         """Take the methods of *newer*, and keep the counters.  Call Engine.forget_routes afterwards."""

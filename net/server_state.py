@@ -95,7 +95,8 @@ class ServerState:
         self.deadlines = deadlines
         self.fatal = fatal
         self.log = log
-        self.read_buffer = memoryview(bytearray(READ_BYTES_MAX))
+        self.hurried_buffer = memoryview(bytearray(8 * READ_BYTES_MAX))
+        self.read_buffer = self.hurried_buffer[:READ_BYTES_MAX]
         """Read buffer of all connections, which use it one after the other."""
         self.connections: dict[Connection, None] = {}
         self.empty = asyncio.Event()
@@ -103,6 +104,10 @@ class ServerState:
         self.empty.set()
         self.input = FairQueue(scheduler.time)
         """The order in which connections' input is handled.  Use `handle_input` and `handle_later` to add to it."""
+        self.timeouts: dict[bytes, float] = {}
+        """Recent values of `grpc-timeout`, decoded to seconds."""
+        self._dropped_count = 0
+        self._quiet_until_s = 0.0
         self.draining = False
         self.delivering = False
         """Whether requests are being delivered to services, so that a call of *on_batch_end* will follow."""
@@ -124,6 +129,13 @@ class ServerState:
         self.connections.pop(connection, None)
         if not self.connections:
             self.empty.set()
+
+    def log_dropped(self, peer: str, reason: str) -> None:
+        """Log that we have ended a connection, at most once per second."""
+        self._dropped_count += 1
+        if self.now() >= self._quiet_until_s:
+            self._quiet_until_s = self.now() + 1.0
+            self.log.warning("ended a client's connection", peer=peer, reason=reason, total_count=self._dropped_count)
 
     def flush_later(self, connection: Flushable) -> None:
         """Flush *connection* at the end of this turn.  Call this only once before the flush."""

@@ -87,6 +87,7 @@ MESSAGES: Final = {
         "--v2-deprecation is deprecated and scheduled for removal in v3.8. The default value is enforced, "
         "ignoring user input."
     ),
+    "connection-ended": "ended a client's connection",
     "corruption-check-incomplete": ("could not compare this member with another; the comparison will be repeated"),
     "corruption-found": "corruption was found",
     "data-dir-mode": "directory does not have the recommended mode",

@@ -60,7 +60,7 @@ class GrpcioListener:
             ("grpc.max_send_message_length", -1),
             ("grpc.max_metadata_size", limits.header_list_bytes_max),
             ("grpc.http2.min_ping_interval_without_data_ms", int(limits.keepalive_min_time_s * 1000)),
-            ("grpc.http2.max_ping_strikes", PING_STRIKES_MAX),
+            ("grpc.http2.max_ping_strikes", PING_STRIKES_MAX if self._credentials is None else 0),  # 0: no limit
         ]
         if limits.concurrent_streams_max < 0x7FFFFFFF:
             options.append(("grpc.max_concurrent_streams", limits.concurrent_streams_max))

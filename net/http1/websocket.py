@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from actcd.net import supervision
 from actcd.net.buffered_protocol import SharedBufferProtocol
 from actcd.net.fair_queue import PIECE_BYTES, READ_AHEAD_BYTES_MAX
-from actcd.net.lingering_close import lingering_close
+from actcd.net.lingering_close import lingering_close, peer_name
 from actcd.net.rpc import CRASHED
 from actcd.override import override
 
@@ -254,6 +254,8 @@ class WebSocket(SharedBufferProtocol):
                 if not self._closed:
                     self._take(message)
         except SocketFault as fault:
+            assert self._transport is not None, "not connected"
+            self._server.log_dropped(peer_name(self._transport), fault.reason)
             self.finish(fault.code, fault.reason)
             self._notify_closed()
         self._update_reading()

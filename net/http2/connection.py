@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from actcd.net.fair_queue import PIECE_BYTES, READ_AHEAD_BYTES_MAX
+from actcd.net.fair_queue import PIECE_BYTES
 from actcd.net.http2 import flood_protection as guard
 from actcd.net.http2 import frames
 from actcd.net.http2.frame_handler import FrameHandler
@@ -31,6 +31,7 @@ from actcd.net.http2.frames import (
 from actcd.net.http2.grpc_framing import MESSAGE_PREFIX
 from actcd.net.http2.grpc_unary import UnaryCall
 from actcd.net.http2.lifecycle import CANCELED
+from actcd.net.http2.writer import QUEUED_BYTES_MAX
 from actcd.net.rpc import Code, Status
 
 if TYPE_CHECKING:
@@ -41,6 +42,11 @@ if TYPE_CHECKING:
 _UNUSUAL_COST_BYTES: Final = 128
 """Added to the size of each frame off the hot path when input is measured against PIECE_BYTES."""
 
+_WAIT_SHARE_MAX: Final = 0.05
+_PROBE_S_MIN: Final = 0.02
+"""Input is hurried if it waits in the socket for this share of its timeout, plus this time."""
+_PROBE_PING: Final = b"how late"
+
 _LARGEST_HEAD: Final = frames.PAYLOAD_BYTES_DEFAULT << 8 | 0xFF
 """Length and type of the largest frame that we accept, as encoded in a frame's first four bytes."""
 
@@ -50,18 +56,20 @@ class Http2Connection(FrameHandler):
 
     def __init__(self, server: ServerState, transport: asyncio.Transport) -> None:
         super().__init__(server, transport)
-        self._buffer = server.read_buffer
+        self._buffer = server.hurried_buffer
         self._rest = b""
         """Input that is not handled yet."""
         self.used_s = 0.0
         self.queued = False
         self._preface_received = False
         self._timed: list[UnaryCall] = []
+        self._is_probing = False
+        self._probed_s = self.last_read_s
 
     def get_buffer(self, sizehint: int) -> memoryview:
         """Return the buffer to read into.  Called by asyncio."""
         del sizehint
-        return self._buffer
+        return self._buffer if self.server.input.is_hurried(self.last_read_s) else self.server.read_buffer
 
     def buffer_updated(self, nbytes: int) -> None:
         """Pass the data on to data_received.  Called by asyncio."""
@@ -73,8 +81,9 @@ class Http2Connection(FrameHandler):
             return
         self._rest = self._rest + data if self._rest else data
         self.last_read_s = self.server.now()
+        self.earlier_stream_id = self.last_stream_id
         self.server.handle_input(self, self.last_read_s)
-        if self.queued and len(self._rest) > READ_AHEAD_BYTES_MAX:
+        if self.queued and len(self._rest) > len(self.get_buffer(0)):
             self.read_ahead = True
             self.update_reading()
 
@@ -89,7 +98,7 @@ class Http2Connection(FrameHandler):
             self.schedule_flush()
         else:
             self.flush()
-        if self.read_ahead and len(self._rest) <= READ_AHEAD_BYTES_MAX:
+        if self.read_ahead and len(self._rest) <= len(self.get_buffer(0)):
             self.read_ahead = False
             self.update_reading()
         return more
@@ -106,6 +115,8 @@ class Http2Connection(FrameHandler):
                 data = self._read_preface(data)
             handled, more = self._frames(data) if self._preface_received else (0, False)
             self._rest = data[handled:]
+            if more and self.timeout_s:
+                self._measure_wait()
             if self._timed:
                 self._watch_deadlines()
             self.grant()
@@ -160,6 +171,7 @@ class Http2Connection(FrameHandler):
                     timed = self.find_timed(block)
                     if timed is not None:
                         request, timeout_s = timed
+                        self.timeout_s = timeout_s
                         deadline_s = self.last_read_s + timeout_s
                 if (
                     request is not None
@@ -180,7 +192,7 @@ class Http2Connection(FrameHandler):
                     continue
             elif kind == DATA and flags == END_STREAM and not within_block and stop - start >= 5:
                 stream = streams.get(stream_id)
-                if type(stream) is UnaryCall and stream.fresh:
+                if type(stream) is UnaryCall and stream.fresh and self.queued_bytes <= QUEUED_BYTES_MAX:
                     compressed, size = unpack_prefix(data, start)
                     if (
                         not compressed
@@ -203,6 +215,20 @@ class Http2Connection(FrameHandler):
                 return end, False
             within_block = self.unfinished_block is not None
         return position, position >= piece_end and position < end
+
+    def _measure_wait(self) -> None:
+        """Find out whether requests spend their deadlines in the socket: the answer to a ping waits there, too."""
+        waited_s = self.server.now() - self._probed_s
+        if waited_s > self.timeout_s * _WAIT_SHARE_MAX + _PROBE_S_MIN:
+            if self._is_probing:
+                self.server.input.hurry()
+            else:
+                self._is_probing, self._probed_s = True, self.server.now()
+                self.out.append(frames.frame(frames.PING, 0, 0, _PROBE_PING))
+
+    def pong(self, payload: bytes) -> None:
+        self._is_probing = self._is_probing and payload != _PROBE_PING
+        super().pong(payload)
 
     def _watch_deadlines(self) -> None:
         """Start deadline timers for the calls that were opened in this read and are still unanswered."""

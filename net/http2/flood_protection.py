@@ -1,7 +1,7 @@
 """Flood protection: limits on pings and on frames that cost work without carrying a request.
 
-One token bucket covers every kind of flood: resets, settings, priorities, empty frames and continuations.  Pings are
-counted as in grpc-go's server.  Pure: the time is passed in.
+One token bucket covers every kind of flood: resets, settings, priorities, empty frames and continuations.  Without TLS,
+pings are counted as in grpc-go's server.  Pure: the time is passed in.
 """
 
 from __future__ import annotations
@@ -10,22 +10,26 @@ from typing import Final
 
 PATIENCE_MAX: Final = 5000
 PATIENCE_PER_SECOND: Final = 500
-"""Capacity and refill rate of the token bucket.  A client may cancel thousands of calls at once, but not
-continuously."""
+"""Capacity and refill rate of the token bucket."""
 
 SETTINGS_COST: Final = 20
 STREAMS_PER_SETTINGS_COST: Final = 20
 """SETTINGS cost one more token for each group of this many open streams, because a new INITIAL_WINDOW_SIZE changes them
 all."""
+SETTINGS_FREE_AFTER_BYTES: Final = 64 << 10
+"""SETTINGS after this much output cost nothing: gRPC's clients adapt their windows to the traffic."""
 
 RESET_COST: Final = 1
-"""Cost of a stream that the peer resets, or that we reset because the peer violated the protocol."""
+"""Cost of a stream that the peer opens and resets in one read, or that we reset because it violated the protocol."""
 
 OVERSIZED_COST: Final = 100
 """Cost of a header list above the limit, which takes milliseconds to decode and is then rejected."""
 
 USELESS_COST: Final = 1
-"""Cost of a frame without effect: PRIORITY, CONTINUATION, unknown types, empty DATA, frames for closed streams."""
+"""Cost of a frame without effect: PRIORITY, CONTINUATION, unknown types, empty DATA, idle pings with TLS."""
+
+LATE_FRAMES_FREE: Final = 128
+"""So many DATA frames on a stream that we have ended cost nothing: a whole request may have been on its way."""
 
 STRIKES_MAX: Final = 2
 IDLE_PING_INTERVAL_S: Final = 2 * 3600.0

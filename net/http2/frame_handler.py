@@ -26,11 +26,11 @@ if TYPE_CHECKING:
 CONNECTION_WINDOW_BYTES: Final = 16 * 1024 * 1024
 """Receive window of all streams of a connection together."""
 
-BUFFERED_BYTES_MAX: Final = 64 * 1024 * 1024
-"""Above this many bytes of unfinished and undelivered messages, the connection's window is not extended."""
+BUFFERED_BYTES_MAX: Final = 256 << 20
+"""Size of a connection's undelivered requests beyond its reservations.  A stream that adds to it then is reset."""
 
 TIMEOUTS_MAX: Final = 4096
-"""Most decoded `grpc-timeout` values that a connection caches."""
+"""Most decoded `grpc-timeout` values that a listener caches."""
 
 
 class FrameHandler(ConnectionLifecycle):
@@ -45,7 +45,13 @@ class FrameHandler(ConnectionLifecycle):
         self.buffered_bytes = 0
         self.unfinished_block: tuple[int, int, bytearray] | None = None
         self._decoder = HeaderDecoder(limits.header_list_bytes_max)
-        self._timeouts: dict[bytes, float] = {}
+        self.timeout_s = 0.0
+        """The timeout of the latest call that had one."""
+        self.earlier_stream_id = 0
+        """The last stream from before the latest read."""
+        self._timeouts = server.timeouts
+        self._is_secure = transport.get_extra_info("ssl_object") is not None
+        self._written_at_settings = 0
         self._flood_tokens = guard.TokenBucket(self.last_read_s)
         self._ping_strikes = guard.PingStrikes(limits.keepalive_min_time_s)
         settings = {
@@ -77,13 +83,8 @@ class FrameHandler(ConnectionLifecycle):
             raise ConnectionFaultError(ErrorCode.ENHANCE_YOUR_CALM, "too many useless frames")
 
     def grant(self) -> None:
-        """Extend the connection's receive window once half of it is used.
-
-        Raises ConnectionFaultError if it was exceeded.
-        """
-        if self.receive_window < 0:
-            raise ConnectionFaultError(ErrorCode.FLOW_CONTROL_ERROR, "the connection's window is exceeded")
-        if self.receive_window < CONNECTION_WINDOW_BYTES // 2 and self.buffered_bytes <= BUFFERED_BYTES_MAX:
+        """Extend the connection's receive window once half of it is used.  The streams' windows limit the memory."""
+        if self.receive_window < CONNECTION_WINDOW_BYTES // 2:
             self.out.append(frames.window_update_frame(0, CONNECTION_WINDOW_BYTES - self.receive_window))
             self.receive_window = CONNECTION_WINDOW_BYTES
 
@@ -113,7 +114,11 @@ class FrameHandler(ConnectionLifecycle):
         if stream is not None:
             stream.take(len(payload), len(body), ended)
             stream.remote_open = not ended
+            before_bytes = self.buffered_bytes
             stream.receive(body, ended)
+            limit_bytes = BUFFERED_BYTES_MAX + self.uploads.reserved_bytes
+            if self.buffered_bytes > max(before_bytes, limit_bytes) and not self.uploads.is_unfinished(stream):
+                self.reset(stream_id, ErrorCode.ENHANCE_YOUR_CALM, CANCELED)
 
     def _headers(self, flags: int, stream_id: int, payload: bytes) -> None:
         if not stream_id & 1:
@@ -214,7 +219,8 @@ class FrameHandler(ConnectionLifecycle):
             raise ConnectionFaultError(ErrorCode.PROTOCOL_ERROR, "RST_STREAM on an idle stream")
         stream = self.streams.get(stream_id)
         if stream is not None:
-            self.charge(guard.RESET_COST)
+            if stream_id > self.earlier_stream_id and not stream.headers_sent:
+                self.charge(guard.RESET_COST)
             self.abandon(stream, CANCELED)
 
     def _settings(self, flags: int, stream_id: int, payload: bytes) -> None:
@@ -226,7 +232,9 @@ class FrameHandler(ConnectionLifecycle):
             self.charge(guard.USELESS_COST)
             self._decoder.announced_zero()
             return
-        self.charge(guard.SETTINGS_COST + len(self.streams) // guard.STREAMS_PER_SETTINGS_COST)
+        if self.written_bytes < self._written_at_settings + guard.SETTINGS_FREE_AFTER_BYTES:
+            self.charge(guard.SETTINGS_COST + len(self.streams) // guard.STREAMS_PER_SETTINGS_COST)
+        self._written_at_settings = self.written_bytes
         self.apply_settings(frames.parse_settings(payload))
         self.out.append(frames.SETTINGS_ACK)
         if self.greeted_at_s is None:
@@ -246,7 +254,9 @@ class FrameHandler(ConnectionLifecycle):
             return
         self.out.append(frames.frame(frames.PING, frames.ACK, 0, payload))
         data_sent, self.data_sent_since_ping = self.data_sent_since_ping, False
-        if not self._ping_strikes.pinged(self.last_read_s, data_sent=data_sent, streams_open=bool(self.streams)):
+        if self._is_secure:  # etcd answers any number of pings there
+            self.charge(0 if data_sent else guard.USELESS_COST)
+        elif not self._ping_strikes.pinged(self.last_read_s, data_sent=data_sent, streams_open=bool(self.streams)):
             raise ConnectionFaultError(ErrorCode.ENHANCE_YOUR_CALM, "too_many_pings")
 
     def _goaway(self, _flags: int, stream_id: int, payload: bytes) -> None:
@@ -270,8 +280,9 @@ class FrameHandler(ConnectionLifecycle):
             return stream
         if stream_id == 0 or stream_id > self.last_stream_id:
             raise ConnectionFaultError(ErrorCode.PROTOCOL_ERROR, "DATA on an idle stream")
-        self.charge(guard.USELESS_COST)
         if stream_id in self.reset_ids:
+            self.reset_ids[stream_id] += 1
+            self.charge(guard.USELESS_COST if self.reset_ids[stream_id] > guard.LATE_FRAMES_FREE else 0)
             return None
         raise StreamFaultError(ErrorCode.STREAM_CLOSED, "DATA on a closed stream")
 

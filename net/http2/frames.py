@@ -94,12 +94,24 @@ def frame(kind: int, flags: int, stream_id: int, payload: bytes) -> bytes:
 
 def header_frames(flags: int, stream_id: int, block: bytes) -> bytes:
     """Encode a header block of any size: a HEADERS frame, and CONTINUATION frames if it is too large for one."""
-    first, rest = block[:PAYLOAD_BYTES_DEFAULT], block[PAYLOAD_BYTES_DEFAULT:]
+    size = PAYLOAD_BYTES_DEFAULT - 1  # leaves room for with_empty_table
+    first, rest = block[:size], block[size:]
     encoded = frame(HEADERS, flags | (0 if rest else END_HEADERS), stream_id, first)
     while rest:
         piece, rest = rest[:PAYLOAD_BYTES_DEFAULT], rest[PAYLOAD_BYTES_DEFAULT:]
         encoded += frame(CONTINUATION, 0 if rest else END_HEADERS, stream_id, piece)
     return encoded
+
+
+def with_empty_table(output: bytes) -> bytes | None:
+    """Return the frames in *output* with a table size of 0 in their first header block; None if they have none."""
+    at = 0
+    while at < len(output):
+        head, flags, stream_id = FRAME_HEADER.unpack_from(output, at)
+        if head & 0xFF == HEADERS:
+            return output[:at] + FRAME_HEADER.pack(head + (1 << 8), flags, stream_id) + b"\x20" + output[at + 9 :]
+        at += 9 + (head >> 8)
+    return None
 
 
 def settings_frame(settings: dict[int, int]) -> bytes:

@@ -53,6 +53,13 @@ class MessageReader:
         """Bytes that were fed but not returned yet."""
         return len(self._buffer) - self._position
 
+    def upload(self) -> tuple[int, int]:
+        """Return the size of the next message, and how much of it is missing; zeros before its prefix."""
+        if self.held_bytes < MESSAGE_PREFIX.size:
+            return 0, 0
+        size: int = MESSAGE_PREFIX.size + MESSAGE_PREFIX.unpack_from(self._buffer, self._position)[1]
+        return size, max(size - self.held_bytes, 0)
+
     def feed(self, payload: bytes) -> None:
         if self._position:
             del self._buffer[: self._position]
@@ -71,6 +78,8 @@ class MessageReader:
             return None
         message = bytes(self._buffer[start : start + size])
         self._position = start + size
+        if not self.held_bytes:
+            self.discard()  # otherwise a waiting call would keep a second copy
         if flag == 0:
             return message
         if flag != 1:

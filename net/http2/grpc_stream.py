@@ -102,7 +102,7 @@ class StreamCall(GrpcCall):
         """Undo pause_reading.  Held messages are delivered at the end of this turn, not within this call."""
         if self.paused:
             self.paused = False
-            self.connection.server.call_at_turn_end(self.crash, self._deliver)
+            self.connection.server.call_at_turn_end(self.crash, self.deliver)
 
     def receive(self, payload: bytes, ended: bool) -> None:
         """Add bytes and deliver the messages that are complete now, in order."""
@@ -110,7 +110,7 @@ class StreamCall(GrpcCall):
             return
         self.reader.feed(payload)
         self.half_closed = ended
-        self._deliver()
+        self.deliver()
 
     def drained(self) -> None:
         """Notify the service that its queue is empty; after the call's end, send the final frame instead."""
@@ -129,9 +129,10 @@ class StreamCall(GrpcCall):
         super().lost(status)
         self._notify_closed(status)
 
-    def _deliver(self) -> None:
+    def deliver(self) -> None:
         reader = self.reader
-        while not self.paused and not self.done:
+        is_held = not self.headers_sent and self.connection.holds(self)  # running streams pace themselves
+        while not is_held and not self.paused and not self.done:
             try:
                 message = reader.read()
             except MessageFaultError as fault:
@@ -146,11 +147,13 @@ class StreamCall(GrpcCall):
                 else:
                     supervision.run(self.crash, self.handler.on_half_close)
                 break
+            if self.connection.uploads.reserved_bytes:
+                self.connection.uploads.release(self)
             self.request.tally.received += 1
             self.request.tally.received_bytes += len(message)
             supervision.run(self.crash, self.handler.on_message, message)
         self.count_buffered(0 if self.done else reader.held_bytes)
-        if not self.paused:
+        if not self.paused and not is_held:
             self.grant()
 
     def _notify_closed(self, status: Status) -> None:

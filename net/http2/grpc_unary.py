@@ -57,7 +57,6 @@ TORN_MESSAGE: Final = Status(Code.INTERNAL, "unexpected EOF")
 class GrpcCall(Http2Stream):
     """Base class of unary and streaming calls: the caller, the deadline and the end of a call."""
 
-    headers_sent = False
     buffered_bytes = 0
     message_reader: MessageReader | None = None
 
@@ -111,6 +110,9 @@ class GrpcCall(Http2Stream):
             return
         self.drop_queue()
         self.conclude(status)
+
+    def upload(self) -> tuple[int, int]:
+        return self.reader.upload()
 
     def count_buffered(self, held_bytes: int) -> None:
         """Report to the connection how many bytes of the request are buffered here."""
@@ -241,8 +243,8 @@ class UnaryCall(GrpcCall):
             return
         if self.message is not None and reader.held_bytes:
             self._refuse(_SEVERAL_MESSAGES)
-        elif ended:
-            self._deliver()
+        elif ended and not self.connection.holds(self):
+            self.deliver()
         else:
             self.count_buffered(reader.held_bytes + len(self.message or b""))
             self.grant()
@@ -254,7 +256,8 @@ class UnaryCall(GrpcCall):
             supervision.run(self.crash, on_refused, self, status)
         self.abort(status)
 
-    def _deliver(self) -> None:
+    def deliver(self) -> None:
+        self.connection.uploads.release(self)
         self.count_buffered(0)
         if self.message is None:
             self._refuse(TORN_MESSAGE if self.reader.held_bytes else _NO_MESSAGE)

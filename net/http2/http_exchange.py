@@ -11,7 +11,7 @@ from urllib.parse import unquote
 from actcd.net import supervision
 from actcd.net.http2 import frames
 from actcd.net.http2.headers import encode_literal
-from actcd.net.http2.stream import Http2Stream
+from actcd.net.http2.stream import STREAM_WINDOW_BYTES, Http2Stream
 from actcd.net.rpc import CRASHED, CRASHED_BODY, CRASHED_HEADERS, HttpRequest
 
 if TYPE_CHECKING:
@@ -31,7 +31,6 @@ class HttpExchange(Http2Stream):
         self._request = request
         self._handler = handler
         self._body = bytearray()
-        self._started = False
         self._on_drained: Callable[[], None] | None = None
         self._on_closed: Callable[[], None] | None = None
 
@@ -43,17 +42,24 @@ class HttpExchange(Http2Stream):
         self.connection.buffered_bytes += len(payload)
         if len(self._body) > self.connection.server.limits.http_body_bytes_max:
             self.reply(413, (), b"")
-        elif ended:
-            self._deliver()
+        elif ended and not self.connection.holds(self):
+            self.deliver()
         else:
             self.grant()
+
+    def upload(self) -> tuple[int, int]:
+        if len(self._body) < STREAM_WINDOW_BYTES // 2:
+            return 0, 0
+        bytes_max = self.connection.server.limits.http_body_bytes_max
+        size_bytes = min(self._request.content_length or bytes_max, bytes_max)
+        return size_bytes, size_bytes - len(self._body)
 
     def follow(self, on_drained: Callable[[], None], on_closed: Callable[[], None]) -> None:
         self._on_drained = on_drained
         self._on_closed = on_closed
 
     def reply(self, status: int, headers: Sequence[tuple[str, str]], body: bytes) -> None:
-        if self.done or self._started:
+        if self.done or self.headers_sent:
             return
         self._send_headers(status, [*headers, ("content-length", str(len(body)))])
         if self._request.method != "HEAD":
@@ -62,7 +68,7 @@ class HttpExchange(Http2Stream):
 
     def start(self, status: int, headers: Sequence[tuple[str, str]]) -> None:
         """Begin a response of unknown length."""
-        if not self.done and not self._started:
+        if not self.done and not self.headers_sent:
             self._send_headers(status, headers)
 
     def write(self, chunk: bytes) -> None:
@@ -99,7 +105,7 @@ class HttpExchange(Http2Stream):
         """End the exchange after an exception in its code (a supervision.Owner)."""
         if self.done:
             return
-        if self._started:
+        if self.headers_sent:
             self.connection.reset(self.stream_id, frames.ErrorCode.INTERNAL_ERROR, CRASHED)
         else:
             self.reply(500, CRASHED_HEADERS, CRASHED_BODY)
@@ -115,7 +121,7 @@ class HttpExchange(Http2Stream):
         if not self.done and self._on_drained is not None:
             supervision.run(self.crash, self._on_drained)
 
-    def _deliver(self) -> None:
+    def deliver(self) -> None:
         path, _, query = self._request.path.partition("?")
         request = HttpRequest(
             method=self._request.method,
@@ -133,9 +139,10 @@ class HttpExchange(Http2Stream):
     def _release(self) -> None:
         self.connection.buffered_bytes -= len(self._body)
         self._body.clear()
+        self.connection.uploads.release(self)
 
     def _send_headers(self, status: int, headers: Sequence[tuple[str, str]]) -> None:
-        self._started = True
+        self.headers_sent = True
         block = encode_literal(b":status", b"%d" % status) + b"".join(
             encode_literal(name.lower().encode("ascii"), value.encode()) for name, value in headers
         )

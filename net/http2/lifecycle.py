@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING, Final
 from actcd.net import supervision
 from actcd.net.http2 import frames
 from actcd.net.http2.frames import ErrorCode
-from actcd.net.http2.writer import QUEUED_BYTES_MAX, ConnectionWriter
+from actcd.net.http2.uploads import Uploads
+from actcd.net.http2.writer import CONGESTED_BYTES, QUEUED_BYTES_MAX, ConnectionWriter
 from actcd.net.lingering_close import lingering_close
 from actcd.net.rpc import Code, Status
 
@@ -37,7 +38,7 @@ class ConnectionLifecycle(ConnectionWriter):
     def __init__(self, server: ServerState, transport: asyncio.Transport) -> None:
         super().__init__(server, transport)
         self.streams_max = 0
-        """Most open streams: 0 before the client's SETTINGS, and while too much output is queued."""
+        """Most open streams: 0 before the client's SETTINGS, and after a drain."""
         self.last_stream_id = 0
         self.last_read_s = server.now()
         self.greeted_at_s: float | None = None
@@ -45,9 +46,13 @@ class ConnectionLifecycle(ConnectionWriter):
         """Start of a header block that is still incomplete."""
         self.goaway_id: int | None = None
         """Id of the last stream that is served; None until a drain has determined it."""
-        self.reset_ids: dict[int, None] = {}
-        """Ids of streams that we have reset, whose late frames are ignored."""
+        self.reset_ids: dict[int, int] = {}
+        """Ids of streams that we have reset, each with the number of its late frames, which are ignored."""
         self._pinged_at_s: float | None = None
+        self.uploads = Uploads()
+        self.held: dict[Http2Stream, None] = {}
+        """The streams whose requests wait because too much output is queued, oldest first."""
+        self._congested_peer = ""
         self._draining = False
         self._bucket: Bucket | None = None
         server.register(self)
@@ -63,21 +68,41 @@ class ConnectionLifecycle(ConnectionWriter):
             self.drain()
 
     def update_streams_max(self) -> None:
-        """Allow new streams, unless too much output is queued."""
         settings_received = self.greeted_at_s is not None and self.goaway_id is None
-        room = self.queued_bytes <= QUEUED_BYTES_MAX
-        self.streams_max = self.server.limits.concurrent_streams_max if settings_received and room else 0
+        self.streams_max = self.server.limits.concurrent_streams_max if settings_received else 0
 
     def count_queued(self, change_bytes: int) -> None:
         """Add *change_bytes* to the bytes queued in all streams."""
         before = self.queued_bytes
         self.queued_bytes = before + change_bytes
-        if (before > QUEUED_BYTES_MAX) != (self.queued_bytes > QUEUED_BYTES_MAX):
-            self.update_streams_max()
+        if (before > CONGESTED_BYTES) != (self.queued_bytes > CONGESTED_BYTES):
+            self._congested_peer = self._congested_peer or self.peername
+            on_congestion = self.server.routes.on_congestion
+            if on_congestion is not None and self._congested_peer:  # clients of a unix socket have no address
+                on_congestion(self._congested_peer, self.queued_bytes > CONGESTED_BYTES)
+        if self.held and before > QUEUED_BYTES_MAX >= self.queued_bytes:
+            self.server.call_at_turn_end(self.abort, self._release_held)
+
+    def holds(self, stream: Http2Stream) -> bool:
+        """Return whether the request of *stream* has to wait.  If so, its `deliver` is called later."""
+        if self.queued_bytes <= QUEUED_BYTES_MAX:
+            return False
+        self.held[stream] = None
+        return True
+
+    def _release_held(self) -> None:
+        """Deliver one request in each turn, because the size of its response is not known yet."""
+        if self.held and self.queued_bytes <= QUEUED_BYTES_MAX:
+            oldest = next(iter(self.held))
+            del self.held[oldest]
+            oldest.deliver()
+            self.server.call_at_turn_end(self.abort, self._release_held)
 
     def forget(self, stream: Http2Stream) -> None:
         """Remove a stream that we have ended; late frames of the client are ignored."""
         self.streams.pop(stream.stream_id, None)
+        self.held.pop(stream, None)
+        self.uploads.release(stream)
         if stream.remote_open:
             self.remember_reset(stream.stream_id)
         if not self.streams and self.goaway_id is not None:
@@ -85,7 +110,7 @@ class ConnectionLifecycle(ConnectionWriter):
 
     def remember_reset(self, stream_id: int) -> None:
         """Ignore frames for *stream_id* that are still in flight."""
-        self.reset_ids[stream_id] = None
+        self.reset_ids[stream_id] = 0
         if len(self.reset_ids) > RESET_IDS_MAX:
             del self.reset_ids[next(iter(self.reset_ids))]
 
@@ -108,7 +133,7 @@ class ConnectionLifecycle(ConnectionWriter):
     def fail(self, code: ErrorCode, reason: str) -> None:
         """End the connection after a protocol error of the peer: GOAWAY with *reason*, then close."""
         self.out.append(frames.goaway_frame(self.last_stream_id, code, reason))
-        self.server.log.debug("connection.failed", peer=str(self.peername), code=code.name, reason=reason)
+        self.server.log_dropped(self.peername, f"{code.name}: {reason}")
         self.close()
 
     def drain(self) -> None:
@@ -184,6 +209,7 @@ class ConnectionLifecycle(ConnectionWriter):
             self.out.append(frames.frame(frames.PING, 0, 0, _KEEPALIVE_PING))
             self.schedule_flush()
         elif limits.keepalive_timeout_s and now_s - self._pinged_at_s >= limits.keepalive_timeout_s:
+            self.server.log_dropped(self.peername, "no answer to a ping")
             self.transport.abort()
             return
         self.check_at(now_s + (limits.keepalive_timeout_s or limits.keepalive_interval_s))

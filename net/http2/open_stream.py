@@ -46,6 +46,7 @@ def open_stream(
             return
         assert not isinstance(timeout_s, Status), timeout_s
         deadline_s = None if timeout_s is None else connection.last_read_s + timeout_s
+        connection.timeout_s = timeout_s or connection.timeout_s
         call = UnaryCall if request.unary is not None else StreamCall
         stream = call(connection, stream_id, request, deadline_s)
         if deadline_s is not None:

@@ -10,14 +10,15 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.net.http2 import frames
 from actcd.net.http2.frames import FRAME_HEADER, ErrorCode, StreamFaultError
+from actcd.net.http2.writer import COUNTED_BYTES_MAX
 
 if TYPE_CHECKING:
     from actcd.net.http2.frame_handler import FrameHandler
     from actcd.net.rpc import Status
     from actcd.net.timer_wheel import Bucket
 
-STREAM_WINDOW_BYTES: Final = 1024 * 1024
-"""Receive window of one stream."""
+STREAM_WINDOW_BYTES: Final = 64 * 1024
+"""Receive window of one stream.  A larger request gets more when it has its reservation (uploads.py)."""
 
 
 class Http2Stream:
@@ -30,6 +31,7 @@ class Http2Stream:
     """Whether the client may still send."""
     done = False
     """Whether our side has ended (its last bytes may still be queued), or the stream is lost."""
+    headers_sent = False
     window_delta = 0
     """The send window minus the connection's INITIAL_WINDOW_SIZE (RFC 9113, section 6.9.2)."""
     receive_window = STREAM_WINDOW_BYTES
@@ -50,6 +52,14 @@ class Http2Stream:
 
     def receive(self, payload: bytes, ended: bool) -> None:
         """Handle the payload of a DATA frame, which `take` has checked; trailers come as an empty payload."""
+        raise NotImplementedError
+
+    def deliver(self) -> None:
+        """Pass the request, or the messages so far, to the service."""
+        raise NotImplementedError
+
+    def upload(self) -> tuple[int, int]:
+        """Return the size of the unfinished request, and how much of that is missing; zeros if that is unknown."""
         raise NotImplementedError
 
     def lost(self, status: Status) -> None:
@@ -77,10 +87,15 @@ class Http2Stream:
                 raise StreamFaultError(ErrorCode.PROTOCOL_ERROR, "content-length disagrees with the body")
 
     def grant(self) -> None:
-        """Extend the client's window once half of it is used.  Call this after the received bytes are consumed."""
-        if self.receive_window < STREAM_WINDOW_BYTES // 2 and self.remote_open and not self.done:
-            increment = STREAM_WINDOW_BYTES - self.receive_window
-            self.receive_window = STREAM_WINDOW_BYTES
+        """Extend the client's window if it runs short.  Call this after the received bytes are consumed."""
+        if self.done or not self.remote_open:
+            return
+        size_bytes, missing_bytes = self.upload()
+        if size_bytes > STREAM_WINDOW_BYTES and not self.connection.uploads.reserve(self, size_bytes):
+            return
+        if self.receive_window < max(missing_bytes, STREAM_WINDOW_BYTES // 2):
+            increment = missing_bytes + STREAM_WINDOW_BYTES - self.receive_window
+            self.receive_window += increment
             self.connection.out.append(frames.window_update_frame(self.stream_id, increment))
             self.connection.schedule_flush()
 
@@ -114,8 +129,7 @@ class Http2Stream:
         if self.queue is None:
             self.queue = deque()
         self.queue.extend(pieces)
-        self.unsent_bytes += size_bytes
-        self.connection.count_queued(size_bytes)
+        self._count_unsent(size_bytes)
         self.connection.enqueue(self)
 
     def send_queued(self, room: int) -> int:
@@ -135,8 +149,7 @@ class Http2Stream:
         connection = self.connection
         connection.send_window -= size
         self.window_delta -= size
-        self.unsent_bytes -= size
-        connection.count_queued(-size)
+        self._count_unsent(-size)
         connection.data_sent_since_ping = True
         connection.out.append(FRAME_HEADER.pack(size << 8 | frames.DATA, 0, self.stream_id))
         connection.out += pieces
@@ -163,5 +176,9 @@ class Http2Stream:
     def drop_queue(self) -> None:
         if self.queue:
             self.queue.clear()
-            self.connection.count_queued(-self.unsent_bytes)
-            self.unsent_bytes = 0
+            self._count_unsent(-self.unsent_bytes)
+
+    def _count_unsent(self, change_bytes: int) -> None:
+        counted_bytes = min(self.unsent_bytes, COUNTED_BYTES_MAX)
+        self.unsent_bytes += change_bytes
+        self.connection.count_queued(min(self.unsent_bytes, COUNTED_BYTES_MAX) - counted_bytes)

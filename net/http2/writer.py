@@ -32,9 +32,14 @@ SOCKET_BUFFER_LOW_BYTES: Final = 128 * 1024
 """Limits of the socket's write buffer.  Above the high one the connection's requests are not read, until the low one is
 reached."""
 
-QUEUED_BYTES_MAX: Final = 64 * 1024 * 1024
-"""Above this many queued bytes, new streams of the connection are refused: its peer sends requests but does not open
-its windows for the responses."""
+CONGESTED_BYTES: Final = 64 << 20
+"""Above this many queued bytes, the connection is congested, and services delay its large reads."""
+QUEUED_BYTES_MAX: Final = 256 << 20
+"""Above this many, all its further requests wait: other responses can be large, too."""
+COUNTED_BYTES_MAX: Final = CONGESTED_BYTES // 4
+"""A stream counts with at most this size, so that one client behind a proxy cannot hold up the others."""
+
+_TABLE_BYTES_DEFAULT: Final = 4096
 
 
 class ConnectionWriter:
@@ -62,6 +67,9 @@ class ConnectionWriter:
         """Whether a flush is scheduled already."""
         self.data_sent_since_ping = False
         """Whether HEADERS or DATA were sent since the peer's last ping."""
+        self.written_bytes = 0
+        self._owes_table_size = False
+        """Whether the peer has reduced its header table.  We use none, but must confirm it (RFC 7541, section 4.2)."""
         transport.set_write_buffer_limits(SOCKET_BUFFER_HIGH_BYTES, SOCKET_BUFFER_LOW_BYTES)
 
     def schedule_flush(self) -> None:
@@ -142,7 +150,7 @@ class ConnectionWriter:
                 self.enqueue(stream)
 
     def apply_settings(self, settings: list[tuple[int, int]]) -> None:
-        """Apply the peer's settings.  Those that do not concern a server without push are ignored."""
+        """Apply the peer's settings, which the caller then acknowledges.  Those that do not concern us are ignored."""
         # Only the last value of each setting counts.  Updating all streams for every repetition would allow a cheap
         # attack.
         for name, value in dict(settings).items():
@@ -150,6 +158,9 @@ class ConnectionWriter:
                 self.frame_bytes_max = min(value, WRITE_BYTES_MAX)  # larger messages wait for their turns
             elif name == frames.SETTINGS_INITIAL_WINDOW_SIZE:
                 self._change_initial_window(value)
+            elif name == frames.SETTINGS_HEADER_TABLE_SIZE and value < _TABLE_BYTES_DEFAULT:
+                self._write()  # these frames precede the acknowledgement
+                self._owes_table_size = True
         self._update_small_bytes_max()
 
     def _change_initial_window(self, size: int) -> None:
@@ -190,5 +201,8 @@ class ConnectionWriter:
     def _write(self) -> None:
         chunk = b"".join(self.out)
         self.out.clear()
+        self.written_bytes += len(chunk)
+        if self._owes_table_size and (confirming := frames.with_empty_table(chunk)) is not None:
+            chunk, self._owes_table_size = confirming, False
         if not self.ended and not self.transport.is_closing():
             self.transport.write(chunk)

@@ -121,7 +121,10 @@ class HandshakeConnection(SharedBufferProtocol):
     def data_received(self, data: bytes) -> None:
         """Buffer the client's first bytes.  Called by asyncio."""
         self._hello += data
+        self._tracker.remove(self)  # it waits for us now, so newer connections must not displace it
         self._server.handle_input(self, self._server.now())
+        if self.queued and self._transport is not None:
+            self._transport.pause_reading()
 
     def proceed(self) -> bool:
         """Begin the handshake, or serve or reject a client without TLS.
@@ -131,8 +134,10 @@ class HandshakeConnection(SharedBufferProtocol):
         transport = self._transport
         if transport is None or transport.is_closing():
             return False
+        transport.resume_reading()
         data, self._hello = self._hello, b""
         if data[0] == TLS_HANDSHAKE:
+            self._tracker.add(self)
             self._shake_hands(transport, data)
         elif self._tracker.security.plain_too:
             self.hand_over(transport).data_received(data)

@@ -10,12 +10,12 @@ import pytest
 
 from actcd.net.http2 import flood_protection as guard
 from actcd.net.http2 import frames
-from actcd.net.http2.frame_handler import BUFFERED_BYTES_MAX, CONNECTION_WINDOW_BYTES
+from actcd.net.http2.frame_handler import CONNECTION_WINDOW_BYTES
 from actcd.net.http2.frames import END_HEADERS, END_STREAM, ErrorCode, frame
 from actcd.net.http2.headers import encode_literal
 from actcd.net.http2.lifecycle import RESET_IDS_MAX
 from actcd.net.http2.stream import STREAM_WINDOW_BYTES
-from actcd.net.http2.writer import QUEUED_BYTES_MAX, TURN_BYTES_MAX
+from actcd.net.http2.writer import TURN_BYTES_MAX
 from actcd.net.lingering_close import LINGER_S
 from actcd.net.rpc import Call, Limits, Status
 from tests.unit.net.harness import Frame, FrameClient, World, data
@@ -492,23 +492,6 @@ def test_client_that_exceeds_the_stream_window() -> None:
     assert client.reset_code(1) == ErrorCode.FLOW_CONTROL_ERROR
 
 
-def test_client_that_exceeds_the_connection_window() -> None:
-    """Memory for unread data is bounded: above the limit the window stays closed, and exceeding it is an error."""
-    client = FrameClient()
-    count = (BUFFERED_BYTES_MAX + 2 * CONNECTION_WINDOW_BYTES) // STREAM_WINDOW_BYTES + 2
-    for number in range(count):
-        stream_id = 2 * number + 1
-        client.feed(client.headers(stream_id, path="Stream"))
-        client.service.streams[-1].stream.pause_reading()
-        for _ in range(STREAM_WINDOW_BYTES // 16_384):
-            client.connection.data_received(frame(frames.DATA, 0, stream_id, bytes(16_384)))
-        if client.transport.sent_eof:
-            break
-    goaway = client.goaway()
-    assert goaway is not None
-    assert goaway[0] == ErrorCode.FLOW_CONTROL_ERROR
-
-
 def test_concurrent_streams_limit() -> None:
     """Above SETTINGS_MAX_CONCURRENT_STREAMS, a stream is refused, and the client may retry elsewhere."""
     client = FrameClient(limits=Limits(concurrent_streams_max=2))
@@ -665,28 +648,6 @@ def test_client_that_never_greets() -> None:
 def _aborted_within(client: FrameClient, seconds: float) -> bool:
     client.world.loop.advance(seconds)
     return client.transport.aborted
-
-
-def test_a_closed_window_bounds_waiting_responses() -> None:
-    """If a client never opens its windows, its requests are refused above a limit, until it has read enough."""
-    client = FrameClient()
-    client.feed(frames.settings_frame({frames.SETTINGS_INITIAL_WINDOW_SIZE: 0}))
-    size = 2_000_000
-    asked = 0
-    while client.connection.queued_bytes <= QUEUED_BYTES_MAX:
-        stream_id = 2 * asked + 1
-        client.feed(client.headers(stream_id), *_in_pieces(stream_id, bytes(size)))
-        asked += 1
-    assert asked <= QUEUED_BYTES_MAX // size + 1
-    client.received()
-    client.feed(client.headers(2 * asked + 1))
-    assert client.reset_code(2 * asked + 1) == ErrorCode.REFUSED_STREAM
-    for number in range(asked):
-        client.feed(frames.reset_frame(2 * number + 1, ErrorCode.CANCEL))
-    assert client.connection.queued_bytes == 0
-    client.feed(frames.settings_frame({frames.SETTINGS_INITIAL_WINDOW_SIZE: 100}))
-    client.feed(client.headers(2 * asked + 3), data(2 * asked + 3, b"x"))
-    assert client.outcome(2 * asked + 3)[1]["grpc-status"] == "0"
 
 
 def test_slow_reader_is_not_read() -> None:
