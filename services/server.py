@@ -133,6 +133,9 @@ class Writes(Protocol):
     def quota_bytes(self) -> int:
         """Size at which the store rejects writes that need space; -1 without a limit."""
 
+    def sheds(self, call: Call, method: str, payload: bytes) -> bool:
+        """Under overload, reject a write that would be dropped anyway, before its checks take time."""
+
     def check_quota(self, call: Call, cost: int) -> bool:
         """Return whether *cost* more bytes fit into quota and disk.
 
@@ -165,6 +168,8 @@ class Reads(Protocol):
     """The latest state that can be read without another actor."""
     times: RequestDurations
     """Measures the duration of reads."""
+    congested: set[str]
+    """The addresses of clients with many unsent responses.  `run` lets their large reads wait."""
 
     def read(self, asker: ReadWaiter, then: Callable[[View], None]) -> None:
         """Call *then* with a view that contains every write acknowledged before now (a linearizable read)."""

@@ -155,6 +155,10 @@ class FakeNode(EtcdServer, Writes, Reads, Queries):
             except EtcdError as error:
                 call.fail(status_of(error))
 
+    @property
+    def congested(self):
+        return set()
+
     def in_flight(self) -> InFlight:
         return self.flight
 
@@ -227,6 +231,9 @@ class FakeNode(EtcdServer, Writes, Reads, Queries):
 
     @property
     def refuses_growth(self):
+        return False
+
+    def sheds(self, call, method, payload):
         return False
 
     def check_deletions(self, call, request):

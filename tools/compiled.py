@@ -35,10 +35,11 @@ MODULES: Final = {
     "actors/apply": "actor background_compaction snapshot_trigger store_writer subscribers",
     "actors/raft": "actor proposals",
     "actors/runtime": "actor_stats call_jobs loop_dispatcher scheduler",
-    "actors/serve": "actor authenticator long_reads prefix_limits proposal_queue queries reads watch_streams writes",
+    "actors/serve": "actor authenticator long_reads prefix_limits proposal_queue queries queued_writes"
+    " reads watch_streams writes",
     "core": "metrics request_id steps tuples types",
     "core/alarms": "alarm_store quota",
-    "core/apply": "applier cost effects entry_kinds fast_path guarded header kv lease_moves metrics operations"
+    "core/apply": "applier backlog cost effects entry_kinds fast_path guarded header kv lease_moves metrics operations"
     " range txn validation",
     "core/lease": "lease_store",
     "core/mvcc": "key_encoding range_reader record record_parts staged_rows store view write_buffer write_txn",
@@ -52,7 +53,7 @@ MODULES: Final = {
     "net": "fair_queue rpc_counters server_state supervision timer_wheel",
     "net/http1": "chunks parser response",
     "net/http2": "connection flood_protection frame_handler frames grpc_framing grpc_stream grpc_unary headers"
-    " http_exchange huffman lifecycle open_stream request stream writer",
+    " http_exchange huffman lifecycle open_stream request stream uploads writer",
     "net/rafthttp": "body messages response stream_codec",
     "services": "decode",
     "services/gateway": "json_codec",

@@ -164,7 +164,7 @@ class Scheduler:
         if jobs:
             queue[address] = jobs
         self.counts[priority] -= 1
-        if not job.is_cancelled and not self._advance(job, until_s):
+        if not job.is_cancelled and not self._advance(job, until_s) and not job.is_cancelled:
             self._add(job, priority, RUNNING_PER_CLIENT_MAX - 1)
 
     def _advance(self, job: _Job, until_s: float) -> bool:

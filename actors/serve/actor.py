@@ -48,6 +48,7 @@ from actcd.actors.serve.usage import ListenerUsage
 from actcd.actors.serve.watch_streams import WatchStreams
 from actcd.actors.serve.writes import ServerWrites
 from actcd.core.errors import (
+    Canceled,
     EtcdError,
     MemberBehind,
     NoLeader,
@@ -102,8 +103,8 @@ if TYPE_CHECKING:
     from actcd.services.tokens.passwords import Passwords
     from actcd.services.tokens.provider import TokenProvider
 
-HASHES_WAITING_MAX = 1000
-"""Maximum number of passwords that wait to be hashed. At the default cost, they take a minute."""
+HASHES_WAITING_MAX = 10_000
+"""Maximum number of passwords that wait to be hashed, as when a fleet restarts. Those of ended calls are skipped."""
 
 ELECTIONS_WITHOUT_LEADER = 2.5
 """Number of election timeouts without a leader, after which watches that require one are closed (etcd: 2 to 3). Streams
@@ -249,6 +250,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         http = self._options.http
         self._pages = ClientHttp(self, routes, http, self._additions)
         grpc = routes if http.serves in {ListenerRole.ALL, ListenerRole.GRPC} else Routes({}, {})
+        grpc.on_congestion = self.reads.set_congested
         self._engine = self._make_engine(grpc, self._pages.handle, self._end_batch)
         me, refs = self.actor_ref, self._refs
         refs.apply.tell(ObserveOutcomes(self._ids.owner, me, on_deferred=me))
@@ -308,6 +310,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
             case Published():
                 view, self.term, self.commit_index, allocated_bytes, self._proposals.unwritten_bytes = message
                 self.writes.set_backlog(self.commit_index - view.applied_index)
+                self._proposals.set_backlog(view.applied_index, self.commit_index, self._now_s())
                 self.writes.set_store_bytes(allocated_bytes)
                 self.reads.publish(view)
                 self._authenticator.set_applied(view.applied_index)
@@ -440,7 +443,12 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
             self._hashes_waiting -= 1
             self.admission.charge(origin, sum(spent_s))
 
-        self._replies.run_for_call(hasher, partial(self.admission.meter.timed_job, job, spent_s), then, release)
+        def work() -> object:
+            return None if call.done else self.admission.meter.timed_job(job, spent_s)
+
+        self._replies.run_for_call(
+            hasher, work, lambda outcome: refuse(call, Canceled()) if outcome is None else then(outcome), release
+        )
 
     # -- others ------------------------------------------------------------------------------------------------------
 

@@ -1,7 +1,9 @@
 """Reads that outlast their first slice. A limited number of them run, and the others wait before they begin.
 
 A running read has a pinned view, and gathers its response. A waiting one has neither, so thousands can wait. Every read
-is tried at once, and a short one never waits.
+is tried at once, and a short one never waits. Scans have places of their own, so a page does not wait for them.
+
+A connection is congested while it has many unsent responses. Its reads then wait, unless their responses are small.
 """
 
 from __future__ import annotations
@@ -24,7 +26,14 @@ if TYPE_CHECKING:
     from actcd.services.server import LongCall, ReplyTarget
 
 RUNNING_MAX: Final = 64
+"""Half of these places are for scans."""
 WAITING_MAX = 50_000
+"""For one connection."""
+
+PAGE_STEPS_MAX: Final = 32
+"""A read with more steps is a scan. If it finds no place then, it begins again later."""
+
+SMALL_RESPONSE_BYTES_MAX: Final = 16 << 10
 
 
 class LongReads:
@@ -32,52 +41,76 @@ class LongReads:
 
     def __init__(self, scheduler: Scheduler, newest: Callable[[], View]) -> None:
         self.newest = newest
+        self.congested: set[str] = set()
+        """Addresses of clients."""
+        self.pages = _Places(self, "")
+        self.scans = _Places(self, " scans")
         self._scheduler = scheduler
-        self._running: list[str] = []
-        """The client's address for each running read."""
-        self._waiting: dict[str, deque[_Read]] = {}
-        """By the client's address. Clients take turns."""
-        self._waiting_count = 0
 
     def run(self, call: LongCall, read: Callable[[View], Steps[bytes]], at_once: bool) -> None:
         job = _Read(self, call, read, supervision.owner())
-        if at_once or self.place(job):
-            self._begin(job, at_once)
+        if at_once or self.pages.take(job):
+            self.begin(job, at_once)
 
-    def place(self, job: _Read) -> bool:
-        """Count *job* as running. If too many are, let it wait for a new beginning, and return False."""
-        peer = job.peer
-        if self._has_room(peer):
-            self._running.append(peer)
-            job.place = peer
-            return True
-        if self._waiting_count < WAITING_MAX:
-            self._waiting.setdefault(peer, deque()).append(_Read(self, job.call, job.read, job.owner))
-            self._waiting_count += 1
+    def set_congested(self, peer: str, is_congested: bool) -> None:
+        if is_congested:
+            self.congested.add(peer)
         else:
-            job.call.fail(status_of(TooManyRequests()))
+            self.congested.discard(peer)
+            self.pages.fill()
+            self.scans.fill()
+
+    def begin(self, job: _Read, at_once: bool) -> None:
+        self._scheduler.run(supervised_steps(job.owner, job.steps()), job.end, READING, job, job.pause, at_once=at_once)
+
+
+class _Places:
+    """The running and waiting reads of one kind. With *suffix*, a client's address names its share in the scheduler."""
+
+    def __init__(self, reads: LongReads, suffix: str) -> None:
+        self.suffix = suffix
+        self.running: list[str] = []
+        """The client's address for each running read."""
+        self._reads = reads
+        self._waiting: dict[str, deque[_Read]] = {}
+        """By the client's address. Clients take turns."""
+
+    def take(self, job: _Read) -> bool:
+        """Count *job* as running. If too many are, let it wait for a new beginning, and return False."""
+        peer = job.call.peer
+        if self._has_room(peer):
+            self._place(job, peer)
+            return True
+        if len(self._waiting.get(peer, ())) < WAITING_MAX:
+            self._waiting.setdefault(peer, deque()).append(_Read(self._reads, job.call, job.read, job.owner))
+        else:
+            supervision.run(job.owner, job.call.fail, status_of(TooManyRequests()))
         return False
 
-    def release(self, place: str) -> None:
-        """Give the place of a read that has ended to the next one."""
-        self._running.remove(place)
-        for peer in self._waiting:
-            if self._has_room(peer):
-                jobs = self._waiting.pop(peer)
-                job = jobs.popleft()
-                if jobs:
-                    self._waiting[peer] = jobs
-                self._waiting_count -= 1
-                self._running.append(peer)
-                job.place = peer
-                self._begin(job, False)
-                return
+    def fill(self) -> None:
+        """Give the free places to waiting reads."""
+        while (
+            len(self.running) < RUNNING_MAX // 2
+            and (peer := next(filter(self._has_room, self._waiting), None)) is not None
+        ):
+            jobs = self._waiting.pop(peer)
+            job = jobs.popleft()
+            if jobs:
+                self._waiting[peer] = jobs
+            self._place(job, peer)
+            self._reads.begin(job, False)
 
     def _has_room(self, peer: str) -> bool:
-        return len(self._running) < RUNNING_MAX and self._running.count(peer) < RUNNING_PER_CLIENT_MAX
+        running = self.running
+        return (
+            len(running) < RUNNING_MAX // 2
+            and running.count(peer) < RUNNING_PER_CLIENT_MAX
+            and peer not in self._reads.congested
+        )
 
-    def _begin(self, job: _Read, at_once: bool) -> None:
-        self._scheduler.run(supervised_steps(job.owner, job.steps()), job.end, READING, job, job.pause, at_once=at_once)
+    def _place(self, job: _Read, peer: str) -> None:
+        self.running.append(peer)
+        job.places, job.address = self, peer
 
 
 class _Read:
@@ -90,13 +123,16 @@ class _Read:
         self.call = call
         self.read = read
         self.done = False
-        self.place: str | None = None
+        self.places: _Places | None = None
+        """Where it counts as running, under the client's `address`."""
+        self.address = ""
+        self._steps_count = 0
         self._reads = reads
         self._view: View
 
     @property
     def peer(self) -> str:
-        return self.call.peer if self.place is None else self.place
+        return self.call.peer if self.places is None else self.address + self.places.suffix
 
     def steps(self) -> Steps[bytes]:
         view = self._view = self._reads.newest().copy()
@@ -110,19 +146,33 @@ class _Read:
             except StopIteration as stop:
                 response: bytes = stop.value
                 return response
+            self._steps_count += 1
             yield
         return b""
 
     def pause(self) -> None:
-        if self.place is not None or self._reads.place(self):
+        reads = self._reads
+        wanted = reads.scans if self._steps_count > PAGE_STEPS_MAX else self.places or reads.pages
+        if wanted is not self.places:
+            self._leave()
+            self.done = not wanted.take(self)
+        if not self.done:
             self._view.hold()
-        else:
-            self.done = True
 
     def end(self, outcome: bytes | EtcdError) -> None:
-        if self.place is not None:
-            self._reads.release(self.place)
+        reads = self._reads
+        is_large = isinstance(outcome, bytes) and len(outcome) > SMALL_RESPONSE_BYTES_MAX
+        if is_large and self.places is None and reads.congested and self.call.peer in reads.congested:
+            reads.pages.take(self)  # it waits, without its response
+            return
         supervision.run(self.owner, answer, self.call, outcome)
+        self._leave()
+
+    def _leave(self) -> None:
+        places, self.places = self.places, None
+        if places is not None:
+            places.running.remove(self.address)
+            places.fill()
 
 
 def answer(call: ReplyTarget, outcome: bytes | EtcdError) -> None:

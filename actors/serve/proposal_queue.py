@@ -6,7 +6,9 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from actcd.actors.messages.raft import Propose
-from actcd.core.errors import LeaderChanged
+from actcd.actors.serve.queued_writes import QueuedWrites
+from actcd.core.apply.backlog import Backlog
+from actcd.core.errors import LeaderChanged, TooManyRequests
 from actcd.core.metrics import Sample
 from actcd.core.tuples import make_tuple
 from actcd.core.wire import tags
@@ -23,13 +25,16 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address
     from actcd.core.errors import EtcdError
     from actcd.core.types import RequestId, Term
-    from actcd.net.rpc import Status
+    from actcd.net.rpc import Call, Status
     from actcd.services.interceptors.request_duration import RequestDurations, Waited
     from actcd.services.interceptors.slow_requests import SlowRequests
     from actcd.services.proposal_timeouts import Leadership
 
 WAITING_CALLS_MAX = 50_000
 """Maximum number of this listener's proposals that wait for their result."""
+
+QUEUED_BYTES_MAX = 1 << 30
+"""Maximum total size of the writes that wait for a shorter backlog."""
 
 DOUBTED_MAX = 10_000
 """Maximum number of failed claims that are remembered. Most were never committed, so no result removes them."""
@@ -43,7 +48,7 @@ the limit of memory at full speed, and then wait for seconds."""
 SLOWED_MOST_BYTES = 128 << 20
 PAUSE_S_MAX = 0.1
 """The pause grows from zero to this between the two sizes."""
-_KEY_CHANGES = frozenset(tags.ENTRY_PUT + tags.ENTRY_DELETE_RANGE + tags.ENTRY_TXN)
+KEY_CHANGES = frozenset(tags.ENTRY_PUT + tags.ENTRY_DELETE_RANGE + tags.ENTRY_TXN)
 """The first bytes of puts, deletions and transactions.  All else is small, and leases and members must not wait."""
 
 
@@ -84,15 +89,72 @@ class ProposalQueue:
         """Size of the applied changes that are not written. ApplyActor sends it with each view."""
         self._slowed: list[tuple[RequestId, bytes]] = []
         """Changes of keys that pause."""
+        self._backlog = Backlog()
+        self._queued = QueuedWrites()
+        self._dequeued_s: dict[RequestId, float] = {}
+        """When the waiting calls that were queued have been proposed. Their timeout begins then."""
+        self._progress_s = 0.0
+        """When a proposal was last applied."""
+        self.shed_count = 0
 
     def has_room(self, size_bytes: int) -> bool:
         """Return whether another proposal of this size can wait."""
-        return len(self._waiting) < WAITING_CALLS_MAX and (
-            self._leadership.leader != 0 or self._held_bytes + size_bytes <= HELD_BYTES_MAX
+        return (
+            len(self._waiting) + self._queued.count < WAITING_CALLS_MAX
+            and self._queued.size_bytes < QUEUED_BYTES_MAX
+            and (self._leadership.leader != 0 or self._held_bytes + size_bytes <= HELD_BYTES_MAX)
         )
 
     def add(self, request_id: RequestId, waited: Waited) -> None:
-        """Add a proposal to the next batch."""
+        """Add a proposal to the next batch, or queue it while the backlog is long."""
+        data, backlog = waited[3], self._backlog
+        if (
+            (self._queued.count or backlog.is_long)
+            and data[0] in KEY_CHANGES
+            and not backlog.is_light(len(self._waiting), len(data))
+        ):
+            self._queued.add(request_id, waited)
+        else:
+            self._add_to_batch(request_id, waited)
+
+    @property
+    def has_queue(self) -> bool:
+        return self._queued.count > 0
+
+    def would_drop(self, call: Call, now_s: float) -> bool:
+        """Whether a new write would be dropped from the queue. By Little's law, those in flight give its pace."""
+        backlog, deadline_s = self._backlog, call.deadline_s
+        wait_s = self._queued.count_before(call.peer) * backlog.latency_s / max(len(self._waiting), 1)
+        return deadline_s is not None and backlog.is_too_long(wait_s, deadline_s - now_s, now_s)
+
+    def set_backlog(self, applied_index: int, commit_index: int, now_s: float) -> None:
+        self._backlog.publish(applied_index, commit_index, now_s)
+
+    def _dequeue(self, now_s: float) -> None:
+        """Propose as many queued writes as the backlog allows, and drop those that are too late."""
+        queued, backlog = self._queued, self._backlog
+        while queued.count and (backlog.has_credit or backlog.is_light(len(self._waiting), queued.next_bytes)):
+            request_id, waited = queued.take()
+            if self._is_too_late(waited, now_s):
+                self._shed(waited, TooManyRequests(), now_s)
+            else:
+                backlog.spend(len(waited[3]))
+                self._dequeued_s[request_id] = now_s
+                self._add_to_batch(request_id, waited)
+        if not queued.count:
+            backlog.reset()
+        self.flush()
+
+    def _is_too_late(self, waited: Waited, now_s: float) -> bool:
+        call, deadline_s = waited[0], waited[0].deadline_s
+        return (deadline_s is not None and self._backlog.drops(waited[1], deadline_s, now_s)) or call.done
+
+    def _shed(self, waited: Waited, error: EtcdError, now_s: float) -> None:
+        self.shed_count += 1
+        self._durations.failed(waited, now_s)
+        supervision.run(waited[4], waited[0].fail, status_of(error))
+
+    def _add_to_batch(self, request_id: RequestId, waited: Waited) -> None:
         data = waited[3]
         if not self._leadership.leader:
             self._held_bytes += len(data)
@@ -118,8 +180,8 @@ class ProposalQueue:
         if not self._slowed:
             excess = (self.unwritten_bytes - SLOWED_FROM_BYTES) / (SLOWED_MOST_BYTES - SLOWED_FROM_BYTES)
             self._call_later(PAUSE_S_MAX * min(excess, 1.0), self._end_pause)
-        self._slowed += [proposal for proposal in batch if proposal[1][0] in _KEY_CHANGES]
-        return [proposal for proposal in batch if proposal[1][0] not in _KEY_CHANGES]
+        self._slowed += [proposal for proposal in batch if proposal[1][0] in KEY_CHANGES]
+        return [proposal for proposal in batch if proposal[1][0] not in KEY_CHANGES]
 
     def _end_pause(self) -> None:
         slowed, self._slowed = self._slowed, []
@@ -145,6 +207,9 @@ class ProposalQueue:
                     self._doubted.pop(request_id)(outcome)
                 continue
             call, since_s, _, proposed, owner = waited
+            proposed_s = self._dequeued_s.pop(request_id, since_s) if self._dequeued_s else since_s
+            if self._queued.count:
+                self._backlog.earn(len(proposed))
             if isinstance(outcome, bytes):
                 supervision.run(owner, call.reply, outcome)
             elif isinstance(call, InnerCall):
@@ -153,6 +218,7 @@ class ProposalQueue:
                 supervision.run(owner, call.fail, status_of(outcome))
             if were_applied:
                 answered.append(waited)
+                self._backlog.latency_s, self._progress_s = now_s - proposed_s, now_s
             else:
                 self._doubt(request_id, waited)
                 durations.failed(waited, now_s)
@@ -160,6 +226,8 @@ class ProposalQueue:
                 answer_bytes = len(outcome) if isinstance(outcome, bytes) else 0
                 supervision.run(owner, slow.note, call, now_s - since_s, now_s, proposed, answer_bytes)
         durations.written(answered, now_s)
+        if self._queued.count:
+            self._dequeue(now_s)
 
     def _doubt(self, request_id: RequestId, waited: Waited) -> None:
         call, _, _, _, owner = waited
@@ -196,13 +264,14 @@ class ProposalQueue:
         """
         overdue = []
         for request_id, (call, since_s, _, _, _) in self._waiting.items():
-            if since_s >= now_s - timeout_s:
+            if self._dequeued_s.get(request_id, since_s) >= now_s - timeout_s:
                 break
             if not is_delayed or call.done or call.deadline_s is None:
                 overdue.append(request_id)
         self._failed_count += len(overdue)
         for request_id in overdue:
             waited = self._waiting.pop(request_id)
+            self._dequeued_s.pop(request_id, None)
             call, since_s, _, proposed, owner = waited
             supervision.run(owner, call.fail, status_of(self._leadership.timeout_of(since_s)))
             self._doubt(request_id, waited)
@@ -210,6 +279,21 @@ class ProposalQueue:
             supervision.run(owner, self._slow.note, call, now_s - since_s, now_s, proposed, 0)
         if not self._leadership.leader:
             self.forget_abandoned()
+        if self._queued.count:
+            self._expire_queued(now_s, timeout_s, is_delayed)
+
+    def _expire_queued(self, now_s: float, timeout_s: float, is_delayed: bool) -> None:
+        """Drop the queued writes that are too late. The others time out only if nothing is applied any more."""
+
+        def is_overdue(waited: Waited) -> bool:
+            is_patient = is_delayed and waited[0].deadline_s is not None
+            return max(waited[1], self._progress_s) < now_s - timeout_s and not is_patient
+
+        for late in self._queued.take_while(lambda each: self._is_too_late(each, now_s)):
+            self._shed(late, TooManyRequests(), now_s)
+        for overdue in self._queued.take_while(is_overdue):
+            self._shed(overdue, self._leadership.timeout_of(overdue[1]), now_s)
+        self._dequeue(now_s)
 
     def forget_abandoned(self) -> None:
         """Drop proposals that wait for a leader and whose clients have left or have already received an error."""
@@ -220,6 +304,7 @@ class ProposalQueue:
                 continue
             if waited[0].done:
                 del self._waiting[proposal[0]]
+                self._dequeued_s.pop(proposal[0], None)
                 self._failed_count += 1
             else:
                 wanted.append(proposal)
@@ -231,13 +316,17 @@ class ProposalQueue:
             for call, _, _, _, owner in waiting.values():
                 supervision.run(owner, call.fail, status)
             waiting.clear()
+        for call, _, _, _, owner in self._queued.take_while(lambda _: True):
+            supervision.run(owner, call.fail, status)
 
     def calls(self) -> list[Waited]:
         """Return the calls without a response, oldest first."""
-        return list(self._waiting.values())
+        return [*self._waiting.values(), *self._queued.all()]
 
     def samples(self) -> list[Sample]:
         return [
             Sample("etcd_server_proposals_pending", len(self._waiting)),
             Sample("etcd_server_proposals_failed_total", self._failed_count),
+            Sample("actcd_writes_dropped_total", self.shed_count),
+            Sample("actcd_writes_queued", self._queued.count),
         ]

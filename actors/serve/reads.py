@@ -64,6 +64,7 @@ class ServerReads:
         self.times = RequestDurations(now_s, self._note_read)
         self._queue: ReadIndexQueue[Read] = ReadIndexQueue(raft, listener)
         self._long = LongReads(scheduler, lambda: self.view)
+        self.congested = self._long.congested
         self._workers = workers
         self._replies = replies
         self._slow = slow
@@ -109,6 +110,9 @@ class ServerReads:
         )
 
     # -- for the listener --------------------------------------------------------------------------------------------
+
+    def set_congested(self, peer: str, is_congested: bool) -> None:
+        self._long.set_congested(peer, is_congested)
 
     def publish(self, view: View) -> None:
         """Replace the view, and answer the reads for which its entries are sufficient."""

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.actors.messages.raft import Propose
 from actcd.actors.messages.serve import DiskSpaceUpdate
+from actcd.actors.serve.proposal_queue import KEY_CHANGES
 from actcd.core.alarms.disk_space import BOUNDLESS_BYTES
 from actcd.core.alarms.quota import GrowthBudget
 from actcd.core.apply.cost import deletion_cost
@@ -24,6 +25,7 @@ from actcd.proto.rpc_pb2 import AlarmRequest, AlarmType
 from actcd.services.concurrency.inner import InnerCall
 from actcd.services.extension_routes import LED_TERM, ExtensionRoutes
 from actcd.services.interceptors.auth import refuse
+from actcd.services.interceptors.request_keys import is_read
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -105,6 +107,18 @@ class ServerWrites:
     def refuses_growth(self) -> bool:
         return self._disk.refuses_growth
 
+    def sheds(self, call: Call, method: str, payload: bytes) -> bool:
+        proposals = self._proposals
+        if (
+            not proposals.has_queue
+            or not proposals.would_drop(call, self._schedule_flush())
+            or is_read(method, payload)
+        ):
+            return False
+        proposals.shed_count += 1
+        refuse(call, TooManyRequests())
+        return True
+
     def check_quota(self, call: Call, cost: int) -> bool:
         within_quota = self._budget.within_quota(cost)
         if within_quota and self._budget.within_disk(cost):
@@ -166,7 +180,7 @@ class ServerWrites:
         if self._reads.standing is Standing.FAR_BEHIND:
             return MemberBehind()
         if self._unapplied_count > COMMIT_APPLY_GAP_MAX and self._unapplied_count > self._unapplied_max(tag):
-            return TooManyRequests()
+            return None if tag[0] in KEY_CHANGES else TooManyRequests()  # changes of keys are queued instead
         return None
 
     def _refuse_growth(self, call: Call, *, raise_alarm: bool) -> None:

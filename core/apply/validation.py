@@ -67,7 +67,7 @@ def is_read_only(request: TxnRequest) -> bool:
     A nested transaction always counts as a write.
     """
     for ops in (request.success, request.failure):
-        for op in ops[:]:
+        for op in ops:
             if not op.HasField("request_range"):
                 return False
     return True

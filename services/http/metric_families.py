@@ -111,6 +111,10 @@ FAMILIES: dict[str, Family] = {
     "actcd_store_views": Family(
         "gauge", "Open views of the store, including the current one; their data cannot be removed."
     ),
+    "actcd_writes_dropped_total": Family(
+        "counter", "Queued writes that were not proposed, because they were too late."
+    ),
+    "actcd_writes_queued": Family("gauge", "Writes that wait before they are proposed, because of overload."),
     "etcd_cluster_version": Family(
         "gauge", "Cluster version that the members have agreed on; always 1.", ("cluster_version",)
     ),

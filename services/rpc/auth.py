@@ -141,7 +141,10 @@ class AuthService:
             else:
                 call.fail(status_of(AuthFailed()))
 
-        self._node.hash_password(call, lambda: passwords.is_right(password, hashed), with_verdict)
+        def verify() -> bool:  # an earlier job may have confirmed the password by now
+            return passwords.is_known_right(password, hashed) or passwords.is_right(password, hashed)
+
+        self._node.hash_password(call, verify, with_verdict)
 
 
 class _Login(CallWrapper):

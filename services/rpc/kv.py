@@ -50,10 +50,13 @@ class KvService:
     def __init__(self, node: EtcdServer) -> None:
         self._node = node
         self._reads = node.reads
+        self._congested = node.reads.congested
         self._writes = node.writes
         self._txn_ops_max = node.limits.txn_ops_max
 
     def put(self, call: Call, payload: bytes) -> None:
+        if self._writes.sheds(call, "Put", payload):
+            return
         size_bytes = len(payload)
         if size_bytes <= self._writes.fits_bytes and parse_put(payload, 0, size_bytes) is not None:
             self._writes.propose(call, tags.ENTRY_PUT, payload)
@@ -93,6 +96,8 @@ class KvService:
 
     def txn(self, call: Call, payload: bytes) -> None:
         """Execute a transaction."""
+        if self._writes.sheds(call, "Txn", payload):
+            return
         size_bytes = len(payload)
         plain = parse_txn(payload, 0, size_bytes) if size_bytes <= self._writes.fits_bytes else None
         if plain is not None and plain.ops_count <= self._txn_ops_max:
@@ -125,7 +130,8 @@ class KvService:
 
     def _get(self, call: Call, key: bytes, payload: bytes) -> None:
         times = self._reads.times
-        if self._node.auth.enabled or not times.sampled_s:  # the first of a group is measured, and logged if it is slow
+        # The first of a group is measured, and logged if it is slow.
+        if self._node.auth.enabled or not times.sampled_s or self._is_congested(call):
             self._range(call, RangeRequest.FromString(payload))
         else:
             view, header = self._newest()
@@ -146,7 +152,7 @@ class KvService:
         view, header = self._newest()
         times, reader = self._reads.times, view.reader
         is_indexed = reader.live_keys is not None and reader.revision == (request.revision or view.revision)
-        if not request.range_end or (request.count_only and is_indexed):
+        if (not request.range_end and not self._is_congested(call)) or (request.count_only and is_indexed):
             times.answer_range(call, request, lambda: finish(range_response(view, request, header)))
         else:
             admission = self._node.admission
@@ -175,6 +181,9 @@ class KvService:
             timed,
             lambda view: admission.timed(call, "Txn", key, read_only_txn_response(view, request, self._header(view))),
         )
+
+    def _is_congested(self, call: Call) -> bool:
+        return bool(self._congested) and call.peer in self._congested
 
     def _newest(self) -> tuple[View, bytes]:
         """Return the latest view, and the header of responses from it.

@@ -172,7 +172,7 @@ class RangeStream(ReadWaiter):
         """Read and send the next chunk."""
         found: list[Chunk] = []
         self._reading = True
-        call = _ChunkCall(self, lambda message: self._send(found[0], message))
+        call = _ChunkCall(self, lambda message: self._send(found[-1], message))
         self._node.reads.run(
             call, lambda own: self._timed(self._key, self._read_chunk(found, own)), at_once=not self._sent_count
         )
@@ -189,7 +189,7 @@ class RangeStream(ReadWaiter):
         full = bool(limit) and count == limit
         if full or not chunk.next_key:
             pieces = [self._header, *pieces, MORE if chunk.next_key else b"", count_field(count + chunk.left_count)]
-        found.append(chunk._replace(next_key=b"") if full else chunk)
+        found.append(chunk._replace(pieces=[], next_key=b"" if full else chunk.next_key))
         return (yield from _message(pieces))
 
     def _send(self, chunk: Chunk, message: bytes) -> None:

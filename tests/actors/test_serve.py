@@ -43,7 +43,7 @@ from actcd.core.apply.header import ResponseHeaders
 from actcd.core.auth.tokens import SimpleTokens
 from actcd.core.errors import Compacted, LeaderChanged, LeaseNotFound, ProposalDropped
 from actcd.core.mvcc.view import View
-from actcd.core.mvcc.watch.budget import STREAM_BYTES_MAX
+from actcd.core.mvcc.watch.budget import STREAM_BYTES_MIN
 from actcd.core.mvcc.watch.frames import Frame
 from actcd.core.raft.lag import Standing
 from actcd.core.request_id import RequestIds, owner_of
@@ -413,13 +413,14 @@ def test_too_many_waiting_calls_are_refused(listener: Listener, monkeypatch: pyt
     assert not first.done
 
 
-def test_writes_are_rejected_while_the_state_machine_is_far_behind(listener: Listener) -> None:
-    """Otherwise all later calls would only wait for their timeout."""
+def test_grants_are_rejected_while_the_state_machine_is_far_behind(listener: Listener) -> None:
+    """Otherwise all later calls would only wait for their timeout. Changes of keys have a queue instead."""
     listener.publish(applied=10, commit=10 + COMMIT_APPLY_GAP_MAX)
     accepted, refused = FakeCall(), FakeCall()
-    listener.propose(accepted)
+    listener.turn(lambda: listener.actor.writes.propose(accepted, LEASE_GRANT_TAG, b""))
     listener.publish(applied=10, commit=11 + COMMIT_APPLY_GAP_MAX)
-    listener.propose(refused)
+    listener.turn(lambda: listener.actor.writes.propose(refused, LEASE_GRANT_TAG, b""))
+    listener.propose(accepted)
     assert not accepted.done
     assert failure(refused) == (Code.UNKNOWN, "etcdserver: too many requests")
 
@@ -850,7 +851,7 @@ def test_a_slow_stream_is_blocked_once_and_resumed_when_it_has_drained(listener:
     It may not send requests until then.
     """
     stream, number = open_stream(listener)
-    stream.unsent_bytes = STREAM_BYTES_MAX
+    stream.unsent_bytes = STREAM_BYTES_MIN
     listener.tell(WatchFrames([Frame(number, b"1", [])]))
     assert [stream.reading] == [True]
     stream.unsent_bytes += 1

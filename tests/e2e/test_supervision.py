@@ -140,7 +140,7 @@ def held(listeners):
             "replies": len(each._replies._waiting),
             "proposals": len(each._proposals.calls()),
             "reads": len(each.reads.waiting()) + each._dispatcher.scheduler.counts[READING],
-            "places of reads": len(each.reads._long._running),
+            "places of reads": len(each.reads._long.pages.running + each.reads._long.scans.running),
             "jobs": each.reads._jobs_bytes + each._hashes_waiting,
             "exports": len(each.exports),
             "watches": len(each.watches._streams),

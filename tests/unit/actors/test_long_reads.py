@@ -74,3 +74,35 @@ def test_a_list_that_began_before_its_view_was_pinned_outlasts_a_reopening(backe
     assert not call.done
     reading.finish()
     assert keys_count(call) == (19 if revision else 20)
+
+
+def begin(reading, steps_count, size_bytes=1, peer="a"):
+    def read(_view):
+        yield from [None] * steps_count
+        return bytes(size_bytes)
+
+    call = FakeCall()
+    call.peer = peer
+    reading.reads.run(call, read, True)
+    return call
+
+
+def test_a_page_does_not_wait_for_the_scans_of_its_connection(backend):
+    reading = Reading(backend, 0.0)
+    scans, page = [begin(reading, 400) for _ in range(12)], begin(reading, 10)
+    while not page.done:
+        reading.scheduler.turn()
+    assert not any(each.done for each in scans)
+    reading.finish()
+    assert [each.ends for each in scans] == [1] * 12
+
+
+def test_only_the_large_reads_of_a_congested_connection_wait(backend):
+    reading = Reading(backend, 0.0)
+    reading.reads.set_congested("a", True)
+    calls = [begin(reading, 0), begin(reading, 5, 99_999, "b"), begin(reading, 0, 99_999), begin(reading, 5, 99_999)]
+    reading.finish()
+    assert [each.ends for each in calls] == [1, 1, 0, 0]
+    reading.reads.set_congested("a", False)
+    reading.finish()
+    assert [len(each.answer) for each in calls[1:]] == [99_999] * 3
