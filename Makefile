@@ -12,7 +12,7 @@ COMPILE_BEHIND = $(BIN)/python -m tools.compiled background
 # Earlier versions put compiled modules next to their sources, where Python prefers them even if they are outdated.
 REMOVE_OLD = find $(addprefix actcd/,actors/ core/ net/ services/ storage/ wal/) -name '*.so' -delete
 
-.PHONY: run cluster pure compiled test test-busy test-archive test-client test-console test-deploy test-extended test-lives test-programs test-pythons test-threads test-torchrun check docs lint types fast proto lock reference interop examples bench bench-faults bench-page profile fuzz fuzz-decoders fuzz-odd fuzz-wire sim sim-seats sim-service nemesis nemesis-extensions clean
+.PHONY: run cluster pure compiled test test-busy test-archive test-client test-console test-deploy test-extended test-lives test-neighbours test-programs test-pythons test-threads test-torchrun check docs lint types fast proto lock reference interop examples bench bench-faults bench-page profile fuzz fuzz-decoders fuzz-odd fuzz-wire sim sim-seats sim-service nemesis nemesis-extensions clean
 
 # ACTCD_PURE skips compiling during the installation; "make run" and "make test" compile later (tools/compiled.py).
 $(VENV)/run.stamp: pyproject.toml constraints.txt
@@ -161,6 +161,10 @@ build/azurite/node_modules/.bin/azurite-blob:
 
 build/seaweedfs/bin/weed:
 	micromamba create --yes --quiet --prefix build/seaweedfs --channel conda-forge seaweedfs
+
+# Runs light clients beside a heavy one, and prints their outcomes with actcd and etcd: make test-neighbours ONLY=actcd.
+test-neighbours: compiled reference
+	$(BIN)/pytest -q -s -p no:randomly -o faulthandler_timeout=0 -k '$(ONLY)' tests/e2e/neighbours
 
 # Runs twenty clusters with everything on, each through five bad days that follow from a seed: make test-lives ONLY=seed07.
 test-lives: $(VENV)/dev.stamp

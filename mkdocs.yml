@@ -65,6 +65,7 @@ nav:
           - Recover a cluster: recovery.md
           - Configure and run members: operating.md
           - Size and tune: sizing.md
+          - Limits and overload: limits.md
           - Maintain: maintenance.md
           - Upgrade: upgrading.md
           - Know what happens in a failure: failures.md

@@ -51,7 +51,7 @@ def _lines(units: Mapping[str, str], figures: Figures) -> list[list[str]]:
             continue
         line = [name, unit, *map(summary, measured.values())]
         for program in ours:
-            both = measured[program] and measured[REFERENCE]
+            both = all(measured[each] and all(measured[each]) for each in (program, REFERENCE))  # 0 has no ratio
             line.append(f"{advantage(unit, measured[program], measured[REFERENCE]):.2f}x" if both else "-")
         lines.append(line)
     return lines

@@ -1,0 +1,53 @@
+"""No client fails, and the member's memory stays bounded. The same runs beside etcd, whose failures are only shown."""
+
+import shutil
+from concurrent.futures import ThreadPoolExecutor, wait
+
+import pytest
+
+from actcd.proto import rpc_pb2 as pb
+from tests.e2e import releases
+from tests.e2e.client import connect
+from tests.e2e.harness import actcd
+from tests.e2e.neighbours.clients import with_go, with_grpcio
+from tests.e2e.neighbours.loads import LOADS, MIB
+
+pytestmark = [pytest.mark.e2e, pytest.mark.extended, pytest.mark.reference, pytest.mark.timeout(600)]
+
+
+def prepare(server, load):
+    count, size_bytes = load.keys
+    step = min(128, MIB // max(size_bytes, 1))
+    with connect(server.endpoint) as client:
+        client.lease.LeaseGrant(pb.LeaseGrantRequest(ID=7, TTL=1000))
+        for first in range(0, count, step):
+            puts = [{"key": b"data/%d" % n, "value": bytes(size_bytes)} for n in range(first, min(first + step, count))]
+            client.kv.Txn(pb.TxnRequest(success=[{"request_put": each} for each in puts]))
+        if load.user:
+            for name in ("root", "ann"):
+                client.auth.UserAdd(pb.AuthUserAddRequest(name=name, password="secret"))
+            client.auth.UserGrantRole(pb.AuthUserGrantRoleRequest(user="root", role="root"))
+            client.auth.AuthEnable(pb.AuthEnableRequest())
+
+
+@pytest.mark.parametrize("program", [actcd, releases.etcd])
+@pytest.mark.parametrize("run", [with_go, with_grpcio])
+@pytest.mark.parametrize("name", LOADS)
+def test_a_heavy_client_and_its_neighbours_are_served(make_server, name, run, program):
+    load, server = LOADS[name], make_server(program(), {"bcrypt-cost": 4})
+    prepare(server, load)
+    memory = [server.memory_bytes("RssAnon")]
+    with ThreadPoolExecutor(1) as pool:
+        running = pool.submit(run, [server.endpoint], load)
+        while wait([running], 0.02).not_done:
+            memory.append(server.memory_bytes("RssAnon"))
+    server.kill()
+    shutil.rmtree(server.data_dir)
+    counts, growth_mib = running.result(), (max(memory) - memory[0]) // MIB
+    print(f"{name}, {run.__name__}, {server.program.name}: {growth_mib} MiB more, {dict(counts)}")
+    if program is actcd:
+        assert counts.keys() == {"heavy: ok", "same connection: ok", "own connection: ok"}
+        assert growth_mib <= load.growth_mib_max
+        assert "connection-ended" not in server.log_tail(MIB)
+    else:
+        assert counts["heavy: ok"] > 0  # the load is a valid one
