@@ -133,17 +133,15 @@ def _restore(given: Invocation) -> None:
 
 
 def _undoing(given: Invocation, aside: Path | None, better: str) -> str:
-    """Return how to undo a restore: from *aside* on this seat, unless another seat had *better* data."""
-    if better:
-        return (
-            f"To undo this restore, run this on {printable(better)}, which had the newest data, with its newest folder "
-            "in aside/:\nactcd cluster restore DATA_DIR/aside/TIME"
-        )
+    """Return how to undo a restore from *aside*. The seat *better* had more data than this one."""
+    elsewhere = f"run `actcd cluster restore` on {printable(better)} with its newest folder in aside/"
     if aside is None:
-        return "No running member had data, so there is nothing to undo."
+        return f"This seat had no data. To undo this restore, {elsewhere}." if better else "This seat had no data."
     # A seat that still runs 0.2.0 names the folder itself, a moment later.
     aside = min((each for each in aside.parent.glob("[0-9]*") if each >= aside), default=aside)
     command = given.with_words([str(aside.absolute())]).command_line(without=(*BACKUP_FLAGS, _YES, _BUMP, _TIMEOUT))
+    if better:
+        return f"This seat was behind. To undo this restore, {elsewhere}. For the data of this seat, run:\n{command}"
     return f"To undo this restore, run:\n{command}"
 
 
