@@ -89,6 +89,7 @@ nav:
           - Test your programs: testing.md
           - Embed members: embedding.md
           - Write an extension: adding-an-extension.md
+          - Deploy extensions: deploying-extensions.md
           - Run PyTorch jobs: torchrun.md
   - Reference:
       - Settings: reference/settings.md

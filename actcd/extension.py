@@ -8,6 +8,7 @@ from actcd.actors.extensions.actor import ExtensionActor
 from actcd.actors.extensions.api import NodeApi
 from actcd.actors.extensions.declarations import guard, page, rpc, stream
 from actcd.actors.extensions.founding import Founding, FoundingRefused
+from actcd.actors.extensions.jobs import RetryLater
 from actcd.actors.extensions.option_files import read_option_file, warn_of_option
 from actcd.actors.extensions.values import Changes, Refused, Request, Response, Write
 from actcd.actors.messages.common import SoftState
@@ -59,6 +60,7 @@ __all__ = [
     "RequestMessage",
     "RequestsEnded",
     "Response",
+    "RetryLater",
     "RpcRequest",
     "Sample",
     "SlowRequest",

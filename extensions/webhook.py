@@ -3,22 +3,32 @@
 from __future__ import annotations
 
 import hmac
-import json
 import re
 import ssl
-import urllib.request
 from base64 import b64decode, b64encode
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from hashlib import sha256
-from http.client import HTTPException
+from functools import cached_property
+from http import HTTPStatus
+from math import inf
 from pathlib import Path  # noqa: TC003 - the types of options are read at run time
-from typing import Any
+from typing import TYPE_CHECKING, Final
 from urllib.parse import urlsplit
 
 from prometheus_client import Counter, Gauge
 
-from actcd.extension import Changes, ExtensionActor
+from actcd.core.printable import shortened
+from actcd.extension import Changes, ExtensionActor, RetryLater, read_option_file
+from actcd.extensions.webhook_connection import ReceiverConnection
+from actcd.extensions.webhook_messages import CHANGED, RELOADED, Limits, Message, Subject, digest, message, messages
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+REQUEST_BYTES_MIN: Final = 1000
+LOGGED_MAX: Final = 10
+"""Of the keys or revisions in one line of the log."""
 
 
 @dataclass(frozen=True)
@@ -32,6 +42,11 @@ class WebhookOptions:
     """The name of its position in the store. By default it follows from the URL."""
     reload_keys: bool = True
     """Whether a reload contains the keys."""
+    max_request_bytes: int = 1_000_000
+    """Just below the default limit of nginx."""
+    skip_oversized: bool = False
+    """Whether a change that exceeds max_request_bytes is skipped. Otherwise it is sent alone."""
+    skip_revisions: frozenset[int] = frozenset()
 
     def __post_init__(self) -> None:
         url = urlsplit(self.url)
@@ -39,17 +54,28 @@ class WebhookOptions:
             raise ValueError("the option url must look like https://host/path: in ASCII, without spaces or a user")
         if not 0 < self.timeout_s <= 3600:
             raise ValueError("the option timeout-s must be above 0, and at most 3600")
+        if self.max_request_bytes < REQUEST_BYTES_MIN:
+            raise ValueError(f"the option max-request-bytes must be at least {REQUEST_BYTES_MIN}")
+        _ = self.first_secrets, self.tls
+
+    @cached_property
+    def first_secrets(self) -> list[bytes]:
+        return self.secrets()
+
+    @cached_property
+    def tls(self) -> ssl.SSLContext:
+        if self.ca_file is not None:
+            read_option_file(self.ca_file)  # so that it is followed
         try:
-            self.secrets()
-            if self.ca_file is not None:
-                ssl.create_default_context(cafile=self.ca_file)
+            return ssl.create_default_context(cafile=self.ca_file)
         except OSError as error:
-            raise ValueError(f"cannot read {error.filename or self.ca_file}: {error.strerror}") from None
+            raise ValueError(f"cannot read {self.ca_file}: {error.strerror}") from None
 
     def secrets(self) -> list[bytes]:
         """Return the keys in the file, which has two while one replaces the other."""
+        content = read_option_file(self.secret_file)
         try:
-            words = self.secret_file.read_text("utf-8-sig").split()
+            words = content.decode("utf-8-sig").split()
             keys = [b64decode(word.removeprefix("whsec_"), validate=True) for word in words]
         except ValueError:
             keys = []
@@ -59,9 +85,9 @@ class WebhookOptions:
 
 
 class WebhookActor(ExtensionActor):
-    """Sends one request for each revision, and repeats it until the receiver accepts it.
+    """Sends the messages of each revision, and repeats each until the receiver accepts it.
 
-    Owns: its cursor in the store. Tells: the receiver. Fails when: the file of secrets becomes invalid.
+    Owns: its cursor in the store, and a connection. Tells: the receiver. Fails when: a proxy's address is invalid.
     """
 
     Options = WebhookOptions
@@ -69,61 +95,101 @@ class WebhookActor(ExtensionActor):
 
     def setup(self) -> None:
         options = self._options = self.node.options
-        self._opener = urllib.request.OpenerDirector()  # without the handler of redirects, which would drop the body
-        self._opener.add_handler(urllib.request.ProxyHandler())
-        self._opener.add_handler(urllib.request.HTTPHandler())
-        self._opener.add_handler(
-            urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=options.ca_file))
-        )
-        follower = self.node.follow(options.prefix, self._deliver, cursor=options.cursor or _digest(options.url))
+        self._secrets = options.first_secrets
+        self._unsent: tuple[Subject, Message, Iterator[Message]] | None = None
+        """The message that has failed, and the pages after it."""
+        cursor = options.cursor or digest(options.url)
+        self._follower = self.node.follow(options.prefix, self._deliver, cursor=cursor, reload_keys=False)
         registry = self.node.registry
         self._deliveries = Counter("actcd_webhook_deliveries", "Requests that were accepted.", registry=registry)
         self._failures = Counter("actcd_webhook_failures", "Requests that have to be repeated.", registry=registry)
         lag = Gauge("actcd_webhook_lag_revisions", "Revisions since the oldest undelivered change.", registry=registry)
-        lag.set_function(follower.lag_revisions)
+        lag.set_function(self._follower.lag_revisions)
+        self._skipped = Counter("actcd_webhook_skipped_changes", "Changes that were left out.", registry=registry)
+        self._failing = Gauge("actcd_webhook_failing", "1 while the last request has failed.", registry=registry)
+
+    def teardown(self) -> None:
+        self._connection.close()
+
+    @cached_property
+    def _connection(self) -> ReceiverConnection:
+        return ReceiverConnection(self._options.url, self._options.tls, self._options.timeout_s)
 
     def _deliver(self, changes: Changes) -> None:
-        kind = "keys.reloaded" if changes.is_reload else "keys.changed"
-        data: dict[str, Any] = {"prefix": self._options.prefix, "revision": changes.revision}
-        if self._options.reload_keys or not changes.is_reload:
-            data["changes"] = [
-                {
-                    "type": "delete" if event.is_delete else "put",
-                    **_field("key", event.key.encode("utf-8", "surrogateescape")),
-                    **({} if event.is_delete else _field("value", event.value)),
-                }
-                for event in changes.events
-            ]
-        now = datetime.now(UTC)  # the receiver compares it with its own clock, also in tests that skip time
-        body = json.dumps({"type": kind, "timestamp": now.isoformat(), "data": data}).encode()
-        message_id = f"msg_{changes.revision}_{_digest(json.dumps([kind, data]))}"  # the same in each attempt
-        with self._failures.count_exceptions():
-            self._post(body, signed_headers(self._options.secrets(), message_id, int(now.timestamp()), body))
-        self._deliveries.inc()
+        kind = RELOADED if changes.is_reload else CHANGED
+        subject = Subject(kind, self._options.prefix, changes.revision, self._follower.history_id)
+        unsent, self._unsent = self._unsent, None
+        current: Message | None
+        if unsent is not None and unsent[0] == subject:
+            _, current, rest = unsent
+        else:
+            rest = self._messages(subject, changes)
+            current = next(rest)
+        while current is not None:
+            try:
+                self._send(current)
+            except OSError:
+                self._unsent = subject, current, rest
+                self._failures.inc()
+                self._failing.set(1)
+                raise
+            self._failing.set(0)
+            current = next(rest, None)
 
-    def _post(self, body: bytes, headers: dict[str, str]) -> None:
-        headers = {**headers, "content-type": "application/json", "user-agent": "actcd"}
-        request = urllib.request.Request(self._options.url, body, headers)  # noqa: S310 - the options check the scheme
+    def _messages(self, subject: Subject, changes: Changes) -> Iterator[Message]:
+        options = self._options
+        if changes.is_reload and not options.reload_keys:
+            return iter([message(subject, {})])
+        events = self._follower.keys_at(changes.revision) if changes.is_reload else changes.events
+        return messages(
+            subject, events, Limits(options.max_request_bytes, options.skip_oversized, options.skip_revisions)
+        )
+
+    def _send(self, sent: Message) -> None:
+        """Post a message. Raises OSError if it has to be repeated."""
+        if self.node.stopping.is_set():
+            raise InterruptedError("the webhook stops")
+        with suppress(ValueError):  # the member reports a wrong file, and the last secrets stay
+            self._secrets = self._options.secrets()
+        now = datetime.now(UTC)  # the receiver compares it with its own clock, also in tests that skip time
+        body = sent.body(now.isoformat())
         try:
-            with self._opener.open(request, timeout=self._options.timeout_s) as response:
-                if not 200 <= response.status < 300:
-                    raise OSError(f"the receiver has responded with {response.status}")
-        except HTTPException as error:
-            raise OSError(f"the receiver's response is invalid: {error!r}") from error
+            status, wait_s = self._connection.post(
+                body, signed_headers(self._secrets, sent.id, int(now.timestamp()), body)
+            )
+        except OSError as error:
+            raise OSError(f"{_described(sent, body)} has failed: {error}") from error
+        if status == HTTPStatus.GONE:
+            self.node.logger.error(
+                "the receiver of a webhook is gone; no further request is sent", prefix=self._options.prefix
+            )
+            raise RetryLater("the receiver is gone", inf)
+        if 200 <= status < 300:
+            self._deliveries.inc()
+        elif not (sent.is_only_notice and sent.data["revision"] in self._options.skip_revisions):
+            advice = (
+                "; see max-request-bytes and skip-oversized" if status == HTTPStatus.REQUEST_ENTITY_TOO_LARGE else ""
+            )
+            raise RetryLater(f"the receiver has responded with {status} to {_described(sent, body)}{advice}", wait_s)
+        if skipped := sent.data.get("skipped"):
+            self._skipped.inc(len(skipped))
+            keys = [shortened(each.get("key") or each["key_base64"], 200) for each in skipped[:LOGGED_MAX]]
+            self.node.logger.warning(
+                "a webhook has skipped changes",
+                revision=sent.data["revision"],
+                count=len(skipped),
+                keys=keys,
+                status=status,
+            )
+
+
+def _described(sent: Message, body: bytes) -> str:
+    revisions = sorted(sent.revisions)
+    more = " and more" if len(revisions) > LOGGED_MAX else ""
+    return f"a request of {len(body)} bytes with the revisions {revisions[:LOGGED_MAX]}{more}"
 
 
 def signed_headers(keys: list[bytes], message_id: str, timestamp: int, body: bytes) -> dict[str, str]:
     content = f"{message_id}.{timestamp}.".encode() + body
     signatures = (f"v1,{b64encode(hmac.digest(key, content, 'sha256')).decode()}" for key in keys)
     return {"webhook-id": message_id, "webhook-timestamp": str(timestamp), "webhook-signature": " ".join(signatures)}
-
-
-def _field(name: str, content: bytes) -> dict[str, str]:
-    try:
-        return {name: content.decode()}
-    except UnicodeDecodeError:
-        return {f"{name}_base64": b64encode(content).decode()}
-
-
-def _digest(text: str) -> str:
-    return sha256(text.encode()).hexdigest()[:16]

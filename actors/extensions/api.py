@@ -6,8 +6,9 @@ extension's thread, because an exception in an actor of the member would end the
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
+from random import Random
 from threading import Event
 from typing import TYPE_CHECKING, Any, cast
 
@@ -22,6 +23,7 @@ from actcd.actors.extensions.checks import (
     checked_status,
     ticket_of,
 )
+from actcd.actors.extensions.cursors import Origin
 from actcd.actors.extensions.jobs import Job, Timers, attempt
 from actcd.actors.extensions.links import Links
 from actcd.actors.extensions.log import ExtensionLogger
@@ -106,6 +108,8 @@ class ExtensionInfo:
     """An instance of the extension's Options."""
     member_id: MemberId
     member_name: str
+    origin: Origin = field(default_factory=Origin, kw_only=True)
+    random: Random = field(default_factory=Random, kw_only=True)
     logger: structlog.stdlib.BoundLogger
     clock: Clock
     later: Callable[[float, AnyDelivery], None]
@@ -317,19 +321,28 @@ class NodeApi:
         self.send(token, WatchRequest(create_request=create).SerializeToString())
         return token
 
-    def follow(self, prefix: str | bytes, handler: Callable[[Changes], object], *, cursor: str | None = "") -> Follower:
+    def follow(
+        self,
+        prefix: str | bytes,
+        handler: Callable[[Changes], object],
+        *,
+        cursor: str | None = "",
+        reload_keys: bool = True,
+    ) -> Follower:
         """Call *handler* with the changes of each revision below *prefix*: in order, and at least once.
 
         The position is kept in the store, for this class of extension, the prefix and the name *cursor*; unless the
         extension is `leader_only`, for each member. Without a position, and after a compaction has passed it, *handler*
         gets a reload with all keys. With ``cursor=None`` no position is kept, so each life begins with a reload.
+        A restore causes one, too. With ``reload_keys=False`` a reload has no events, and *handler* can read the keys of
+        a large prefix gradually, by ``keys_at(changes.revision)`` of the result.
 
         After an OSError or an error of the client, *handler* gets the same changes again, with growing pauses.
         """
         from actcd.actors.extensions.following import Follower  # imports the client
 
         check_blocking(handler)
-        return Follower(self, prefix, handler, cursor)
+        return Follower(self, self._info, prefix, handler, cursor, reload_keys=reload_keys)
 
     def snapshot(self) -> int:
         """Request the store as a file. StreamMessages with a SnapshotResponse each arrive until StreamEnded."""

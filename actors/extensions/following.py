@@ -7,21 +7,23 @@ from __future__ import annotations
 
 from functools import partial
 from itertools import groupby
+from math import inf
 from typing import TYPE_CHECKING, Final
 from urllib.parse import quote
 
+from actcd.actors.extensions.cursors import Cursor
 from actcd.actors.extensions.jobs import Job, attempt
 from actcd.actors.extensions.values import Changes
 from actcd.actors.messages.extension import StreamEnded, WatchUpdate
 from actcd.client.errors import Compacted, Unavailable
-from actcd.client.items import Event, decode, encode, events_of, interval
+from actcd.client.items import Event, decode, encode, events_of, interval, item_of
 from actcd.proto.rpc_pb2 import RangeRequest, WatchProgressRequest, WatchRequest
 from actcd.services.extension_routes import CURSORS
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator
 
-    from actcd.actors.extensions.api import NodeApi
+    from actcd.actors.extensions.api import ExtensionInfo, NodeApi
     from actcd.proto.rpc_pb2 import WatchResponse
 
 PAUSE_FIRST_S: Final = 0.25
@@ -29,16 +31,32 @@ PAUSE_S_MAX: Final = 30.0
 STORE_AFTER_S: Final = 0.2
 """The cursor is stored this long after a delivery, so that a busy prefix does not double the writes."""
 PROGRESS_EVERY_S: Final = 5.0
+READ_BYTES: Final = 1 << 20
+READ_KEYS_MAX: Final = 64
+"""A reload reads about READ_BYTES at a time. A range can be limited only by keys, whose sizes are not known before."""
 
 
 class Follower:
     """The result of `NodeApi.follow`. It runs on the extension's thread."""
 
     def __init__(
-        self, node: NodeApi, prefix: str | bytes, handler: Callable[[Changes], object], cursor: str | None
+        self,
+        node: NodeApi,
+        info: ExtensionInfo,
+        prefix: str | bytes,
+        handler: Callable[[Changes], object],
+        cursor: str | None,
+        *,
+        reload_keys: bool,
     ) -> None:
         self.revision = 0
         """All changes up to this revision are handled."""
+        self.history_id = 0
+        """Drawn for each reload, and kept in the cursor. It tells revisions apart that a restored store repeats."""
+        self._info = info
+        self._reload_keys = reload_keys
+        self._reload_revision = 0
+        """That of a reload that is not handled yet."""
         self._node = node
         self._client = node.links.client
         self._prefix = decode(encode(prefix))
@@ -63,6 +81,20 @@ class Follower:
         newest = self._client.call("Range", RangeRequest(key=b"\0", serializable=True)).header.revision
         return max(int(newest) - self.revision, 0)
 
+    def keys_at(self, revision: int) -> Iterator[Event]:
+        """Yield a put for each key that the prefix had at *revision*. Only a few are in memory at a time."""
+        start, end = interval(None, self._prefix)
+        request = RangeRequest(key=start, range_end=end, revision=revision, limit=1, serializable=True)
+        while True:
+            response = self._client.call("Range", request)
+            items = list(map(item_of, response.kvs))
+            yield from (Event(*item, False, None) for item in items if not item.key.startswith(CURSORS))
+            if not response.more:
+                return
+            fitting = READ_BYTES // max(len(item.key) + len(item.value) + 1 for item in items)
+            request.key = response.kvs[-1].key + b"\0"
+            request.limit = max(1, min(2 * request.limit, fitting, READ_KEYS_MAX))
+
     def take(self, message: WatchUpdate | StreamEnded) -> bool:
         """Handle *message* if it belongs to this follower's watch."""
         if message.token != self._watch:
@@ -77,25 +109,42 @@ class Follower:
         node = self._node
         if node.stopping.is_set():
             return
-        if not attempt(node, step, self._pause_s):
+        if (wait_s := attempt(node, step, self._pause_s)) is not None:
             node.close(self._watch)
-            node.later(self._pause_s, Job(partial(self._try, self._resume)))
+            if wait_s < inf:
+                node.later(wait_s, Job(partial(self._try, self._resume)))
             self._pause_s = min(2 * self._pause_s, PAUSE_S_MAX)
 
     def _resume(self) -> None:
-        if not self.revision and self.cursor_key and (cursor := self._client.get(self.cursor_key)):
-            stored = int(cursor.value[:20]) if cursor.value.isdigit() else 0
-            self.revision = self._stored = stored if stored < cursor.mod_revision else 0  # else of another store
-            self._is_behind = not self.revision
-        if not self.revision:
+        if not self.revision and not self._reload_revision:
+            self._load()
+        if not self.revision or self._reload_revision:
             self._reload()
         self._watch = self._node.watch(*interval(None, self._prefix), start_revision=self.revision + 1)
 
+    def _load(self) -> None:
+        if not self.cursor_key or (stored := self._client.get(self.cursor_key)) is None:
+            return
+        if cursor := self._info.origin.cursor_in(stored.value, stored.mod_revision):
+            self.revision = self._stored = cursor.revision
+            self.history_id, self._is_behind = cursor.history_id, not cursor.revision
+        else:
+            self._node.logger.info("an extension's cursor is from before a restore; it reloads", prefix=self._prefix)
+            self._store()  # at once, because a member that joins later knows nothing of the restore
+
     def _reload(self) -> None:
-        revision = self._client.revision()
-        items = self._client.range(prefix=self._prefix, revision=revision)
-        events = [Event(*item, False, None) for item in items if not item.key.startswith(CURSORS)]
-        self._handle(Changes(revision, events, is_reload=True))
+        # A handler that reads the keys itself gets the same revision again, so that it can go on where it failed.
+        if self._reload_keys or not self._reload_revision or self._is_compacted(self._reload_revision):
+            self._reload_revision, self.history_id = self._client.revision(), self._info.random.getrandbits(64)
+        events = list(self.keys_at(self._reload_revision)) if self._reload_keys else []
+        self._handle(Changes(self._reload_revision, events, is_reload=True))
+
+    def _is_compacted(self, revision: int) -> bool:
+        try:
+            self._client.get(CURSORS, revision=revision, local=True)
+        except Compacted:
+            return True
+        return False
 
     def _recover(self, ended: StreamEnded) -> None:
         if not ended.compact_revision:
@@ -121,6 +170,7 @@ class Follower:
     def _handle(self, changes: Changes) -> None:
         self._is_behind = True
         self._handler(changes)
+        self._reload_revision = 0
         self.revision, self._pause_s, self._is_behind = changes.revision, PAUSE_FIRST_S, False
         now_s = self._node.clock.monotonic_s()
         if changes.is_reload or (self._store_at_s is not None and now_s >= self._store_at_s):
@@ -136,18 +186,16 @@ class Follower:
 
     def _store(self) -> None:
         if self.cursor_key:
-            self._client.put(self.cursor_key, self.revision)
+            cursor = Cursor(self.revision, self._info.origin.cluster_id, self.history_id)
+            self._client.put(self.cursor_key, cursor.encode())
         self._stored, self._store_at_s = self.revision, None
 
     def _keep_up(self) -> None:
         """Move the cursor of a quiet prefix past a compaction, which would cause a needless reload in the next life."""
         self.flush()
         self._node.send(self._watch, WatchRequest(progress_request=WatchProgressRequest()).SerializeToString())
-        if self.cursor_key and self.revision > self._stored:
-            try:
-                self._client.get(self.cursor_key, revision=self._stored + 1, local=True)
-            except Compacted:
-                self._store()
+        if self.cursor_key and self.revision > self._stored and self._is_compacted(self._stored + 1):
+            self._store()
 
 
 def _cursor_key(node: NodeApi, cursor: str, prefix: str) -> str:

@@ -50,12 +50,21 @@ class Timers:
         return now_s
 
 
-def attempt(node: NodeApi, work: Callable[[], object], wait_s: float) -> bool:
-    """Call *work*. Return False after an error of the store or of another system; the caller waits *wait_s* then."""
+class RetryLater(OSError):
+    """Raised by the handler of a followed prefix: call it again after at least *wait_s*; with infinity, never."""
+
+    def __init__(self, message: str, wait_s: float) -> None:
+        super().__init__(message)
+        self.wait_s = float(wait_s)
+
+
+def attempt(node: NodeApi, work: Callable[[], object], wait_s: float) -> float | None:
+    """Call *work*. After an error of the store or of another system, return the time to wait: *wait_s* or more."""
     try:
         work()
     except (OSError, EtcdError) as error:
-        if not node.stopping.is_set():
+        wait_s = max(wait_s, error.wait_s) if isinstance(error, RetryLater) else wait_s
+        if wait_s < inf and not node.stopping.is_set():
             node.logger.warning("an extension's work has failed and will be repeated", error=error, wait_s=wait_s)
-        return False
-    return True
+        return wait_s
+    return None

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+from random import Random
 from typing import TYPE_CHECKING
 
 from actcd.actors.extensions.api import ExtensionInfo
+from actcd.actors.extensions.cursors import Origin
 from actcd.actors.extensions.dispatcher import ExtensionDispatcher
 from actcd.actors.extensions.lives import ExtensionSpec
 from actcd.actors.extensions.supervisor import ExtensionSupervisor
 from actcd.actors.messages.extension import Configure, StartExtensions
 from actcd.actors.messages.serve import SetExtensions
 from actcd.actors.runtime.address import Delivery
+from actcd.daemon.bootstrap.restored_revision import restored_revision
 from actcd.services.extension_routes import ExtensionRoutes, Guard
 
 if TYPE_CHECKING:
@@ -89,6 +92,8 @@ class ExtensionActors:
         return ExtensionSpec(
             ExtensionInfo(
                 name=extension.name,
+                origin=Origin(wiring.booted.metadata.cluster_id, restored_revision(wiring.config.member.data_dir)),
+                random=Random(env.random.getrandbits(64)),
                 options=extension.options,
                 member_id=wiring.member_id,
                 member_name=wiring.config.member.name,

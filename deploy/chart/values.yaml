@@ -12,6 +12,10 @@ config: {}
 #  found-cluster: never
 #  auto-compaction-retention: 1h   # the default for new volumes; "0" keeps all history
 
+# Texts by file name, which appear beside the configuration in /etc/actcd/config: schemas, and modules of extensions.
+# For example: --set-file 'files.counter\.py=counter.py'. Secrets belong into extraVolumes.
+files: {}
+
 auth:
   # Members turn authentication on before they serve a client. Switching this off leaves it on in an existing cluster.
   enabled: true

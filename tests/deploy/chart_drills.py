@@ -21,6 +21,7 @@ from tests.deploy.control_plane import control_plane
 from tests.deploy.kubelet import Kubelet
 from tests.deploy.machines import PATIENCE_S, run
 from tests.deploy.writer import Writer
+from tests.e2e.extensions.helpers import receiving
 from tests.e2e.harness import ROOT, wait_for
 from tests.pki import Authority
 
@@ -158,6 +159,27 @@ def assert_peer_certificate_works_only_in_pods(release):
         http.getresponse()
     log = release.folder / "actcd-1.log"
     wait_for(lambda: "127.9.0.1" in log.read_text(), PATIENCE_S, "the member logs the address that it has rejected")
+
+
+def test_the_manual_deploys_a_module_a_schema_and_a_secret(release, tmp_path):
+    def refusal(key, value):
+        return release.execute("actcd", f"--user=root:{release.password}", "put", key, value, check=False).stderr
+
+    manual = (ROOT / "docs/deploying-extensions.md").read_text()
+    with receiving(tmp_path, "/orders/", "127.9.0.1") as receiver:
+        text = manual.split("```yaml")[1].split("```")[0]
+        values = yaml.safe_load(text.replace("https://shop.example.org/hook", receiver.entry["options"]["url"]))
+        release.kubectl("create", "secret", "generic", "webhook", f"--from-file=webhook-secret={tmp_path}/secret")
+        module = rf"--set-file=files.counter\.py={ROOT}/examples/extensions/counter.py"
+        release.upgrade({"image": "actcd:1", "replicas": 1, "files": {"service.json": "{}"}, **values}, module)
+        release.complete(1)
+        pods = release.pod_ids()
+        assert "a counter is a whole number" in refusal("/counters/a", "many")
+        assert not refusal("/services/a", "{}")
+        wait_for(lambda: receiver.accepted, PATIENCE_S, "a signed request arrives")
+        release.upgrade({"files": {"service.json": '{"required": ["port"]}'}})
+        wait_for(lambda: "required" in refusal("/services/a", "{}"), PATIENCE_S, "the new schema applies")
+        assert release.pod_ids() == pods
 
 
 def test_install_lose_a_volume_resize_and_upgrade_under_writes(release):

@@ -74,3 +74,9 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: "{{ $labels.instance }} refuses its configuration file, and could not start again. Its log and `actcd cluster status` name the cause."
+  - alert: ActcdWebhookFailing
+    expr: max by (namespace, job, extension) (actcd_webhook_failing{job="actcd"}) > 0
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.extension }} cannot deliver, and later changes wait. The leader's log names the cause."

@@ -9,3 +9,9 @@ data:
   # For the hook that guards rollbacks.
   replicas: {{ int .Values.replicas | quote }}
   pod-checksum: {{ include "actcd.pod" . | sha256sum | quote }}
+  {{- range $name, $content := .Values.files }}
+  {{- if has $name (list "actcd.yaml" "compacts-by-default" "replicas" "pod-checksum") }}
+  {{- fail (printf "files: the chart uses the name %s itself" $name) }}
+  {{- end }}
+  {{ quote $name }}: {{ quote $content }}
+  {{- end }}

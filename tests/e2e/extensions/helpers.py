@@ -76,6 +76,8 @@ def logged(node, event):
 
 
 class _Hook(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+
     def do_POST(self):
         body = self.rfile.read(size := int(self.headers.get("content-length", 1)))
         if len(body) < size:  # the sender was killed
@@ -84,23 +86,27 @@ class _Hook(BaseHTTPRequestHandler):
         expected = "v1," + b64encode(hmac.new(KEY, signed, hashlib.sha256).digest()).decode()
         status = self.server.status() if expected in self.headers["webhook-signature"].split() else 401
         (self.server.accepted if status == 200 else self.server.refused).append(
-            {"id": self.headers["webhook-id"], **json.loads(body)}
+            {"id": self.headers["webhook-id"], "port": self.client_address[1], **json.loads(body)}
         )
         self.send_response(status)
         self.send_header("location", "/elsewhere")
+        for name, value in {"content-length": "0", **self.server.headers}.items():
+            self.send_header(name, value)
         self.end_headers()
+        self.close_connection = self.server.hangs_up
 
     def log_message(self, *_):
         pass
 
 
 @contextmanager
-def receiving(directory, prefix):
+def receiving(directory, prefix, host="127.0.0.1"):
     """Yield a receiver. It has the `entry` of a webhook for *prefix*, and responds with `status()`."""
     (directory / "secret").write_text(f"whsec_{b64encode(KEY).decode()}\n")
-    with ThreadingHTTPServer(("127.0.0.1", 0), _Hook) as server:
+    with ThreadingHTTPServer((host, 0), _Hook) as server:
         server.accepted, server.refused, server.status = [], [], lambda: 200
-        url = f"http://127.0.0.1:{server.server_port}/hook"
+        server.headers, server.hangs_up = {}, False
+        url = f"http://{host}:{server.server_port}/hook"
         options = {"prefix": prefix, "url": url, "secret-file": str(directory / "secret")}
         server.entry = {"actor": "actcd.extensions.webhook:WebhookActor", "options": options}
         threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()

@@ -72,3 +72,55 @@ def test_a_follower_of_all_keys_does_not_follow_its_cursor(node, receiver):
     delivered(receiver, revision)
     node.advance("15s")
     assert (len(receiver.accepted), node.revision) == (1, revision + 1)
+
+
+def test_the_connection_is_kept_and_its_silent_end_is_no_failure(node, receiver):
+    for number in range(6):
+        receiver.hangs_up = number >= 3
+        delivered(receiver, node.client.put("/w/a", number))
+    ports = [each["port"] for each in receiver.accepted]
+    assert ports[0] == ports[2] != ports[5]
+    assert not logged(node, "extension-attempt-failed")
+
+
+def test_the_sender_waits_as_long_as_it_is_asked_to_and_stops_when_the_receiver_is_gone(node, receiver):
+    receiver.status, receiver.headers = lambda: 429, {"retry-after": "200"}
+    revision = node.client.put("/w/a", "")
+    wait_for(lambda: logged(node, "extension-attempt-failed"), WAIT_S, "it waits")
+    node.advance("60s")
+    assert len(receiver.refused) == 1
+    receiver.status, receiver.headers = lambda: 410, {}
+    node.advance("200s")
+    assert (len(receiver.refused), len(logged(node, "webhook-gone"))) == (2, 1)
+    assert 'actcd_webhook_failing{extension="WebhookActor"} 1.0' in ask(node, "/metrics")[1]
+    receiver.status = lambda: 200
+    node.restart()
+    assert len(delivered(receiver, revision)) == 1
+
+
+def test_a_reload_goes_on_at_the_page_that_has_failed(receiver):
+    receiver.entry["options"]["max-request-bytes"] = 1000
+    receiver.status = lambda: 503
+    keys = [f"/w/{number:03}" for number in range(100)]
+    with Node(extensions=[receiver.entry]) as node:
+        wait_for(lambda: receiver.refused, WAIT_S, "the first reload has begun")
+        node.client.txn(then=[Put(key, "x" * 50) for key in keys])
+        node.compact_now()
+        wait_for(lambda: "page" in receiver.refused[-1]["data"], WAIT_S, "a newer reload replaces it")
+        statuses = iter([200, 200, 500])
+        receiver.status = lambda: next(statuses, 200)
+        sent = delivered(receiver, node.client.put("/w/000", "later"))
+    assert [change["key"] for _, changes in sent for change in changes] == [*keys, "/w/000"]
+    assert receiver.refused[-1]["id"] == receiver.accepted[2]["id"]
+
+
+def test_a_skipped_revision_passes_even_if_its_notice_is_refused(receiver):
+    receiver.entry["options"]["skip-revisions"] = [3]
+    statuses = iter([200, 400])
+    receiver.status = lambda: next(statuses, 200)
+    with Node(extensions=[receiver.entry]) as node:
+        wait_for(lambda: node.revision == 2, WAIT_S, "the cursor is stored")
+        node.client.put("/w/poison", "")
+        assert len(delivered(receiver, node.client.put("/w/next", ""))) == 2
+        assert receiver.refused[0]["data"]["skipped"] == [{"type": "put", "key": "/w/poison", "revision": 3}]
+        assert "/w/poison" in logged(node, "webhook-skipped")[0]

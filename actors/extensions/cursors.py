@@ -1,0 +1,33 @@
+"""The stored position of a follower, and whether it is valid for this store. Without I/O."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+DIGITS: Final = 20
+"""Of each field. actcd 0.2.0 accepts only digits, and takes the first 20 for the revision."""
+
+
+class Cursor(NamedTuple):
+    revision: int
+    cluster_id: int
+    history_id: int
+    """Both are 0 in a cursor of actcd 0.2.0."""
+
+    def encode(self) -> str:
+        return "".join(f"{number:0{DIGITS}}" for number in self)
+
+
+class Origin(NamedTuple):
+    """Identifies a store. The id is not enough: a restore with the same names and URLs gives the same one."""
+
+    cluster_id: int = 0
+    restored_revision: int = 0
+    """Revisions up to this one came from a backup."""
+
+    def cursor_in(self, value: bytes, mod_revision: int) -> Cursor | None:
+        """Return the cursor; None if another store wrote it, whose later changes may have been delivered."""
+        if not value.isdigit() or mod_revision <= self.restored_revision:
+            return None
+        cursor = Cursor(*(int(value[start : start + DIGITS] or 0) for start in range(0, 3 * DIGITS, DIGITS)))
+        return cursor if cursor.cluster_id in {0, self.cluster_id} and cursor.revision < mod_revision else None
