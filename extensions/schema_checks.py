@@ -7,6 +7,7 @@ look-ahead in a long text, uniqueItems of huge numbers, or the error of a recurs
 from __future__ import annotations
 
 import json
+import select
 import signal
 import subprocess
 import sys
@@ -62,10 +63,12 @@ class Checker:
                     return ""
         process, line = self._running()
         reason = f"checking the value takes more than {_limit_s(text):.1f} s"
-        line.send(text)
+        readable = select.poll()  # several times as fast as line.poll
+        readable.register(line, select.POLLIN)
+        line.send_bytes(text.encode())
         try:
-            while line.poll(CHECK_S) or is_wanted():
-                if line.poll() and (reason := line.recv()) != MISMATCH:
+            while (has_verdict := readable.poll(1000 * CHECK_S)) or is_wanted():
+                if has_verdict and (reason := line.recv_bytes().decode()) != MISMATCH:
                     return reason
         except EOFError:
             if process.wait() != -signal.SIGPROF:
@@ -144,10 +147,10 @@ def _serve(line: Connection) -> None:
     schema, kind = line.recv()
     validator = validator_of(schema)
     while True:
-        text = line.recv()
+        text = line.recv_bytes().decode()
         signal.setitimer(signal.ITIMER_PROF, _limit_s(text))  # its signal ends the process
         for verdict in verdicts(validator, kind, text):
-            line.send(verdict)
+            line.send_bytes(verdict.encode("utf-8", "backslashreplace"))
         signal.setitimer(signal.ITIMER_PROF, 0)
 
 
