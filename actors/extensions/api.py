@@ -342,7 +342,7 @@ class NodeApi:
         from actcd.actors.extensions.following import Follower  # imports the client
 
         check_blocking(handler)
-        return Follower(self, self._info, prefix, handler, cursor, reload_keys=reload_keys)
+        return Follower(self, self._info, prefix, handler, cursor, reload_keys=bool(reload_keys))
 
     def snapshot(self) -> int:
         """Request the store as a file. StreamMessages with a SnapshotResponse each arrive until StreamEnded."""

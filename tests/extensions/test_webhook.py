@@ -16,7 +16,7 @@ NOW = datetime(2026, 1, 5, 9, 30, 0, 1, UTC)
 
 
 def put(key, value):
-    return Event(**dict.fromkeys(Event._fields, 0) | {"key": key, "value": value, "mod_revision": 7})
+    return Event(**dict.fromkeys(Event._fields, 0) | {"key": key, "value": value, "revision": 7})
 
 
 @given(st.lists(st.tuples(st.sampled_from([b"a", b"\0", b"\xff", "я".encode()]), st.integers(0, 700))))

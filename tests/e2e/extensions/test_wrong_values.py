@@ -69,6 +69,7 @@ RIGHT = {
 SPECIAL = {
     "call": {"method": "/etcdserverpb.KV/Put", "request": PutRequest(key=b"k"), "response": PutResponse},
     "answer_http": {"status": 200},
+    "follow": {"reload_keys": True},
     "publish": {
         "samples": [
             Sample("own_total", 1),
