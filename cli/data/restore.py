@@ -37,6 +37,7 @@ from actcd.core.mvcc.record import POINTER_TAG, revision_of_row
 from actcd.core.mvcc.store import Store
 from actcd.core.version import CLUSTER_VERSION, STORAGE_VERSION
 from actcd.daemon.bootstrap.first_log import first_entries, membership_changes, write_log
+from actcd.daemon.bootstrap.restored_revision import RESTORED_REVISION, record_restored_revision
 from actcd.daemon.process.system import resolve
 from actcd.storage.bbolt.load import import_into
 from actcd.storage.bbolt.status import check_trailer
@@ -115,6 +116,7 @@ def restore(options: RestoreOptions, fs: FileSystem, progress: Callable[[str, in
         for path in (*made, member / "snap", member / "db"):
             shutil.rmtree(path, ignore_errors=True)
         with suppress(OSError):
+            (options.data_dir / RESTORED_REVISION).unlink(missing_ok=True)
             for path in (*options.wal_dir.glob("*.wal"), *options.wal_dir.glob("*.tmp")):
                 path.unlink()
         raise
@@ -192,6 +194,7 @@ def _restore(options: RestoreOptions, fs: FileSystem, progress: Callable[[str, i
             tuple(_notes(options, applier, imported.unknown_buckets, newer_version, kept_version)),
         )
         snapshot = applier.raft_snapshot()
+    record_restored_revision(fs, options.data_dir, restored.revision)
     write_log(options.wal_dir, folder / "snap", fs, metadata, start, snapshot.data)
     return restored
 
