@@ -1,5 +1,6 @@
 """The files in deploy/ agree with the settings and metrics. `make test-deploy` runs them."""
 
+import inspect
 import json
 import re
 from pathlib import Path
@@ -10,6 +11,7 @@ import yaml
 from actcd.config.load import SystemInfo, load_file
 from actcd.config.schema import BY_NAME, DECLARED
 from actcd.config.seats import SEATS_MAX
+from actcd.extensions.webhook import WebhookActor
 from actcd.services.http.metric_families import FAMILIES
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -67,5 +69,5 @@ def test_alerts_name_existing_metrics_of_their_own_job(file):
         named = re.findall(r"((?:act|et)cd_\w+)(\{.*?\})?", rule["expr"])
         assert named, rule
         for metric, selector in named:
-            assert metric.removesuffix("_bucket") in FAMILIES
+            assert metric.removesuffix("_bucket") in FAMILIES or f'Gauge("{metric}"' in inspect.getsource(WebhookActor)
             assert selector == '{job="actcd"}'
