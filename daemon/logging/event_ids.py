@@ -198,6 +198,8 @@ MESSAGES: Final = {
     "wal-kernel-sync-refused": "the kernel rejects syncs; a thread makes them from now on",
     "wal-slow-sync": "slow fdatasync",
     "wal-tail-repaired": "repaired the write-ahead log: cut off a torn tail",
+    "webhook-gone": "the receiver of a webhook is gone; no further request is sent",
+    "webhook-skipped": "a webhook has skipped changes",
 }
 
 EVENTS: Final = {message: event for event, message in MESSAGES.items()}
