@@ -147,7 +147,7 @@ class ServerReads:
         """Remove the reads of clients that have disconnected, and fail a round that lasts longer than *timeout_s*."""
         self._queue.keep(_is_waited_for)
         if self.standing is not Standing.CURRENT:
-            self._end_delayed(now_s - timeout_s)
+            self._answer_checks()
         if self._queue.round_age_s(now_s) > timeout_s:
             self._slow_rounds += 1
             self.fail_round(RequestTimeout(), now_s)
@@ -165,18 +165,16 @@ class ServerReads:
 
     # -- steps -------------------------------------------------------------------------------------------------------
 
-    def _end_delayed(self, overdue_s: float) -> None:
-        """Answer health checks by this member's standing, and time out reads that another member would have served."""
+    def _answer_checks(self) -> None:
+        """Answer the waiting health checks by this member's standing."""
         if self.standing is Standing.DELAYED_WITH_ALL:
             for asker, then, _, owner in self._queue.unapplied():
                 if isinstance(asker, CheckRead) and asker.accepts_shared_delay:
                     supervision.run(owner, then, self.view)
         elif self.standing >= Standing.BEHIND:
-            for asker, _, since_s, owner in self._queue.waiting():
+            for asker, _, _, owner in self._queue.waiting():
                 if isinstance(asker, CheckRead):
                     supervision.run(owner, asker.fail, status_of(MemberBehind()))
-                elif self.standing is Standing.FAR_BEHIND and since_s < overdue_s:
-                    supervision.run(owner, asker.fail, status_of(RequestTimeout()))
 
     def _answer(self) -> None:
         reads = self._queue.take_applied(self.view.applied_index)

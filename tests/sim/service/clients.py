@@ -55,11 +55,7 @@ class Requests:
 
         def answered(status, message):
             self.check()
-            if (
-                self._waiting.pop(number, None)
-                and status is not OK
-                and not run.may_fail(member, status, since_s, is_read=is_read)
-            ):
+            if self._waiting.pop(number, None) and status is not OK and not run.may_fail(member, status, since_s):
                 raise Failure(f"a call at {member.name} failed: {status.message}")
             if status is OK:
                 revision = pb.CompactionResponse.FromString(message).header.revision

@@ -9,7 +9,7 @@ from random import Random
 
 import pytest
 
-from actcd.core.errors import MemberBehind, RequestTimeout
+from actcd.core.errors import MemberBehind
 from actcd.core.raft.role import Role
 from actcd.proto import rpc_pb2 as pb
 from actcd.testing.history.revisions import Failure
@@ -129,12 +129,10 @@ class Run:
             self.behind_s, at_least_s
         )
 
-    def may_fail(self, member, status, since_s, *, is_read=False):
-        """Whether a member that is far behind has refused a call at its entrance, or timed out a read."""
-        took_s = self.now_s - since_s
-        is_refused = status.message == MemberBehind.text and took_s < BOUND_S
-        is_overdue = status.message == RequestTimeout.text and is_read and took_s > MARGIN * REQUEST_TIMEOUT_S
-        return (is_refused or is_overdue) and self.may_be_behind(member, REQUEST_TIMEOUT_S)
+    def may_fail(self, member, status, since_s):
+        """Whether a member that is far behind has refused a call at its entrance."""
+        is_refused = status.message == MemberBehind.text and self.now_s - since_s < BOUND_S
+        return is_refused and self.may_be_behind(member, REQUEST_TIMEOUT_S)
 
     def _suffer(self, name):
         act, members = ILLNESSES[name], self.cluster.members
