@@ -84,10 +84,11 @@ def pairs_of(node: yaml.Node | None) -> list[tuple[yaml.ScalarNode, yaml.Node]]:
     return [(key, value) for key, value in pairs if isinstance(key, yaml.ScalarNode)]
 
 
-def repeated_keys(node: yaml.Node) -> list[yaml.ScalarNode]:
+def repeated_keys(node: yaml.Node, *, ignores_case: bool = False) -> list[yaml.ScalarNode]:
     """Return the keys of an object that replace an earlier one."""
     first: dict[str, yaml.Node] = {}
-    return [key for key, _ in pairs_of(node) if first.setdefault(key.value, key) is not key and key.value != "<<"]
+    keys = [key for key, _ in pairs_of(node) if key.value != "<<"]
+    return [key for key in keys if first.setdefault(key.value.lower() if ignores_case else key.value, key) is not key]
 
 
 def number(text: str) -> float:

@@ -27,6 +27,7 @@ _ITEMS: Final = {"limits": ("a limit", LIMIT_KEYS), "extensions": ("an extension
 def lost_settings(documents: Sequence[yaml.Node], unknown_keys: Iterable[str]) -> Iterator[Fault]:
     """Yield the faults of a file. Its *unknown_keys* are in lower case, with dots between the levels."""
     top: dict[str, yaml.Node] = {}
+    names: dict[str, yaml.Node] = {}
     for number, document in enumerate(documents):
         for name, value in pairs_of(document):
             key, line = name.value.lower(), name.start_mark.line + 1
@@ -36,10 +37,13 @@ def lost_settings(documents: Sequence[yaml.Node], unknown_keys: Iterable[str]) -
                 remedy = f"put all {key} into one list" if isinstance(value, yaml.SequenceNode) else "remove one"
                 yield Fault(key, None, f"{key} is given twice; {remedy}", line=line)
             elif not number:
-                top[key] = value
+                names[key], top[key] = name, value
     for key in _ITEMS:
         yield from _merged_items(key, top.get(key))
+    in_use = {node for key in PROTECTED for node in _within(top.get(key))}
     for key in unknown_keys:
+        if key.startswith("x-") or (key in names and _defines(names[key], top[key], in_use)):
+            continue  # set aside on purpose, or a place for anchors
         if reason := _misplaced(key, top) or _misspelt(key, top):
             yield Fault(key, None, reason)
 
@@ -47,7 +51,7 @@ def lost_settings(documents: Sequence[yaml.Node], unknown_keys: Iterable[str]) -
 def _merged_items(key: str, items: yaml.Node | None) -> Iterator[Fault]:
     one = _ITEMS[key][0]
     for item in _items(items):
-        for name in repeated_keys(item)[:1]:
+        for name in repeated_keys(item, ignores_case=True)[:1]:
             reason = f"{one} has {name.value} twice; each {one.split()[1]} begins with a dash"
             yield Fault(key, None, reason, line=name.start_mark.line + 1)
         for section, value in pairs_of(item):
@@ -65,13 +69,21 @@ def _misplaced(key: str, top: dict[str, yaml.Node]) -> str:
 
 
 def _misspelt(key: str, top: dict[str, yaml.Node]) -> str:
-    value = top.get(key)
-    meant = nearest(key, PROTECTED, 0.6 if _items(value) else 0.8)
-    if meant is None:
-        return ""
-    if meant in top and (key.startswith("x-") or {value, *_items(value)} & {top[meant], *_items(top[meant])}):
-        return ""  # a place for anchors
-    return f"there is no setting {key}; did you mean {meant}?"
+    has_objects = any(isinstance(item, yaml.MappingNode) for item in _items(top.get(key)))
+    meant = nearest(key, PROTECTED, 0.6 if has_objects else 0.8)
+    return f"there is no setting {key}; did you mean {meant}?" if meant else ""
+
+
+def _defines(name: yaml.Node, value: yaml.Node, in_use: set[yaml.Node]) -> bool:
+    """Whether the value or one of its items is in use, and is written here instead of being an alias."""
+    return any(each in in_use and each.start_mark.index > name.start_mark.index for each in (value, *_items(value)))
+
+
+def _within(node: yaml.Node | None) -> Iterator[yaml.Node]:
+    if node is not None:
+        yield node
+        for inner in (*_items(node), *(value for _, value in pairs_of(node))):
+            yield from _within(inner)
 
 
 def _items(node: yaml.Node | None) -> list[yaml.Node]:

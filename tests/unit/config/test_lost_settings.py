@@ -30,6 +30,9 @@ def test_each_setting_is_protected(key, text, cause):
     ("text", "cause"),
     [
         ("  actor: c:D", "each extension begins with a dash"),
+        ("  Actor: c:D", "each extension begins with a dash"),
+        ("  guard: &g {timeout: 5s}\n- actor: c:D\nguard: *g", "belongs to an extension"),
+        ("  options: &o {}\nextension: [{actor: c:D, options: *o}]", "did you mean extensions?"),
         ("require-login: true", "belongs to an extension"),
         ("  options: {prefix: a, prefix: b}", "options.prefix twice"),
     ],
@@ -47,6 +50,11 @@ def test_no_part_of_an_entry_is_lost(text, cause):
         f"---\n{ENTRY}---\n",
         ENTRY + "  options: {prune: yes, schema: {enum: [true, 'on'], properties: {id: {}, ID: {}}}}",
         "extensions:\n# - actor: a:B",
+        f"x-{ENTRY}",
+        f"guard: &g {{timeout: 5s}}\n{ENTRY}  guard: *g",
+        f"extension-options: [&o {{a: 1}}]\n{ENTRY}  options: *o",
+        "extension: &e {actor: a:B}\nextensions: [{<<: *e}]",
+        "peers: [a]\nclients: [b]\nversions: [1]",
         "member-name: a\ncluster: b\nnew-cluster: true",
     ],
 )
