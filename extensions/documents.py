@@ -7,12 +7,16 @@ from __future__ import annotations
 
 import json
 import math
-from typing import TYPE_CHECKING, Any, NoReturn
+import re
+from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 import yaml
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
+
+_SURROGATES: Final = re.compile(r"(\\\\|\\u(?i:d[89ab])..\\u(?i:d[c-f])..)|\\u(?i:d[89a-f][0-9a-f]{2})")
+"""The group has what stays. Half a pair, as JavaScript writes it for a cut emoji, counts as U+FFFD."""
 
 
 class _Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader), yaml.composer.Composer):  # type: ignore[misc]  # of one interface
@@ -28,6 +32,8 @@ class _Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader), yaml.composer.Compo
 def read_json(text: str) -> object:
     if text.startswith("\ufeff"):
         raise ValueError("it begins with a byte order mark")
+    if "\\u" in text:
+        text = _SURROGATES.sub(lambda found: found[1] or r"\ufffd", text)
     return json.loads(text, object_pairs_hook=_object, parse_float=_finite, parse_constant=_no_number)
 
 

@@ -11,7 +11,8 @@ import select
 import signal
 import subprocess
 import sys
-from contextlib import suppress
+from contextlib import closing, suppress
+from functools import lru_cache
 from multiprocessing.connection import Connection, Pipe
 from typing import TYPE_CHECKING, Any, Final
 
@@ -31,54 +32,78 @@ SHORT_WORK_MAX: Final = 1 << 18
 CHECK_S: Final = 0.5
 CHECK_CHARACTERS: Final = 64 * 1024
 """A value gets CHECK_S of processor time, and a longer one more in proportion. Other users wait meanwhile."""
+READ_FACTOR: Final = 10
+"""Parsing gets this many times as long, because ordinary YAML needs all of CHECK_S on a slow processor."""
 REASON_CHARACTERS_MAX: Final = 300
 MISMATCH: Final = "the value does not match the schema"
+READ: Final = "the value is read"
 READERS: Final = {"json": read_json, "yaml": read_yaml}
 
 _ALL_PATTERNS: Final = FancyRegexOptions(size_limit=1 << 28, syntax="engine")
 _LINEAR_PATTERNS: Final = RegexOptions(size_limit=1 << 18, syntax="engine")
 
 
+class _PatternError(ValueError):
+    """A pattern is invalid, or exceeds the options."""
+
+
 class Checker:
-    """Checks the values of one schema, for one thread. Its process starts with the first value that needs it."""
+    """Checks the values of one schema, for one thread."""
 
     def __init__(self, schema: dict[str, Any], kind: str) -> None:
         self._schema = schema
         self._kind = kind
         self._child: tuple[subprocess.Popen[bytes], Connection] | None = None
-        self._was_used = False
+        self._is_ready = self._was_used = False
         source = json.dumps(schema)
-        self._short_characters = min(SHORT_CHARACTERS_MAX, SHORT_WORK_MAX // len(source))
+        has_references = any(f'"${name}"' in source for name in ("ref", "dynamicRef", "recursiveRef"))
+        self._short_characters = -1 if has_references else min(SHORT_CHARACTERS_MAX, SHORT_WORK_MAX // len(source))
         self._simple: Any = None
-        """The validator, if the schema has no references, and only patterns that match in linear time."""
-        if not any(f'"${name}"' in source for name in ("ref", "dynamicRef", "recursiveRef")):
-            with suppress(ValueError):
-                self._simple = validator_of(schema, _LINEAR_PATTERNS)
+        """The validator, if all patterns are small, and match in linear time."""
+        with suppress(_PatternError):
+            self._simple = validator_of(schema, _LINEAR_PATTERNS)
+
+    def schema_fault(self) -> str:
+        """Return why the patterns are unusable. Compiling large ones would hold the member's GIL for seconds."""
+        if self._simple is not None:
+            return ""
+        with closing(self):
+            return self._running()[1].recv_bytes().decode()
 
     def fault(self, text: str, is_wanted: Callable[[], bool]) -> str:
-        """Return why *text* is refused; empty if it is accepted. Raises OSError if the process fails."""
+        """Return why *text* is refused; empty if it is accepted. Raises OSError if two processes fail."""
         if self._simple is not None and len(text) <= self._short_characters:
             with suppress(ValueError, OverflowError, RecursionError):
                 if self._simple.is_valid(READERS[self._kind](text)):
                     return ""
+        for _ in range(2):
+            with suppress(EOFError, ConnectionError):
+                return self._ask(text, is_wanted)
+            self.close()
+        raise OSError("the process that checks values has ended twice")
+
+    def _ask(self, text: str, is_wanted: Callable[[], bool]) -> str:
         process, line = self._running()
         reason = f"checking the value takes more than {_limit_s(text):.1f} s"
-        readable = select.poll()  # several times as fast as line.poll
-        readable.register(line, select.POLLIN)
+        if not self._is_ready and _received(line, is_wanted) is None:
+            return reason  # the start goes on, for the next call
+        self._is_ready = True
         line.send_bytes(text.encode())
         try:
-            while (has_verdict := readable.poll(1000 * CHECK_S)) or is_wanted():
-                if has_verdict and (reason := line.recv_bytes().decode()) != MISMATCH:
+            while (verdict := _received(line, is_wanted)) is not None:
+                if (reason := verdict) != MISMATCH:
                     return reason
         except EOFError:
             if process.wait() != -signal.SIGPROF:
-                raise OSError(f"the process that checks values has ended with {process.returncode}") from None
+                raise
         self.close()
         return reason
 
-    def close_if_idle(self) -> None:
-        """End the process if it was not used since the last call."""
-        if not self._was_used:
+    def tend(self) -> None:
+        """Keep a process ready if its start may take long. End another one if it was not used since the last call."""
+        if self._simple is None:
+            self._running()
+        elif not self._was_used:
             self.close()
         self._was_used = False
 
@@ -93,12 +118,31 @@ class Checker:
         self._was_used = True
         if self._child is None or self._child[0].poll() is not None:
             self.close()
+            self._is_ready = False
             ours, its = Pipe()
             with its:  # in a session of its own, so that Ctrl-C reaches only the member
                 command = [sys.executable, "-P", "-m", __name__]
                 self._child = subprocess.Popen(command, stdin=its.fileno(), start_new_session=True), ours  # noqa: S603 - this module
-            ours.send((self._schema, self._kind))
+            ours.send((self._schema, self._kind, self._simple is not None))
         return self._child
+
+
+def _received(line: Connection, is_wanted: Callable[[], bool]) -> str | None:
+    readable = select.poll()  # several times as fast as line.poll
+    readable.register(line, select.POLLIN)
+    while not readable.poll(1000 * CHECK_S):
+        if not is_wanted():
+            return None
+    return line.recv_bytes().decode()
+
+
+@lru_cache(maxsize=64)  # a refused file is loaded again and again
+def schema_fault(source: str) -> str:
+    """Return why the schema with this JSON text is unusable; empty if it is valid."""
+    try:
+        return Checker(json.loads(source), "json").schema_fault()
+    except ValueError as error:
+        return str(error)
 
 
 def validator_of(schema: dict[str, Any], patterns: FancyRegexOptions | RegexOptions = _ALL_PATTERNS) -> Any:
@@ -108,13 +152,14 @@ def validator_of(schema: dict[str, Any], patterns: FancyRegexOptions | RegexOpti
     except ValidationError as error:
         if error.kind.name == "$ref":
             raise ValueError(f"{error.message}; other documents are not loaded") from None
-        raise ValueError(_described(error)) from None
+        raise (_PatternError if error.kind.name == "format" else ValueError)(_described(error)) from None
 
 
 def verdicts(validator: Any, kind: str, text: str) -> Iterator[str]:
-    """Yield the fault of *text*, or an empty one. MISMATCH precedes its details, which can take much longer."""
+    """Yield the fault of *text*, or an empty one. READ and MISMATCH precede the steps that can take long."""
     try:
         document = READERS[kind](text)
+        yield READ
         if validator.is_valid(document):
             yield ""
             return
@@ -144,13 +189,21 @@ def _limit_s(text: str) -> float:
 
 
 def _serve(line: Connection) -> None:
-    schema, kind = line.recv()
-    validator = validator_of(schema)
+    schema, kind, is_linear = line.recv()
+    try:
+        validator = validator_of(schema, _LINEAR_PATTERNS if is_linear else _ALL_PATTERNS)
+    except ValueError as error:
+        line.send_bytes(str(error).encode())
+        return
+    line.send_bytes(b"")
     while True:
         text = line.recv_bytes().decode()
-        signal.setitimer(signal.ITIMER_PROF, _limit_s(text))  # its signal ends the process
+        signal.setitimer(signal.ITIMER_PROF, READ_FACTOR * _limit_s(text))  # its signal ends the process
         for verdict in verdicts(validator, kind, text):
-            line.send_bytes(verdict.encode("utf-8", "backslashreplace"))
+            if verdict == READ:
+                signal.setitimer(signal.ITIMER_PROF, _limit_s(text))
+            else:
+                line.send_bytes(verdict.encode("utf-8", "backslashreplace"))
         signal.setitimer(signal.ITIMER_PROF, 0)
 
 

@@ -5,14 +5,17 @@ from __future__ import annotations
 import json
 import re
 from collections import Counter
+from math import inf
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
+from urllib.parse import quote
 
 import yaml
 
 from actcd.config.config_warnings import nearest
 from actcd.config.slips import misread_parts
 from actcd.extension import read_option_file, warn_of_option
+from actcd.extensions.schema_patterns import for_engine
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -50,10 +53,8 @@ _WITH_SCHEMAS: Final = _words(
     " additionalProperties unevaluatedProperties"
 )
 _WITH_NAMED_SCHEMAS: Final = _words("properties patternProperties dependencies dependentSchemas $defs definitions")
-
-_PATTERN_PART: Final = re.compile(r"\\[pPxu]\{[^}]*\}|\\.|\[\^?\]?(?:\\.|[^\]\\])*\]|\{(?:\d+|\d*,\d*)\}|\{", re.DOTALL)
-_SET_PART: Final = re.compile(r"\\.|\[|&&|~~", re.DOTALL)
-_ESCAPES: Final = {r"\Z": r"\z", r"\<": "<", r"\>": ">", r"\0": r"\x00", "{": r"\{", "[": r"\[", "&&": "&", "~~": "~"}
+_NOT_IN_URIS: Final = re.compile(r'[^!-~]|["<>\[\\\]^`{|}]|%(?![0-9a-fA-F]{2})')
+_NO_BOUNDS: Final = {"minimum": -inf, "exclusiveMinimum": -inf, "maximum": inf, "exclusiveMaximum": inf}
 
 
 def read_schema(source: dict[str, object] | Path) -> dict[str, Any]:
@@ -110,12 +111,7 @@ def _adapt(part: object, path: str, draft: str) -> Iterator[str]:
         part["$schema"] = draft = meant or draft
         if meant is None:
             yield f"{path}: the draft {named} is not supported, so {draft} is used"
-    for keyword in ("contentEncoding", "contentMediaType"):
-        part.pop(keyword, None)  # like format, they are not checked; the library would check them in some drafts
-    if isinstance(part.get("pattern"), str):
-        part["pattern"] = _for_engine(part["pattern"])
-    if isinstance(part.get("patternProperties"), dict):
-        part["patternProperties"] = {_for_engine(name): each for name, each in part["patternProperties"].items()}
+    _respell(part)
     for keyword, value in part.items():
         if reason := _why_ignored(keyword, part, draft):
             yield f"{path}: {keyword} has no effect{reason}"
@@ -141,13 +137,16 @@ def _why_ignored(keyword: str, part: dict[str, Any], draft: str) -> str:
     return "; a field belongs below properties" if is_object else "; begin names of your own with x-"
 
 
-def _for_engine(pattern: str) -> str:
-    """Return a pattern of Python's re with the same meaning for Rust's engine, which reserves more characters."""
-
-    def replaced(found: re.Match[str]) -> str:
-        text = found[0]
-        if text.startswith("["):
-            return "[" + _SET_PART.sub(lambda inner: _ESCAPES.get(inner[0], inner[0]), text[1:])
-        return _ESCAPES.get(text, text.replace("{,", "{0,"))
-
-    return _PATTERN_PART.sub(replaced, pattern)
+def _respell(part: dict[str, Any]) -> None:
+    """Change the keywords that the library would refuse, or give another meaning."""
+    for keyword, value in list(part.items()):
+        if keyword in {"contentEncoding", "contentMediaType"}:
+            del part[keyword]  # like format, they are not checked; the library would check them in some drafts
+        elif (keyword, value) in _NO_BOUNDS.items():
+            del part[keyword]
+        elif keyword in {"$ref", "$dynamicRef", "$id", "id"} and isinstance(value, str):
+            part[keyword] = _NOT_IN_URIS.sub(lambda found: quote(found[0]), value)
+        elif keyword == "pattern" and isinstance(value, str):
+            part[keyword] = for_engine(value)
+        elif keyword == "patternProperties" and isinstance(value, dict):
+            part[keyword] = {for_engine(name): each for name, each in value.items()}

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path  # noqa: TC003 - the types of options are read at run time
 from typing import Any, Final, Literal
 
 from actcd.extension import ExtensionActor, Refused, Write, guard
-from actcd.extensions.schema_checks import Checker, validator_of
+from actcd.extensions.schema_checks import Checker, schema_fault
 from actcd.extensions.schema_source import read_schema
 
 IDLE_S: Final = 60.0
@@ -26,10 +27,12 @@ class SchemaOptions:
 
     def __post_init__(self) -> None:
         try:
-            validator_of(self.content)
+            fault = schema_fault(json.dumps(self.content))
         except ValueError as error:
+            fault = str(error)
+        if fault:
             name = "" if isinstance(self.schema, dict) else f" {self.schema}"
-            raise ValueError(f"the schema{name} is invalid: {error}") from None
+            raise ValueError(f"the schema{name} is invalid: {fault}")
 
     @cached_property
     def content(self) -> dict[str, Any]:
@@ -45,7 +48,8 @@ class SchemaActor(ExtensionActor):
     Options = SchemaOptions
 
     def setup(self) -> None:
-        self.node.every(IDLE_S, self._checker.close_if_idle)
+        self._checker.tend()
+        self.node.every(IDLE_S, self._checker.tend)
 
     def teardown(self) -> None:
         self._checker.close()

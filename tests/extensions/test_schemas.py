@@ -38,6 +38,7 @@ def check(write, **given):
         ("json", b'{"ports": [80, "x"]}', '$.ports[1]: "x" is not of type "integer"'),
         ("json", b'{"ports": ["' + b"x" * 5000 + b'"]}', 'xx" is not of type "integer"'),
         ("json", b'{"since": 1, "since": ""}', "occurs twice"),
+        ("json", rb'{"since": "cut \ud83d", "\uDC00": 1}', "accepted"),
         ("json", b"NaN", "not a number"),
         ("json", b"[0.5, -1e999]", "-1e999 is not a number"),
         ("json", b"", "not valid JSON"),
@@ -134,9 +135,31 @@ def test_a_part_without_its_effect_gets_a_warning(tmp_path, text, warning):
         r"\u00e9",
         r"[\_\-\/]",
         r"^[^\0]$",
+        r"^[a-z--]+$",
+        r"[+--]",
+        r"[--/]",
+        r"[a&&&b]",
+        r"[]-a]",
+        r"[\000-\037]",
+        r"\012|\141",
+        r"[\12]",
+        r"(a)\1",
+        r"\N{AMPERSAND}",
+        r"(?a)^\w+$",
+        r"(?ai)^[^\W\d]$",
+        r"(?a)a\b",
+        r"^[^\ud800-\udfff]$",
+        r"^[b-\ud800]$",
     ],
 )
 def test_patterns_mean_the_same_as_in_python(pattern):
-    for text in ("a", "aaa", "${a}", "é", "[", "]", "<a>", "&", "-"):
+    for text in ("a", "aaa", "${a}", "é", "[", "]", "<a>", "&", "-", ".", "\n.", "1", "aé", "\U0001f600", r"\ud83d"):
         result = check(Write("k", json.dumps(text).encode()), schema={"pattern": pattern})
         assert (result == "accepted") == bool(re.search(pattern, text)), text
+
+
+@pytest.mark.parametrize("name", ["a b", "größe", "List[int]", "Map<a,b>", "5%"])
+def test_a_reference_needs_no_percent_encoding(name):
+    schema = {"$id": "my schema", "$ref": f"#/$defs/{name}", "$defs": {name: {"minimum": 1, "maximum": float("inf")}}}
+    assert check(Write("k", b"1"), schema=schema) == "accepted"
+    assert "minimum" in check(Write("k", b"0"), schema=schema)
