@@ -50,6 +50,10 @@ class AioContextView:
         versions = [value for name, value in context.invocation_metadata() or () if name == field]
         self.tally: Final = tallies.find(method, str(versions[0])) if versions else tallies.find(method)
         self.tally.started += 1
+        # Read now: a service may ask after the call's end, when grpcio has freed the call and would crash the process.
+        self.peer: Final = unquote(context.peer().partition(":")[2])  # without the prefix, such as ipv4:
+        names = context.auth_context().get("x509_common_name", ())
+        self.common_name: Final = next((name.decode(errors="replace") for name in names), None)
         self._context: Final = context
         self._turns: Final = turns
         self._loop: Final = asyncio.get_running_loop()
@@ -63,16 +67,6 @@ class AioContextView:
             text = value if isinstance(value, str) else base64.b64encode(value).rstrip(b"=").decode("ascii")
             collected.setdefault(name, []).append(text)
         return collected
-
-    @property
-    def peer(self) -> str:
-        """The client's address without grpcio's prefix, such as ``ipv4:``."""
-        return unquote(self._context.peer().partition(":")[2])
-
-    @property
-    def common_name(self) -> str | None:
-        names = list(self._context.auth_context().get("x509_common_name", ()))
-        return names[0].decode() if names else None
 
     @cached_property
     def deadline_s(self) -> float | None:

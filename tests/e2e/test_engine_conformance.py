@@ -335,11 +335,15 @@ def test_headers_that_differ_in_the_timeout_are_not_confused(channel: grpc.Chann
 
 
 def test_a_cancelled_call_is_done(engine: Engine, channel: grpc.Channel) -> None:
-    """After a client cancels a unary call, the service sees that the call is done."""
+    """After a client cancels a unary call, the service sees that the call is done, and still who made it."""
     future: Any = unary_unary(channel, "Never").future(b"")
     eventually(lambda: bool(engine.service.held))
     future.cancel()
-    eventually(lambda: engine.service.held[0].done)
+    (call,) = engine.service.held
+    eventually(lambda: call.done)
+    unary_unary(channel, "Echo")(b"", timeout=WAIT_S)  # meanwhile the engine frees the call
+    assert call.peer.startswith("127.0.0.1:")
+    assert (call.common_name, call.metadata.get("token"), call.deadline_s) == (None, None, None)
 
 
 def test_a_cancelled_stream_notifies_its_handler(engine: Engine, channel: grpc.Channel) -> None:
