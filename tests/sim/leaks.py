@@ -66,13 +66,13 @@ def sizes(member: SimMember) -> dict[str, int]:
     }
 
 
-def collections(owner: object) -> Iterator[tuple[str, int]]:
+def collections(owner: object, above: tuple[object, ...] = ()) -> Iterator[tuple[str, int]]:
     """Yield the name and size of each collection of *owner*, an actor, and of its parts."""
     for name, value in attributes(owner):
         if isinstance(value, list | dict | set | deque):
             yield name, len(value)
-        elif type(value).__module__.startswith(PARTS):
-            yield from ((f"{name}.{inner}", size) for inner, size in collections(value))
+        elif type(value).__module__.startswith(PARTS) and not any(value is each for each in above):
+            yield from ((f"{name}.{inner}", size) for inner, size in collections(value, (*above, owner)))
 
 
 def attributes(actor: object) -> Iterator[tuple[str, object]]:
