@@ -201,6 +201,7 @@ def test_a_start_loads_only_the_client() -> None:
         "actcd.core.secret",
         "actcd.core",
         "actcd.core.printable",
+        "actcd.core.sizes",
         "actcd.net",
         "actcd.net.dialing",
         "actcd.net.http_proxy",
