@@ -29,6 +29,7 @@ class CompileHook(BuildHookInterface):  # type: ignore[type-arg]  # the hook has
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         """Add the files that the sources lack."""
+        restore_links(Path(self.root, "actcd"))
         self._scratch = TemporaryDirectory()
         release = runpy.run_path(str(Path(self.root, "actcd/release.py")))
         if version != "editable" and not Path(self.root, release["STAMP"]).exists():
@@ -57,6 +58,15 @@ class CompileHook(BuildHookInterface):  # type: ignore[type-arg]  # the hook has
             build_data["force_include"][str(made)] = f"actcd/daemon/{made.name}"
             build_data["pure_python"] = False
             build_data["infer_tag"] = True
+
+
+def restore_links(package: Path) -> None:
+    """Restore the links to the top-level folders. pip unpacks a link in a ZIP as a file that contains its target."""
+    for path in list(package.iterdir()):
+        target = f"../{path.name}"
+        if path.is_file() and path.read_bytes() == target.encode():
+            path.unlink()
+            path.symlink_to(target, target_is_directory=True)
 
 
 def say(text: str) -> None:

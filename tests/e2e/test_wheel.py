@@ -68,6 +68,13 @@ def git_url(_folder: Path) -> str:
     return f"git+{ROOT.as_uri()}"
 
 
+def zip_file(folder: Path) -> str:
+    """Pack the last commit as a forge does for "Download ZIP"."""
+    git_url(folder)
+    subprocess.run(["git", "archive", "--prefix=actcd/", "-o", folder / "actcd.zip", "HEAD"], cwd=ROOT, check=True)
+    return str(folder / "actcd.zip")
+
+
 def modules_compiled(folder: Path, *environment: str) -> int:
     """Start the actcd installed below *folder*, and return the number of compiled modules from its log."""
     command = ("env", "-u", "ACTCD_PURE", f"PYTHONPATH={folder / 'site'}", *environment)
@@ -81,7 +88,7 @@ def modules_compiled(folder: Path, *environment: str) -> int:
 @pytest.mark.long
 @pytest.mark.timeout(COMPILE_TIMEOUT_S)
 @pytest.mark.skipif(bool(missing_requirement()), reason=missing_requirement())
-@pytest.mark.parametrize("source", sampled([checkout, sdist, git_url], checkout))
+@pytest.mark.parametrize("source", sampled([checkout, sdist, git_url, zip_file], checkout))
 def test_every_installation_is_compiled(source: Callable[[Path], str], tmp_path: Path) -> None:
     """From any source, actcd is compiled. It runs as plain Python if ACTCD_PURE is set or a file was edited."""
     wheel = install(tmp_path, {}, source(tmp_path), is_isolated=source is sdist)
