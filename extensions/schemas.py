@@ -9,7 +9,7 @@ from pathlib import Path  # noqa: TC003 - the types of options are read at run t
 from typing import Any, Final, Literal
 
 from actcd.extension import ExtensionActor, Refused, Write, guard
-from actcd.extensions.schema_checks import Checker, schema_fault
+from actcd.extensions.schema_checks import Checker, schema_fault, validator_of
 from actcd.extensions.schema_source import read_schema
 
 IDLE_S: Final = 60.0
@@ -37,6 +37,11 @@ class SchemaOptions:
     @cached_property
     def content(self) -> dict[str, Any]:
         return read_schema(self.schema)
+
+    @cached_property
+    def validator(self) -> Any:
+        """The library's validator, for other programs and subclasses. Its checks have no time limit."""
+        return validator_of(self.content)
 
 
 class SchemaActor(ExtensionActor):

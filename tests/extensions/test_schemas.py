@@ -163,3 +163,8 @@ def test_a_reference_needs_no_percent_encoding(name):
     schema = {"$id": "my schema", "$ref": f"#/$defs/{name}", "$defs": {name: {"minimum": 1, "maximum": float("inf")}}}
     assert check(Write("k", b"1"), schema=schema) == "accepted"
     assert "minimum" in check(Write("k", b"0"), schema=schema)
+
+
+def test_the_options_offer_a_validator():
+    validator = SchemaActor.Options("/", {"type": "integer"}).validator
+    assert (validator.is_valid(1), len(list(validator.iter_errors("one")))) == (True, 1)
