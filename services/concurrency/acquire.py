@@ -17,6 +17,7 @@ from actcd.services.concurrency.steps import (
     first_create,
     prefix_of,
     read,
+    session_key,
     transact,
     wait_deletes,
 )
@@ -39,33 +40,37 @@ class Acquired(NamedTuple):
 
 
 def acquire(
-    name: bytes, put: PutRequest, winners: MutableSequence[int], lost_text: str
+    name: bytes, lease: int, value: bytes | None, winners: MutableSequence[int], lost_text: str
 ) -> Generator[Step, Message | None, Acquired]:
-    """Make *put*, and wait until its key is the oldest.  Fails with *lost_text* if the key is deleted before.
+    """Put the key of *lease*, and wait until it is the oldest.  Fails with *lost_text* if it is deleted before.
+
+    If *value* is None, an existing key keeps its value.
 
     *winners* has the create revisions of keys that were acquired recently.  No release can hit these, so as in etcd a
     further call does not write them.
     """
-    key, prefix, own = put.key, prefix_of(name), RangeRequest(key=put.key)
+    key, prefix = session_key(name, lease), prefix_of(name)
+    own, oldest = RangeRequest(key=key), RequestOp(request_range=first_create(prefix))
 
-    def write(created: int) -> Generator[Step, Message | None, TxnResponse]:
+    def write(created: int, value: bytes | None) -> Generator[Step, Message | None, TxnResponse]:
+        put = PutRequest(key=key, value=value or b"", lease=lease, ignore_value=value is None and created > 0)
         request = TxnRequest(
             compare=[created_at(key, created)],
-            success=[RequestOp(request_put=put), RequestOp(request_range=first_create(prefix))],
-            failure=[RequestOp(request_range=own)],
+            success=[RequestOp(request_put=put), oldest],
+            failure=[RequestOp(request_range=own), oldest],
         )
         return transact(request, is_claim=True)
 
-    answer = yield from write(0)
+    answer = yield from write(0, value)
     claimed, existing = answer.header, 0
     while not answer.succeeded:
         found = answer.responses[0].response_range.kvs
         existing = found[0].create_revision if found else 0
-        if existing in winners and found[0].value == put.value:
+        if existing in winners and _oldest(answer) == existing and value in {None, found[0].value}:
             return Acquired(existing, claimed, answer.header)
-        answer = yield from write(existing)
+        answer = yield from write(existing, value)
     header, written = answer.header, answer.header.revision
-    created, first = existing or written, answer.responses[1].response_range.kvs[0].create_revision
+    created, first = existing or written, _oldest(answer)
     try:
         if first != created:
             yield from wait_deletes(prefix, created)
@@ -74,7 +79,7 @@ def acquire(
             if not held.kvs:
                 raise fail(lost_text)  # noqa: TRY301 - with the clean-up below
             # The release of another call that has written the key may be on its way.
-            if held.kvs[0].mod_revision != written and not (yield from write(created)).succeeded:
+            if held.kvs[0].mod_revision != written and not (yield from write(created, None)).succeeded:
                 raise fail(lost_text)  # noqa: TRY301 - with the clean-up below
         yield CheckCancelled()
     except Exception:  # a cancellation, a failed step, or a bug
@@ -83,3 +88,8 @@ def acquire(
         raise
     winners.append(created)
     return Acquired(created, claimed, header)
+
+
+def _oldest(claim: TxnResponse) -> int:
+    """Return the create revision of the oldest key below the name."""
+    return claim.responses[1].response_range.kvs[0].create_revision

@@ -61,7 +61,7 @@ def campaign(
     """Wait to become the leader.  A call that fails or is cancelled leaves no key behind."""
     lease = yield from session(request.lease)
     key = session_key(request.name, lease)
-    won = yield from acquire(request.name, PutRequest(key=key, value=request.value, lease=lease), winners, NOT_LEADER)
+    won = yield from acquire(request.name, lease, request.value, winners, NOT_LEADER)
     leader = LeaderKey(name=request.name, key=key, rev=won.create_revision, lease=lease)
     return CampaignResponse(header=won.claimed, leader=leader)
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from actcd.proto.lock_pb2 import LockResponse, UnlockResponse
-from actcd.proto.rpc_pb2 import PutRequest
 from actcd.services.concurrency.acquire import acquire
 from actcd.services.concurrency.steps import (
     delete,
@@ -36,7 +35,7 @@ def lock(request: LockRequest, winners: MutableSequence[int]) -> Generator[Step,
     """
     lease = yield from session(request.lease)
     key = session_key(request.name, lease)
-    won = yield from acquire(request.name, PutRequest(key=key, lease=lease), winners, SESSION_EXPIRED)
+    won = yield from acquire(request.name, lease, None, winners, SESSION_EXPIRED)
     return LockResponse(header=won.confirmed, key=key)
 
 

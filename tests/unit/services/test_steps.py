@@ -60,10 +60,11 @@ def claimed(revision: int, first: int) -> TxnResponse:
     return TxnResponse(header=header(revision), succeeded=True, responses=[ResponseOp(), oldest])
 
 
-def present(revision: int, value: bytes = b"v") -> TxnResponse:
-    """Return the response to a transaction whose key already existed."""
+def present(revision: int, value: bytes = b"v", first: int = 0) -> TxnResponse:
+    """Return the response to a transaction whose key already existed.  Without *first*, it is the oldest."""
     kvs = [KeyValue(key=b"e/7", create_revision=revision, value=value)]
-    return TxnResponse(header=header(9), responses=[ResponseOp(response_range=RangeResponse(kvs=kvs))])
+    oldest = claimed(9, first or revision).responses[1]
+    return TxnResponse(header=header(9), responses=[ResponseOp(response_range=RangeResponse(kvs=kvs)), oldest])
 
 
 def found(*keys: bytes, revision: int = 9) -> RangeResponse:
@@ -184,6 +185,23 @@ def test_a_key_that_another_call_has_written_during_the_wait_is_written_again() 
     steps, answer = drive(lock.lock(LOCK, []), *waits, won(13), None)
     assert (asked(steps[-2])[1].compare[0].create_revision, answer.key) == (4, b"l/7")
     assert drive(lock.lock(LOCK, []), *waits, TxnResponse(), None)[1].message == "mutex: session is expired"
+
+
+def test_a_waiting_campaign_keeps_the_value_of_a_later_one() -> None:
+    steps, _ = drive(election.campaign(CAMPAIGN, []), None, claimed(4, 3), *WAITS[2:])
+    put = asked(steps[-1])[1].success[0].request_put
+    assert (put.value, put.ignore_value) == (b"", True)
+
+
+def test_a_repeated_lock_keeps_the_value_that_its_holder_has_put() -> None:
+    steps, _ = drive(lock.lock(LOCK, []), None, present(3, b"owner"))
+    assert [asked(step)[1].success[0].request_put.ignore_value for step in steps[1:]] == [False, True]
+    assert drive(lock.lock(LOCK, [3]), None, present(3, b"owner"))[1].key == b"l/7"
+
+
+def test_a_key_that_was_created_together_with_the_winner_of_another_lock_waits() -> None:
+    steps, answer = drive(lock.lock(LOCK, [5]), None, present(5, b"", first=3), claimed(10, 3), found(b"l/1"))
+    assert (type(steps[-1]), answer) == (Watch, None)
 
 
 def test_a_watch_that_is_cancelled_ends_the_campaign() -> None:
