@@ -107,7 +107,7 @@ class Forwarding:
         self._tokens = tokens
         self._unreached_since_s = inf
         self.unreached_s = 0.0
-        """The time from the first to the last of the requests that have failed since this leader last responded."""
+        """The time from the first to the last of the renewals that have failed since this leader last responded."""
         self._queues: dict[str, deque[_Forward]] = {lane: deque() for lane in (RENEWALS, QUESTIONS, TICKETS)}
         self._failed: list[_Forward] = []
         """Requests to repeat at the next tick."""
@@ -130,9 +130,11 @@ class Forwarding:
         if forward is None:
             return  # not a forwarded request, or the leader has changed since
         self._sent_counts[forward.lane] -= 1
-        is_unreached = answer is None or answer.status >= HTTPStatus.BAD_GATEWAY  # from a proxy
-        self._unreached_since_s = min(self._unreached_since_s, now_s) if is_unreached else inf
-        self.unreached_s = max(0.0, now_s - self._unreached_since_s)
+        if answer is not None and answer.status < HTTPStatus.BAD_GATEWAY:  # higher ones are from a proxy
+            self._unreached_since_s, self.unreached_s = inf, 0.0
+        elif forward.lane == RENEWALS:  # the others may time out at a healthy leader that waits for an entry
+            self._unreached_since_s = min(self._unreached_since_s, now_s)
+            self.unreached_s = now_s - self._unreached_since_s
         if answer and answer.status == HTTPStatus.ACCEPTED and (ticket := decode_ticket(answer.body.decode("latin-1"))):
             self._queues[TICKETS].append(forward._replace(ticket=ticket))
         elif answer is None or not forward.answer(answer):

@@ -109,6 +109,21 @@ def test_a_leader_is_unreached_after_failures_for_an_election_timeout(response, 
     assert bool(made.raft.of(LeaderUnreached)) is is_unreached
 
 
+@pytest.mark.parametrize("has_tickets", [False, True])
+def test_requests_that_may_wait_for_a_long_entry_do_not_count_against_the_leader(has_tickets):
+    made = Peered()
+    made.renew((1, B), (2, B))
+    if has_tickets:
+        made.respond(PeerResponse(202, b"ticket=1.5"))
+    made.tell(Withdraw([1], made.asker))
+    first, second = made.peers.take()
+    for request in (first, second):
+        made.tell(Reply(request.token, None))
+        for _ in range(4):
+            made.pass_time(0.4)
+    assert not made.raft.of(LeaderUnreached)
+
+
 @pytest.mark.parametrize("other", [ETCD, None], ids=["etcd", "unknown"])
 def test_checkpoints_exist_only_while_all_members_run_actcd(other):
     made = Peered(other)
