@@ -23,9 +23,19 @@ if TYPE_CHECKING:
     from actcd.net.rpc import Limits, Routes
 
 PING_STRIKES_MAX: Final = 2
+CHECK_S: Final = 0.2
 
-# grpcio logs each header that is not UTF-8 as an error, with a stack and the value, which may be a token.
-logging.getLogger("grpc._cython.cygrpc").addFilter(lambda record: record.msg != "Invalid encoding on %s")
+
+def _is_worth_logging(record: logging.LogRecord) -> bool:
+    """Whether *record* is more than grpcio's stack for a header that is not UTF-8, whose value may be a token."""
+    if record.name == "asyncio":
+        error = record.exc_info[1] if record.exc_info else None
+        return not (isinstance(error, UnicodeDecodeError) and "never retrieved" in record.getMessage())
+    return record.msg != "Invalid encoding on %s" and not isinstance(record.msg, UnicodeDecodeError)
+
+
+logging.getLogger("grpc._cython.cygrpc").addFilter(_is_worth_logging)
+logging.getLogger("asyncio").addFilter(_is_worth_logging)
 
 
 class GrpcioListener:
@@ -48,9 +58,30 @@ class GrpcioListener:
         self._credentials = credentials
         self._reuse_port = reuse_port
         self._server: grpc.aio.Server | None = None
+        self._keeper: asyncio.Task[None] | None = None
 
     async def start(self, address: str) -> int:
         """Listen on *address*, HOST:PORT (0: any) or unix:PATH; return the port.  Raises RuntimeError if that fails."""
+        port = await self._listen(address)
+        if address.endswith(":0") and not address.startswith("unix"):
+            address = f"{address[:-1]}{port}"
+        self._keeper = asyncio.create_task(self._keep_listening(address))
+        return port
+
+    async def _keep_listening(self, address: str) -> None:
+        """Replace grpcio's server when a path that is not UTF-8 has ended it.  Its other crashes are fatal."""
+        try:
+            while (server := self._server) is not None:
+                try:
+                    await server.wait_for_termination(CHECK_S)  # with open calls, it raises only at the timeout
+                except UnicodeDecodeError:
+                    logging.getLogger("grpc").warning("a path that is not UTF-8 has ended grpcio's server; restarting")
+                    await asyncio.shield(server.stop(None))
+                    await self._listen(address)
+        except Exception as error:  # noqa: BLE001 - the port would stay silent
+            self._fatal(error)
+
+    async def _listen(self, address: str) -> int:
         limits = self._limits
         options: list[tuple[str, Any]] = [
             ("grpc.so_reuseport", int(self._reuse_port)),
@@ -87,16 +118,19 @@ class GrpcioListener:
 
     async def drain(self, timeout_s: float) -> bool:
         """Stop accepting and finish the calls in flight; return whether they ended within *timeout_s*."""
-        if self._server is None:
-            return True
         started_s = asyncio.get_running_loop().time()
-        await self._server.stop(timeout_s)
+        await self._stop(timeout_s)
         return asyncio.get_running_loop().time() - started_s < timeout_s
 
     async def close(self) -> None:
         """Close all connections.  Calls in flight are cancelled."""
+        await self._stop(None)
+
+    async def _stop(self, grace_s: float | None) -> None:
+        if self._keeper is not None:
+            self._keeper.cancel()
         if self._server is not None:
-            await self._server.stop(None)
+            await self._server.stop(grace_s)
 
 
 class Turns:

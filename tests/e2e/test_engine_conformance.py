@@ -25,6 +25,7 @@ from actcd.net import supervision
 from actcd.net.grpcio.engine import GrpcioListener
 from actcd.net.listener import NativeListener
 from actcd.net.rpc import OK, Call, Code, HttpRequest, HttpResponder, Limits, Routes, Status, Stream
+from tests.fuzz.odd import wire
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine, Iterator
@@ -304,6 +305,16 @@ def test_unknown_services_and_methods_fail_as_in_grpc_go(channel: grpc.Channel) 
         Code.UNIMPLEMENTED,
         "unknown service no.Such",
     )
+
+
+def test_the_port_survives_a_path_that_is_not_utf8(engine: Engine, channel: grpc.Channel) -> None:
+    future: Any = unary_unary(channel, "Never").future(b"")
+    eventually(lambda: bool(engine.service.held))
+    for _ in range(2):  # with an open call, and without
+        assert wire.call(engine.port, b"/test.Echo/\xb5", [b""], timeout_s=WAIT_S)[0] != Code.OK
+        eventually(lambda: wire.call(engine.port, "/test.Echo/Echo", [b"hello"])[2] == b"hello")
+        future.cancel()
+    assert engine.faults.empty()
 
 
 def test_a_service_sees_the_context_of_a_call(channel: grpc.Channel) -> None:

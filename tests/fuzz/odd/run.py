@@ -105,6 +105,8 @@ def run(mode, seed, count, folder):
             kind, path = sender.pick(kinds), sender.pick(DRAWN)
             succeeded[kind] += getattr(sender, kind)(path)
         assert front.process.poll() is None, front.log_tail(16_000)
+        status = "/etcdserverpb.Maintenance/Status"
+        wait_for(lambda: wire.call(front.client_port, status, [b""])[0] >= 0, 60, "an answer over gRPC")
         member.kill()
         member.launch()  # its actors interpret the stored values again
         wait_for(lambda: member.process.poll() is not None or member.page("/metrics")[0] == 200, 120, "a restart")
