@@ -50,8 +50,9 @@ class Scheduler:
 class Process:
     """The host and the dispatcher of one writer's actors."""
 
-    def __init__(self, scheduler):
+    def __init__(self, scheduler, on_sent):
         self.scheduler = scheduler
+        self.on_sent = on_sent
         self.is_dead = False
         self.paused_until_s = 0.0
         self._actors = []
@@ -94,6 +95,7 @@ class _Mailbox(deque, Mailbox):
         self.put(Envelope(message))
 
     def put(self, envelope):
+        self._process.on_sent(envelope.message)
         self.append(envelope)
         self._plan()
 

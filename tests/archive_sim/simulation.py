@@ -28,7 +28,7 @@ from actcd.archive.timelines.pruning import plan_pruning, prune
 from actcd.archive.timelines.retention import Policy
 from actcd.archive.writing.jobs import maintain
 from actcd.archive.writing.jobs.job import World
-from actcd.archive.writing.jobs.messages import Report, Stop
+from actcd.archive.writing.jobs.messages import Connected, OfSession, Report, Stop
 from actcd.archive.writing.jobs.writer import WriterActor
 from actcd.archive.writing.options import Options
 from actcd.archive.writing.takeover import adopt
@@ -61,7 +61,7 @@ class Restored(NamedTuple):
 class Writer:
     def __init__(self, simulation, name, endpoint, *, has_user):
         self.name, self.endpoint, self.has_user = name, endpoint, has_user
-        self.process = Process(simulation.scheduler)
+        self.process = Process(simulation.scheduler, self._sent)
         self._recorded = endpoint.store
         self._source = SimulatedSource(simulation.scheduler, endpoint, has_user=has_user)
 
@@ -82,6 +82,11 @@ class Writer:
             self.process,
         )
         self._actor = self.process.spawn(WriterActor, world, f"p{next(simulation.numbers)}", self._ended)
+
+    def _sent(self, message):
+        """A watch can also resume at a store that was restored to exactly the recorded state."""
+        if isinstance(message, OfSession) and isinstance(message[-1], Connected):
+            self._recorded = self.endpoint.store
 
     def _ended(self, error):
         assert error is None
