@@ -93,8 +93,6 @@ class ProposalQueue:
         self._queued = QueuedWrites()
         self._dequeued_s: dict[RequestId, float] = {}
         """When the waiting calls that were queued have been proposed. Their timeout begins then."""
-        self._progress_s = 0.0
-        """When a proposal was last applied."""
         self.shed_count = 0
 
     def has_room(self, size_bytes: int) -> bool:
@@ -218,7 +216,7 @@ class ProposalQueue:
                 supervision.run(owner, call.fail, status_of(outcome))
             if were_applied:
                 answered.append(waited)
-                self._backlog.latency_s, self._progress_s = now_s - proposed_s, now_s
+                self._backlog.note_applied(proposed_s, now_s)
             else:
                 self._doubt(request_id, waited)
                 durations.failed(waited, now_s)
@@ -287,12 +285,13 @@ class ProposalQueue:
 
         def is_overdue(waited: Waited) -> bool:
             is_patient = is_delayed and waited[0].deadline_s is not None
-            return max(waited[1], self._progress_s) < now_s - timeout_s and not is_patient
+            return max(waited[1], self._backlog.progress_s) < now_s - timeout_s and not is_patient
 
         for late in self._queued.take_while(lambda each: self._is_too_late(each, now_s)):
             self._shed(late, TooManyRequests(), now_s)
         for overdue in self._queued.take_while(is_overdue):
             self._shed(overdue, self._leadership.timeout_of(overdue[1]), now_s)
+        self._backlog.tick()
         self._dequeue(now_s)
 
     def forget_abandoned(self) -> None:

@@ -1,6 +1,7 @@
 """The writes that wait before they are proposed (core/apply/backlog.py).
 
-Connections take turns, so a light client does not wait for a heavy one. The writes of a connection keep their order.
+Connections take turns, so a light client does not wait for a heavy one. Their queued writes keep their order,
+but a write that is not queued passes them: as in etcd, concurrent calls have no order.
 """
 
 from __future__ import annotations

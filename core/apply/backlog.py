@@ -28,6 +28,9 @@ OVERLOAD_S: Final = 5.0
 OVERLOAD_WAIT_SHARE: Final = 0.25
 """For this time after a missed deadline, or until the queue is empty, writes wait for this share of their timeouts."""
 
+STALL_S: Final = 0.5
+"""A longer time without any result is a stall, as in an election. An overloaded member has results all the time."""
+
 _GAIN: Final = 0.5
 """Without a backlog, the writes in flight grow by this share in each round trip."""
 
@@ -43,6 +46,10 @@ class Backlog:
         self._overloaded_until_s = self._missed_timeout_s = 0.0
         self.latency_s = 0.0
         """The time that the last write has taken from its proposal to its result."""
+        self.progress_s = 0.0
+        """When a write was last applied."""
+        self._resumed_s = 0.0
+        """The end of the last stall."""
 
     @property
     def is_long(self) -> bool:
@@ -61,7 +68,9 @@ class Backlog:
 
         That proves an overload, in which each write would be proposed at its last moment, and many answers would be
         late. So for a while, writes that are no more patient wait only briefly (CoDel, as in "Fail at Scale").
+        A stall proves nothing, so the wait counts from its end.
         """
+        since_s = now_s if self._is_stalled(now_s) else max(since_s, self._resumed_s)
         waited_s, timeout_s = now_s - since_s, deadline_s - since_s
         if deadline_s - now_s < min(2 * self.latency_s, waited_s):
             self._overloaded_until_s, self._missed_timeout_s = now_s + OVERLOAD_S, timeout_s
@@ -82,6 +91,19 @@ class Backlog:
         age_s = now_s - commits[0][1] if commits else 0.0
         target_s = max(TARGET_S, self.latency_s - age_s)
         self._fullness = max(age_s / target_s, self._count / TARGET_COUNT)
+
+    def note_applied(self, proposed_s: float, now_s: float) -> None:
+        if self._is_stalled(now_s):
+            self._resumed_s = now_s
+        self.latency_s, self.progress_s = now_s - proposed_s, now_s
+
+    def _is_stalled(self, now_s: float) -> bool:
+        return now_s - self.progress_s > STALL_S
+
+    def tick(self) -> None:
+        """Allow one write if there is no backlog. Those in flight may never end, as when the leader has dropped them."""
+        if not self._commits:
+            self._credit_bytes = max(self._credit_bytes, 1.0)
 
     def earn(self, size_bytes: int) -> None:
         """Count a write that has ended while others wait."""

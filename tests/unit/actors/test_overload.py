@@ -94,3 +94,30 @@ def test_queued_writes_time_out_when_nothing_is_applied():
     member.sync_s = 999
     member.offer(0, 16)
     assert all(call.done for call in calls)
+
+
+@pytest.mark.parametrize("has_ticks", [False, True])
+def test_a_stall_drops_only_the_writes_that_expire_in_it(has_ticks):
+    member = Member()
+    calls = member.offer(2, 1, 5.0)
+    expiring = member.write(2.8, "other")
+    assert member.queue.has_queue
+    for _ in range(30):
+        member.now_s += 0.1
+        if has_ticks:
+            member.queue.tick(member.now_s, 7.0, is_delayed=False)
+    member.offer(0, 2)
+    assert all(call.is_in_time for call in calls)
+    assert expiring.done
+
+
+def test_queued_writes_do_not_wait_for_results_that_never_come():
+    member = Member()
+    calls = member.offer(2, 1, 5.0)
+    skipped = [*member.committed, *member.syncing]
+    member.committed, member.syncing, member.applied = deque(), [], member.applied + len(skipped)
+    skipped += [number for message in member.raft.take() for number, _ in message.proposals]
+    member.queue.set_backlog(member.applied, member.applied, member.now_s)
+    assert member.queue.has_queue
+    member.offer(0, 2)
+    assert [number for number, call in enumerate(calls) if not call.is_in_time] == skipped
