@@ -33,6 +33,10 @@ if TYPE_CHECKING:
 WAITING_CALLS_MAX = 50_000
 """Maximum number of this listener's proposals that wait for their result."""
 
+PROPOSED_BYTES_MAX = 32 << 20
+"""Changes of keys are queued while the proposals without a result have this size. A follower would lose what its
+connection to the leader cannot buffer (net/rafthttp/streams.py)."""
+
 QUEUED_BYTES_MAX = 1 << 30
 """Maximum total size of the writes that wait for a shorter backlog."""
 
@@ -79,6 +83,7 @@ class ProposalQueue:
         """Total size of the proposals that wait for a leader."""
         self._waiting: dict[RequestId, Waited] = {}
         """Calls without a response, oldest first."""
+        self._waiting_bytes = 0
         self._deferred: dict[RequestId, Waited] = {}
         """Calls whose requests are applied, but whose background work is not finished. They do not time out."""
         self._doubted: dict[RequestId, Callable[[bytes | EtcdError], None]] = {}
@@ -106,14 +111,19 @@ class ProposalQueue:
     def add(self, request_id: RequestId, waited: Waited) -> None:
         """Add a proposal to the next batch, or queue it while the backlog is long."""
         data, backlog = waited[3], self._backlog
-        if (
-            (self._queued.count or backlog.is_long)
-            and data[0] in KEY_CHANGES
-            and not backlog.is_light(len(self._waiting), len(data))
-        ):
+        needs_credit = (self.has_queue or backlog.is_long) and not backlog.is_light(len(self._waiting), len(data))
+        if (needs_credit or self._is_full()) and data[0] in KEY_CHANGES:
             self._queued.add(request_id, waited)
         else:
             self._add_to_batch(request_id, waited)
+
+    def _is_full(self) -> bool:
+        return self._waiting_bytes >= PROPOSED_BYTES_MAX and self._leadership.leader != 0
+
+    def _remove(self, request_id: RequestId) -> Waited:
+        waited = self._waiting.pop(request_id)
+        self._waiting_bytes -= len(waited[3])
+        return waited
 
     @property
     def has_queue(self) -> bool:
@@ -132,6 +142,9 @@ class ProposalQueue:
         """Propose as many queued writes as the backlog allows, and drop those that are too late."""
         queued, backlog = self._queued, self._backlog
         while queued.count and (backlog.has_credit or backlog.is_light(len(self._waiting), queued.next_bytes)):
+            if self._is_full():
+                backlog.forfeit()
+                break
             request_id, waited = queued.take()
             if self._is_too_late(waited, now_s):
                 self._shed(waited, TooManyRequests(), now_s)
@@ -157,11 +170,13 @@ class ProposalQueue:
         if not self._leadership.leader:
             self._held_bytes += len(data)
         self._waiting[request_id] = waited
+        self._waiting_bytes += len(data)
         self._next.append((request_id, data))
 
     def propose_as_leader(self, request_id: RequestId, waited: Waited, term: Term) -> None:
         """Send a proposal that raft rejects unless this member leads *term*. It is never forwarded or repeated."""
         self._waiting[request_id] = waited
+        self._waiting_bytes += len(waited[3])
         self._raft.tell(Propose([(request_id, waited[3])], self._proposer, term))
 
     def flush(self) -> None:
@@ -199,7 +214,7 @@ class ProposalQueue:
         slow_before_s = now_s - slow.threshold_s
         answered = []
         for request_id, outcome in outcomes:
-            waited = waiting.pop(request_id, None) or self._deferred.pop(request_id, None)
+            waited = self._remove(request_id) if request_id in waiting else self._deferred.pop(request_id, None)
             if waited is None:
                 if were_applied and request_id in self._doubted:
                     self._doubted.pop(request_id)(outcome)
@@ -248,7 +263,7 @@ class ProposalQueue:
         """Let these calls wait without a timeout."""
         for request_id in request_ids:
             if request_id in self._waiting:
-                self._deferred[request_id] = self._waiting.pop(request_id)
+                self._deferred[request_id] = self._remove(request_id)
                 call, _, tag, _, _ = self._deferred[request_id]
                 if isinstance(call, MeteredCall) and tag != tags.ENTRY_COMPACTION:
                     call.account(0)
@@ -268,7 +283,7 @@ class ProposalQueue:
                 overdue.append(request_id)
         self._failed_count += len(overdue)
         for request_id in overdue:
-            waited = self._waiting.pop(request_id)
+            waited = self._remove(request_id)
             self._dequeued_s.pop(request_id, None)
             call, since_s, _, proposed, owner = waited
             supervision.run(owner, call.fail, status_of(self._leadership.timeout_of(since_s)))
@@ -302,7 +317,7 @@ class ProposalQueue:
             if waited is None:
                 continue
             if waited[0].done:
-                del self._waiting[proposal[0]]
+                self._remove(proposal[0])
                 self._dequeued_s.pop(proposal[0], None)
                 self._failed_count += 1
             else:
@@ -315,6 +330,7 @@ class ProposalQueue:
             for call, _, _, _, owner in waiting.values():
                 supervision.run(owner, call.fail, status)
             waiting.clear()
+        self._waiting_bytes = 0
         for call, _, _, _, owner in self._queued.take_while(lambda _: True):
             supervision.run(owner, call.fail, status)
 

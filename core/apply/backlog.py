@@ -112,6 +112,10 @@ class Backlog:
     def spend(self, size_bytes: int) -> None:
         self._credit_bytes = max(self._credit_bytes, 0.0) - size_bytes - ENTRY_BYTES
 
+    def forfeit(self) -> None:
+        """Give up credit that cannot be spent now. Saved up, it would allow a burst."""
+        self._credit_bytes = 0.0
+
     def reset(self) -> None:
         """Handle an empty queue."""
         self._credit_bytes = self._overloaded_until_s = 0.0

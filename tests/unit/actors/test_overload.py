@@ -7,6 +7,7 @@ import structlog
 
 from actcd.actors.serve.proposal_queue import ProposalQueue
 from actcd.core.wire import tags
+from actcd.net.rafthttp.streams import UNSENT_BYTES_MAX
 from actcd.services.interceptors.request_duration import RequestDurations
 from actcd.services.interceptors.slow_requests import SlowRequests
 from actcd.services.proposal_timeouts import Leadership
@@ -26,10 +27,10 @@ class Member:
         self.queue = ProposalQueue(self.raft, None, leadership, durations, slow, None)
         self.calls, self.syncing, self.committed, self.applied = [], [], deque(), 0
 
-    def write(self, timeout_s, peer="heavy"):
+    def write(self, timeout_s, peer="heavy", data=DATA):
         call = FakeCall()
         call.peer, call.deadline_s, call.is_in_time = peer, timeout_s and self.now_s + timeout_s, False
-        self.queue.add(len(self.calls), (call, self.now_s, tags.ENTRY_TXN, DATA, None))
+        self.queue.add(len(self.calls), (call, self.now_s, tags.ENTRY_TXN, data, None))
         self.calls.append(call)
         return call
 
@@ -121,3 +122,15 @@ def test_queued_writes_do_not_wait_for_results_that_never_come():
     assert member.queue.has_queue
     member.offer(0, 2)
     assert [number for number, call in enumerate(calls) if not call.is_in_time] == skipped
+
+
+def test_large_writes_in_flight_fit_into_the_connection_to_the_leader():
+    member, data = Member(0.2), tags.ENTRY_PUT + bytes(10**6)
+    calls = [member.write(20.0, data=data) for _ in range(500)]
+    calls.append(member.write(1.0, "light"))
+    for _ in range(100):
+        member.offer(0, 0.1)
+        assert (len(member.syncing) + len(member.committed)) * len(data) < UNSENT_BYTES_MAX
+    assert all(call.is_in_time for call in calls)
+    member.write(20.0, data=data)
+    assert not member.queue.has_queue
