@@ -73,6 +73,7 @@ class SharedStream(StreamHandler):
         self._asked = 0
         self._asked_max = asked_max
         self._paused = False
+        self._owner = supervision.owner()
         sharing_actor.tell(ClientOpened(number, group, front))
 
     @override
@@ -99,6 +100,9 @@ class SharedStream(StreamHandler):
 
     def send(self, message: bytes) -> None:
         """Send *message* to the client."""
+        supervision.run(self._owner, self._send, message)
+
+    def _send(self, message: bytes) -> None:
         self._asked -= 1
         self._stream.send(message)
         if not self._blocked and self._stream.unsent_bytes > UNSENT_BYTES_MAX:
