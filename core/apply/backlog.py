@@ -101,7 +101,7 @@ class Backlog:
         return now_s - self.progress_s > STALL_S
 
     def tick(self) -> None:
-        """Allow one write if there is no backlog. Those in flight may never end, as when the leader has dropped them."""
+        """Allow one write if there is no backlog. Those in flight may never end, as when the leader drops them."""
         if not self._commits:
             self._credit_bytes = max(self._credit_bytes, 1.0)
 
