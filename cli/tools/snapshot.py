@@ -101,6 +101,11 @@ def _save_directory(given: Invocation) -> None:
     folder, path = SeatFolder(given[_DATA_DIR], given[_WAL_DIR]), Path(given.words[0])
     if path.is_dir() or not path.parent.is_dir():
         raise BadArguments(f"{path} must be a file in a folder that exists")
+    own_wal = SeatFolder(folder.path).wal
+    if any(own_wal.glob("*.wal")) and own_wal.resolve() != folder.wal.resolve():  # as each folder in aside/ has
+        raise BadArguments(
+            f"{folder.path} has its own log: leave out --wal-dir. If {own_wal} is an outdated copy, move it away"
+        )
     try:
         saved = save_stopped(folder, path, end_index=given[_END_INDEX])
     except (NotUsable, OSError) as error:

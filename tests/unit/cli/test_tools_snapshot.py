@@ -231,6 +231,17 @@ def test_a_newer_cluster_version_is_dropped(tmp_path: Path, capsys: pytest.Captu
     assert left == (None, None)
 
 
+def test_a_store_is_not_saved_with_the_log_of_another(snapshot, tmp_path, capsys):
+    data_dir, wal_dir, saved = tmp_path / "aside", tmp_path / "wal", tmp_path / "saved.db"
+    assert run(["restore", str(snapshot), f"--data-dir={data_dir}"]) == 0
+    assert run(["restore", str(snapshot), f"--data-dir={tmp_path / 'new'}", f"--wal-dir={wal_dir}"]) == 0
+    assert run(["save", str(saved), f"--data-dir={data_dir}", f"--wal-dir={wal_dir}"]) == EXIT_BAD_ARGUMENTS
+    assert "has its own log" in capsys.readouterr().err
+    assert not saved.exists()
+    assert run(["save", str(saved), f"--data-dir={data_dir}", f"--wal-dir={data_dir}/member/wal"]) == 0
+    assert run(["save", str(saved), f"--data-dir={tmp_path / 'new'}", f"--wal-dir={wal_dir}"]) == 0
+
+
 def test_missing_files_are_named(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """A misspelt name is the most common mistake."""
     assert run(["status", str(tmp_path / "none")]) == EXIT_FAILED
