@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from actcd.archive.buckets.places import read_place
+from actcd.archive.format import catalog
 from actcd.archive.writing.takeover import predecessor_in
 from actcd.cli.archive.common import AT, BEFORE_DELETE, IDENTITY, REVISION, TIMELINE, checked_url, described, opened
 from actcd.cli.archive.restore import OLD_USERS, chosen_state, save_state
@@ -68,13 +70,11 @@ def read_backup(given: Invocation, config: Config, seated: Predecessor, folder: 
         warnings += shortcomings(save_stopped(data, snapshot, config), data)
         cluster = unless_running(configured())
         return Backup(snapshot, f"the data in {source}", is_checked=True, cluster=cluster, warnings=tuple(warnings))
-    if source and (inside := sorted(str(each.parent) for each in path.glob("*/member"))):
-        raise NotUsable(f"{source} contains no archive. Choose one of its data directories: {', '.join(inside)}")
     if path.is_file():
         return Backup(path, f"the snapshot {source}", given[_SKIP_HASH], unless_running(configured()), tuple(warnings))
     url = checked_url(source)
-    if (local := read_place(url).folder) and not Path(local).is_dir():
-        raise NotUsable(f'"{url}" is neither a snapshot file, nor a data directory, nor the folder of an archive')
+    if local := read_place(url).folder:
+        check_archive_folder(Path(local))
     archive = opened(url, given)
     with Progress() as progress:
         plan = chosen_state(archive, given, folder, progress, seated.revision)
@@ -83,3 +83,20 @@ def read_backup(given: Invocation, config: Config, seated: Predecessor, folder: 
     if cluster is None:
         warnings.append("The archive's cluster runs elsewhere. This one becomes a copy, which the archive refuses.")
     return Backup(snapshot, described(plan.point), is_checked=True, cluster=cluster, warnings=tuple(warnings))
+
+
+def check_archive_folder(path: Path) -> None:
+    """Raise NotUsable if *path* is no folder, or is one level above or below a backup."""
+    if not path.is_dir():
+        raise NotUsable(f'"{path}" is neither a snapshot file, nor a data directory, nor the folder of an archive')
+    if _is_backup(path) or any(path.glob("[0-9]" * 4)):  # timelines can be read without the identity
+        return
+    if near := [f"\n  {each}" for each in sorted(path.iterdir()) if _is_backup(each)]:
+        raise NotUsable(f"{path} contains no archive. Choose one of the backups in it:{''.join(near)}")
+    if _is_backup(parent := path.absolute().parent):
+        raise NotUsable(f"{path} contains no archive. It is only a part of {parent}")
+
+
+def _is_backup(path: Path) -> bool:
+    """Return whether *path* is a data directory or an archive; False if it cannot be read, like lost+found."""
+    return any(os.access(path / name, os.F_OK) for name in ("member", catalog.IDENTITY))

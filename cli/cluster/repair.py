@@ -9,13 +9,14 @@ from __future__ import annotations
 import sys
 import time
 from contextlib import ExitStack, contextmanager
+from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from actcd.cli.archive.common import reported
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, EXIT_INTERRUPTED, CommandError
 from actcd.cli.cluster.asking import ask_cluster
 from actcd.cli.cluster.backups import BACKUP_FLAGS, Backup, read_backup
-from actcd.cli.cluster.settings import SHARED, config_of
+from actcd.cli.cluster.settings import CONFIG_FILE, SHARED, config_of
 from actcd.cli.cluster.showing import status_text
 from actcd.cli.data.convert import give_to_owner
 from actcd.cli.data.recover import save_whole_log
@@ -48,7 +49,6 @@ from actcd.files.filesystem import PosixFileSystem
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
-    from pathlib import Path
 
     from actcd.cli.data.restore import Restored
     from actcd.cli.tools.commands import Invocation
@@ -139,7 +139,9 @@ def _undoing(given: Invocation, aside: Path | None, better: str) -> str:
         return f"This seat had no data. To undo this restore, {elsewhere}." if better else "This seat had no data."
     # A seat that still runs 0.2.0 names the folder itself, a moment later.
     aside = min((each for each in aside.parent.glob("[0-9]*") if each >= aside), default=aside)
-    command = given.with_words([str(aside.absolute())]).command_line(without=(*BACKUP_FLAGS, _YES, _BUMP, _TIMEOUT))
+    file = [f"--config-file={Path(given[CONFIG_FILE]).expanduser().absolute()}"] if given[CONFIG_FILE] else []
+    omitted = (*BACKUP_FLAGS, _YES, _BUMP, _TIMEOUT, CONFIG_FILE)
+    command = given.with_words([str(aside.absolute())]).command_line(*file, without=omitted)
     if better:
         return f"This seat was behind. To undo this restore, {elsewhere}. For the data of this seat, run:\n{command}"
     return f"To undo this restore, run:\n{command}"

@@ -20,12 +20,12 @@ if TYPE_CHECKING:
     from actcd.cli.tools.commands import Invocation
     from actcd.config.schema import Config
 
-_CONFIG_FILE = text_option(
+CONFIG_FILE = text_option(
     "config-file", "The members' configuration file; by default ETCD_CONFIG_FILE", placeholder="FILE"
 )
 _MEMBERS = text_option("members", "The list, as name=URL,name=URL, if there is no file and no peer TLS")
 _NAME = text_option("name", "This machine's seat, if that is not its host name")
-SHARED = (_CONFIG_FILE, _MEMBERS, _NAME)
+SHARED = (CONFIG_FILE, _MEMBERS, _NAME)
 
 
 def config_of(given: Invocation, *, is_local: bool = False) -> Config:
