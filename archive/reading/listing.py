@@ -54,9 +54,9 @@ class Listing:
         """The timelines in which a moment is looked up."""
         return self.lines if self.chosen else candidates(self.lines)
 
-    def choice_needed(self, reason: str) -> ChoiceNeeded:
-        """Return the error that asks for one of the timelines."""
-        return choice_needed(reason, self.lines, self.command)
+    def choice_needed(self, reason: str, among: Sequence[Line] = ()) -> ChoiceNeeded:
+        """Return the error that asks for a timeline *among* these; by default among all."""
+        return choice_needed(reason, among or self.lines, self.command)
 
     def line(self, number: int) -> Line:
         """Return a timeline by its number."""

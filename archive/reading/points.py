@@ -71,14 +71,16 @@ def _last_revision(timeline: Timeline, claimed: int) -> int:
 def point_at_revision(listing: Listing, revision: int) -> Point:
     """Return *revision* of the newest timeline that has it."""
     lines = listing.candidates
-    holding = [each for each in lines if any(first <= revision <= last for first, last in each.timeline.spans)]
+    choices = [each for each in listing.lines if any(first <= revision <= last for first, last in each.timeline.spans)]
+    holding = [each for each in lines if any(each.number == it.number for it in choices)]
     line = holding[-1] if holding else lines[-1]
     if len(holding) != 1:
         certain(listing, line)
     for later in lines:
         if later.number > line.number and revision <= later.timeline.last_revision:
             raise listing.choice_needed(
-                f"revision {revision} is in timeline {line.number}, and timeline {later.number} may have had another"
+                f"revision {revision} is in timeline {line.number}, and timeline {later.number} may have had another",
+                choices,
             )
     return _point(listing, line.timeline, revision)
 

@@ -243,6 +243,16 @@ def test_an_origin_of_0_1_0_counts_by_its_position_and_not_by_equal_content(posi
     run("get", tmp_path / "archive", "leased", "--at", show_moment(time_of(7)), code=int(position == [0, 0]))
 
 
+def test_only_timelines_that_have_the_revision_are_offered(source, tmp_path, capsys):
+    source.compact(8)
+    source.timeline = 2
+    source.begin(time_of(100), is_restored=True).save(time_ms=time_of(100))
+    run("get", tmp_path / "archive", "a", "--revision=4", "--print-value-only", code=1)
+    (command,) = capsys.readouterr().err.splitlines()[2::2]
+    run(*shlex.split(command)[2:])
+    assert capsys.readouterr().out == "2\n"
+
+
 def test_pruning_does_not_give_a_time_or_revision_to_the_abandoned_timeline(source, tmp_path, capsys):
     later = Source(source.objects, timeline=2).begin(time_of(100), is_restored=True)
     later.write((b"a", b"1"))
