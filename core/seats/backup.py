@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from actcd.core.metrics import Sample
 
 LAG_S_MAX: Final = 60
-"""As in the alert ArchiveBehind."""
+"""As in the alert ActcdArchiveBehind."""
 _PREFIX: Final = "actcd_archive_"
 
 
