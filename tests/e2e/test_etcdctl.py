@@ -261,7 +261,7 @@ _HIDDEN: Final = (
     (re.compile(r"([-─])\1{2,}"), "---"),  # columns are as wide as ids, and leading zeros are not printed
     (re.compile(r" {2,}"), "  "),
     (re.compile(r"remaining\(\d+s\)"), "remaining(SECONDS)"),
-    (re.compile(r'"ttl":99\d'), '"ttl":SECONDS'),
+    (re.compile(r'"ttl":9\d\d'), '"ttl":SECONDS'),
     (re.compile(r"^\n.*", re.DOTALL), "PROTOBUF"),
 )
 
@@ -332,6 +332,7 @@ class Pair:
         self.differ = False
         servers = [Server(program, folder / program.name, CHEAP) for program in (actcd(), reference)]
         self._stack.enter_context(running_together(*servers))
+        wait_for(lambda: b"unknown" not in servers[1].page("/version")[1], 60, "etcd has set its storage version")
         self.subject, self.reference = (Session(server) for server in servers)
 
     def compare(self, script: Sequence[Step], tool: str) -> None:
