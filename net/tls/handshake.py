@@ -31,6 +31,9 @@ if TYPE_CHECKING:
 HANDSHAKES_MAX: Final = 1000
 """Concurrent handshakes of one listener."""
 
+HELLO_BYTES: Final = 16 << 10
+"""A queued connection is read up to this size, so that its end is noticed and a client that gave up costs nothing."""
+
 REFUSALS_REMEMBERED_MAX: Final = 100
 QUIET_S: Final = 60.0
 """A client that is rejected repeatedly for the same reason is logged again only after a pause of this length."""
@@ -123,7 +126,7 @@ class HandshakeConnection(SharedBufferProtocol):
         self._hello += data
         self._tracker.remove(self)  # it waits for us now, so newer connections must not displace it
         self._server.handle_input(self, self._server.now())
-        if self.queued and self._transport is not None:
+        if len(self._hello) > HELLO_BYTES and self._transport is not None:
             self._transport.pause_reading()
 
     def proceed(self) -> bool:

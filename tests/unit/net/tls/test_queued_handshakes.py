@@ -1,0 +1,27 @@
+"""Handshakes that wait for their turn at a busy member."""
+
+from actcd.net.tls.handshake import HELLO_BYTES, HandshakeConnection, HandshakeTracker, TlsPolicy
+from tests.unit.net.harness import FakeTransport, World
+
+
+def queued_handshake():
+    server, transport = World().commons, FakeTransport()
+    connection = HandshakeConnection(HandshakeTracker(server, TlsPolicy(None)))
+    connection.connection_made(transport)
+    server.input.put(connection)
+    connection.data_received(b"\x16" + bytes(2000))
+    return connection, transport
+
+
+def test_a_client_that_gives_up_costs_no_handshake():
+    connection, transport = queued_handshake()
+    assert transport.is_reading()  # so asyncio sees the end, and closes
+    transport.close()
+    connection.proceed()
+    assert not transport.written
+
+
+def test_the_buffer_is_bounded():
+    connection, transport = queued_handshake()
+    connection.data_received(bytes(HELLO_BYTES))
+    assert not transport.is_reading()
