@@ -127,7 +127,7 @@ reference/%/etcd: tools/reference/%/go.mod tools/reference/%/go.sum
 # processors ten minutes, once. micromamba, which must be installed, installs CoreDNS, Patroni with PostgreSQL, Traefik and
 # Vault from conda-forge, and PyTorch.
 test-programs: $(VENV)/dev.stamp reference/kubernetes/kube-apiserver build/programs/bin/patroni test-torchrun
-	$(BIN)/pytest -n 3 tests/e2e/test_programs.py
+	$(BIN)/pytest -n 3 tests/e2e/installation/test_programs.py
 
 reference/kubernetes/kube-apiserver: tests/interop/kubernetes/go.mod
 	go -C $(<D) build -ldflags='-s -w' -o $(abspath $(@D))/ tool
@@ -153,7 +153,7 @@ test-client: $(VENV)/dev.stamp
 # server SeaweedFS from conda-forge; npm installs Azurite, the emulator of Azure Storage. Also runs the long drills
 # and the simulation of archives.
 test-archive: $(VENV)/dev.stamp build/seaweedfs/bin/weed build/azurite/node_modules/.bin/azurite-blob
-	$(BIN)/pytest -n 2 tests/e2e/test_archive_s3.py tests/e2e/test_archive_azure.py tests/e2e/archive_drills.py tests/archive_sim/planted_faults.py
+	$(BIN)/pytest -n 2 tests/e2e/archive/test_s3.py tests/e2e/archive/test_azure.py tests/e2e/archive/drills.py tests/archive_sim/planted_faults.py
 	$(BIN)/python -m tests.archive_sim 0 200
 
 build/azurite/node_modules/.bin/azurite-blob:
@@ -225,7 +225,7 @@ profile: $(VENV)/dev.stamp
 # Sends new random requests and watches to both actcd and etcd: make fuzz ROUNDS=500. A failure prints its seed.
 ROUNDS ?= 50
 fuzz: $(VENV)/dev.stamp fuzz-decoders fuzz-odd
-	ACTCD_FUZZ_ROUNDS=$(ROUNDS) ACTCD_FUZZ_BASE=$$(date +%s) $(BIN)/pytest -x -q -n 2 -m e2e tests/e2e/test_differential_kv.py tests/e2e/test_differential_watch.py tests/e2e/test_bad_input.py tests/e2e/test_bad_tokens.py tests/e2e/test_store_against_etcd.py
+	ACTCD_FUZZ_ROUNDS=$(ROUNDS) ACTCD_FUZZ_BASE=$$(date +%s) $(BIN)/pytest -x -q -n 2 -m e2e tests/e2e/api/test_differential_kv.py tests/e2e/api/test_differential_watch.py tests/e2e/robustness/test_bad_input.py tests/e2e/security/test_bad_tokens.py tests/e2e/api/test_store_against_etcd.py
 
 # Compares the decoders that are written by hand with protobuf's, on inputs from atheris: make fuzz-decoders FUZZ_S=600.
 FUZZ_S ?= 60

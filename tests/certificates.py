@@ -1,7 +1,7 @@
 """A table of certificates as clients have them, and whether etcd accepts them.
 
-tests/unit/net/tls/test_certificate_table.py compares actcd with the table, tests/e2e/test_certificates_like_etcd.py
-compares the table with etcd.
+tests/unit/net/tls/test_certificate_table.py compares actcd with the table,
+tests/e2e/security/test_certificates_like_etcd.py compares the table with etcd.
 """
 
 from __future__ import annotations

@@ -80,7 +80,7 @@ def route_rows(paths: Iterable[str]) -> list[Row]:
 
 
 def page_rows(paths: Iterable[str]) -> list[Row]:
-    """Return each page.  tests/e2e/test_compatibility.py requests all of them from a member."""
+    """Return each page.  tests/e2e/api/test_compatibility.py requests all of them from a member."""
     return [(path, _PAGES.get(path, WORKS)) for path in paths]
 
 
@@ -112,7 +112,7 @@ def gate_rows(names: Iterable[str]) -> list[Row]:
 
 
 def metric_rows(names: Iterable[str]) -> list[Row]:
-    """Return each metric.  tests/e2e/test_compatibility.py observes that those which work get values."""
+    """Return each metric.  tests/e2e/api/test_compatibility.py observes that those which work get values."""
 
     def state(name: str) -> str:
         if name in STAYING_EMPTY:

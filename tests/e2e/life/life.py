@@ -17,7 +17,7 @@ from actcd.archive import Archive, ArchiveError
 from actcd.client.errors import EtcdError
 from tests.e2e.harness import actcd, wait_for
 from tests.e2e.life.site import PATIENCE_S, Site, firing
-from tests.e2e.test_upgrade import release
+from tests.e2e.upgrades.test_upgrade import release
 
 RELEASED = "a3b54d15"
 

@@ -6,10 +6,10 @@ from http.client import HTTPConnection
 import pyrage
 
 from actcd import Client
+from tests.e2e.clusters.test_seats import get
 from tests.e2e.forked import run_command
 from tests.e2e.harness import reserve_port
 from tests.e2e.seats import Seats
-from tests.e2e.test_seats import get
 from tests.pki import Authority
 
 PATIENCE_S = 300.0

@@ -1,0 +1,1 @@
+"""etcd's API over gRPC and HTTP, mostly compared with etcd."""

@@ -1,0 +1,1 @@
+"""Continuous backups, and restores from them."""

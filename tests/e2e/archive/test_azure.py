@@ -1,0 +1,82 @@
+"""Archives in a container of Azurite, the emulator of Azure Storage, which `make test-archive` installs."""
+
+import hmac
+import os
+import random
+import subprocess
+from base64 import b64encode
+from contextlib import closing, suppress
+from http.client import HTTPConnection
+
+import pytest
+
+from actcd import Client
+from actcd.archive.buckets.objects import open_objects
+from actcd.archive.errors import ObjectExists, ObjectsError
+from actcd.archive.format.catalog import Catalog
+from tests.e2e.archive.test_run import assert_equal, recording
+from tests.e2e.harness import ROOT, reserve_port, wait_for
+
+PROGRAM = ROOT / "build" / "azurite" / "node_modules" / ".bin" / "azurite-blob"
+ACCOUNT, SECRET = "tester", b"tester-secret"
+WAIT_S = 60.0
+
+pytestmark = [
+    pytest.mark.e2e,
+    pytest.mark.long,
+    pytest.mark.skipif(not PROGRAM.exists(), reason="there is no Azurite: make test-archive"),
+]
+
+
+def create_container(port, name):
+    """Return whether the container was created. obstore has no such request."""
+    path, version = f"/{ACCOUNT}/{name}", "2023-11-03"
+    signed = "PUT" + "\n" * 12 + f"x-ms-version:{version}\n/{ACCOUNT}{path}\nrestype:container"
+    signature = b64encode(hmac.digest(SECRET, signed.encode(), "sha256")).decode()
+    headers = {"x-ms-version": version, "authorization": f"SharedKey {ACCOUNT}:{signature}"}
+    with suppress(OSError), closing(HTTPConnection("127.0.0.1", port, timeout=WAIT_S)) as connection:
+        connection.request("PUT", f"{path}?restype=container", headers=headers)
+        return connection.getresponse().status == 201
+    return False
+
+
+@pytest.fixture
+def options(tmp_path):
+    """Start Azurite with the container `backups`, and give obstore's settings for it."""
+    key = b64encode(SECRET).decode()
+    with reserve_port() as reserved:
+        port = reserved.getsockname()[1]
+        command = [PROGRAM, "--blobHost", "127.0.0.1", "--blobPort", str(port), "--disableTelemetry", "--silent"]
+        environment = {**os.environ, "AZURITE_ACCOUNTS": f"{ACCOUNT}:{key}"}
+        with subprocess.Popen([*command, "--inMemoryPersistence"], cwd=tmp_path, env=environment) as process:
+            try:
+                wait_for(lambda: create_container(port, "backups"), WAIT_S, "Azurite has a container")
+                yield {"endpoint": f"http://127.0.0.1:{port}/{ACCOUNT}", "account_name": ACCOUNT, "account_key": key}
+            finally:
+                process.kill()
+
+
+def test_a_container_holds_the_state_of_the_source(options, make_server):
+    """The base is large enough to be uploaded in parts."""
+    objects, server, chance = open_objects("az://backups/etcd", options=options), make_server(), random.Random(1)
+    with Client(server.endpoint) as client:
+        for number in range(7):
+            client.put(f"large/{number}", chance.randbytes(1 << 20))
+        with recording(server, objects):
+            for number in range(2):
+                client.put("a", number)
+                wait_for(lambda: Catalog.of(objects.list()).latest() == client.revision(), WAIT_S, "it is archived")
+    assert_equal(server, objects)
+    assert "writer.json" not in dict(objects.list())
+    objects.delete(["missing"])
+    with pytest.raises(ObjectExists):
+        objects.put_new("archive.json", b"{}")
+
+
+def test_a_refused_request_names_the_remedy(options):
+    with pytest.raises(ObjectsError, match="its bucket does not exist"):
+        open_objects("az://missing/x", options=options).get("archive.json")
+    wrong = open_objects("az://backups/x", options={**options, "account_key": b64encode(b"wrong").decode()})
+    for request in (wrong.list, lambda: wrong.get("a"), lambda: wrong.put("a", b"")):
+        with pytest.raises(ObjectsError, match=r"^az://backups/x refuses access: check the credentials: .*$"):
+            request()

@@ -1,0 +1,1 @@
+"""Data on disks: crashes, damage, lack of space, and upkeep."""

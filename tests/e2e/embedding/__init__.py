@@ -1,0 +1,1 @@
+"""actcd inside other programs and their test suites."""

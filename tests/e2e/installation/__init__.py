@@ -1,0 +1,1 @@
+"""The packages, the documented first steps, and programs that use actcd as their store."""

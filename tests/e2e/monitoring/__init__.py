@@ -1,0 +1,1 @@
+"""Metrics, traces, status pages and the console."""

@@ -1,0 +1,1 @@
+"""A member as a process: its configuration, environment, signals and threads."""

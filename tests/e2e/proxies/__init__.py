@@ -1,0 +1,1 @@
+"""The gRPC proxy and the TCP gateway."""

@@ -1,0 +1,1 @@
+"""Snapshots, and recovery from the loss of members."""

@@ -1,0 +1,1 @@
+"""Members under invalid input and excessive load."""

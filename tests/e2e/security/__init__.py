@@ -1,0 +1,1 @@
+"""Authentication, permissions, TLS and secrets."""

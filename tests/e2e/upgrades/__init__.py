@@ -1,0 +1,1 @@
+"""Upgrades and downgrades, between releases of actcd and of etcd."""
