@@ -210,12 +210,12 @@ bench: $(VENV)/dev.stamp
 # Needs a quiet machine, root, h2load and Go.
 bench-page: $(VENV)/dev.stamp
 	$(BIN)/python -m tools.compiled build
-	$(BIN)/python -m tools.bench.page_run
+	$(BIN)/python -m tools.bench.page_run --rows '$(ROWS)'
 
 # Measures what clients see during faults beside etcd, and rewrites that table of docs/benchmark.md. Takes half an hour,
 # and needs root (python -m tests.illness lists what else, and all scenarios). RUNS=1 is faster.
 bench-faults: compiled $(if $(ACTCD_REFERENCE),,reference/3.7/etcd)
-	$(BIN)/python -m tests.illness.table $(RUNS)
+	$(BIN)/python -m tests.illness.table $(RUNS) --rows '$(ROWS)'
 
 # Writes a flame graph of the server under load: make profile LOAD=txn; see python -m tools.bench.profile --help.
 LOAD ?= put

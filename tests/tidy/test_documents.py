@@ -9,7 +9,7 @@ import pytest
 
 from tests.tidy.test_advisories import NAMED, names_in
 from tests.tidy.test_layers import MAY_IMPORT, ROOT, modules
-from tools.bench import page
+from tools.bench import page, page_data
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -58,4 +58,5 @@ def test_each_use_of_a_librarys_internals_names_a_test_that_exists() -> None:
 
 def test_the_benchmarks_page_its_chart_and_the_readme_show_the_figures_of_the_data_file() -> None:
     """`python -m tools.bench.page` rewrites them."""
-    assert [path.name for path, text in page.documents(page.load()).items() if path.read_text() != text] == []
+    documents = page.documents(page_data.load(page_data.SPEED), page_data.load(page_data.FAULTS))
+    assert [path.name for path, text in documents.items() if path.read_text() != text] == []

@@ -22,7 +22,7 @@ text { font: 13px system-ui, sans-serif; fill: #1f2933 } .paper { fill: #fff } l
 def draw(factors: Mapping[str, float]) -> str:
     """Return the chart. A factor above 1 means that actcd is better."""
     logarithms = [math.log2(factor) for factor in factors.values()]
-    left, right = max(1.0, -min(logarithms)), max(1.0, *logarithms)
+    left, right = -min([-1.0, *logarithms]), max([1.0, *logarithms])
     scale = (WIDTH - 2 * MARGIN) / (left + right)
     axis = round(MARGIN + left * scale)
     height = TOP + ROW_HEIGHT * len(factors) + 8

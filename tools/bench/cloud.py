@@ -35,13 +35,14 @@ TLS_PORT, PEER_PORT, CONTROL_PORT, HTTP_PORT = range(2379, 2383)
 
 FLOOR: Final = "3 members, syncs of {} ms, one sync and one round trip"
 LONE_PUT: Final = "3 members, syncs of {} ms, lone put at the leader"
+LONE_TIME: Final = "3 members, syncs of {} ms, lone put: CPU time of all members"
 PUTS: Final = "3 members, syncs of {} ms, put, 1,000 clients"
-LEADER_TIME: Final = f"{PUTS}: processor time at the leader"
+LEADER_TIME: Final = f"{PUTS}: leader's CPU time"
 READS: Final = "3 members, linearizable range, 1,000 clients"
 UNITS: Final[Mapping[str, str]] = {
     name.format(sync_ms): unit
     for sync_ms in SYNCS_MS
-    for name, unit in {FLOOR: "ms", LONE_PUT: "ms", PUTS: "/s", LEADER_TIME: "us"}.items()
+    for name, unit in {FLOOR: "ms", LONE_PUT: "ms", LONE_TIME: "us", PUTS: "/s", LEADER_TIME: "us"}.items()
 } | {READS: "/s"}
 
 _ROUND_TRIP: Final = """
@@ -133,6 +134,10 @@ def _crowd_per_s(members: Sequence[Member], method: str, request: Message, secon
     return sum(run.requests_per_s for run in runs)
 
 
+def _used_s(members: Sequence[Member]) -> float:
+    return sum(processor_s(member.process.pid) for member in members)
+
+
 def _figures(members: Sequence[Member], seconds: float) -> Iterator[float]:
     """Yield the figures in the order of UNITS."""
     for sync_ms in SYNCS_MS:
@@ -140,7 +145,9 @@ def _figures(members: Sequence[Member], seconds: float) -> Iterator[float]:
             member.disk.set(sync_s=sync_ms / 1000)
         [leader] = [member for member in members if member.leads()]
         yield _floor_ms(leader, members[leader.number - 1])
+        revision, used_s = load.revision(leader.control), _used_s(members)
         yield leader.drive("KV/Put", PUT, h2load.CLIENTS[1], seconds).latency_ms_median
+        yield (_used_s(members) - used_s) / (load.revision(leader.control) - revision) * 1e6
         revision, used_s = load.revision(leader.control), processor_s(leader.process.pid)
         per_s = _crowd_per_s(members, "KV/Put", PUT, seconds)
         written_count = load.revision(leader.control) - revision

@@ -1,6 +1,6 @@
-"""Loads through etcd's Go client (tests/interop/load): Kubernetes' steady state, the mutex, and a fleet's restart.
+"""Loads through etcd's Go client (tests/interop/load): a steady state, the mutex, and a fleet's restart.
 
-They need Go. The steady state uses mutual TLS for clients, as kubeadm sets it up.
+They need Go. The steady state imitates the requests of Kubernetes' API server, with mutual TLS. No Kubernetes runs.
 """
 
 import json
@@ -25,11 +25,11 @@ LISTS_S: Final = 15
 SESSIONS_COUNT: Final = 50
 KUBEADM: Final[Mapping[str, object]] = {**SETTINGS, "snapshot-count": 10_000, "quota-backend-bytes": 8 << 30}
 
-UPDATES: Final = "Kubernetes with 100,000 objects, updates"
+UPDATES: Final = "Go client with 100,000 objects, updates"
 STEADY_UNITS: Final[Mapping[str, str]] = {
     f"{UPDATES}, 1 member": "/s",
     f"{UPDATES}, 1 member: heap after {STEADY_S} s": "MiB",
-    "Kubernetes, paged list of 60,000 pods beside 500 updates/s": "s",
+    "Go client, paged list of 60,000 objects beside 500 updates/s": "s",
     f"{UPDATES}, {MEMBERS_COUNT} members": "/s",
 }
 MUTEX_UNITS: Final[Mapping[str, str]] = {

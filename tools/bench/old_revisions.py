@@ -23,41 +23,51 @@ TEAM: Final = FIRST + b"team-007/"
 TIMEOUT_S: Final = 600.0
 
 
-def row(keys_count: int = KEYS_COUNT) -> Row:
-    figures = (
-        "60 pages of 500 at the newest revision",
-        "60 pages of 500 one write ago",
-        "overwrite all",
-        "10 pages of 500 from before that",
-        "10 counts from before that",
-        "watch of the overwrites with previous values",
-        "the same watch for a 200th of the keys",
-        "compaction",
-        f"revoke a lease of {keys_count // 10:,} keys",
-        "delete all",
-    )
-    units = {f"{keys_count:,} pods, {figure}": "s" for figure in figures}
-    return Row("old revisions", units, lambda bench: dict(zip(units, _measure_s(bench, keys_count), strict=True)))
+def row(keys_count: int = KEYS_COUNT, *, is_brief: bool = False) -> Row:
+    """With *is_brief*, the only read that is measured is the watch of all keys."""
+    in_brief_row = {
+        "60 pages of 500 at the newest revision": False,
+        "60 pages of 500 one write ago": False,
+        "overwrite all": True,
+        "10 pages of 500 from before that": False,
+        "10 counts from before that": False,
+        "the watch of a 200th of the overwrites": False,
+        "watch of the overwrites with previous values": True,
+        "compaction": True,
+        f"revoke a lease of {keys_count // 10:,} keys": True,
+        "delete all": True,
+    }
+    units = {f"{keys_count:,} pods, {figure}": "s" for figure, is_in in in_brief_row.items() if is_in or not is_brief}
+
+    def measure(bench: Bench) -> dict[str, float]:
+        return dict(zip(units, _measure_s(bench, keys_count, is_brief), strict=True))
+
+    return Row("old revisions", units, measure)
 
 
-def _measure_s(bench: Bench, keys_count: int) -> list[float]:
+def _measure_s(bench: Bench, keys_count: int, is_brief: bool) -> list[float]:
+    def unless_brief(*reads: Callable[[], object]) -> list[float]:
+        return [] if is_brief else [_mean_s(read) for read in reads]
+
     numbers = [number * 0x9E3779B97F4A7C15 % 2**64 for number in range(keys_count)]
     keys = [FIRST + b"team-%03d/app-%016x" % (number % 200, number) for number in numbers]
     team_count = sum(key.startswith(TEAM) for key in keys)
     server = Server(bench.server.program, bench.directory / "old", {"quota-backend-bytes": 8 << 30})
     with running(server), connect(server.endpoint) as client:
         loaded = _write(client, keys)
-        figures = [_mean_s(partial(_list, client, 0, 60))]
+        figures = unless_brief(partial(_list, client, 0, 60))
         first_change = _write(client, keys[:1]) + 1
-        figures.append(_mean_s(partial(_list, client, loaded, 60)))
+        figures += unless_brief(partial(_list, client, loaded, 60))
         random.Random(1).shuffle(keys)
         count = pb.RangeRequest(key=FIRST, range_end=END, count_only=True, revision=loaded)
         figures += [
             _timed_s(partial(_write, client, keys)),
-            _mean_s(partial(_list, client, loaded, 10)),
-            _mean_s(lambda: [client.kv.Range(count, timeout=TIMEOUT_S) for _ in range(10)]),
+            *unless_brief(
+                partial(_list, client, loaded, 10),
+                lambda: [client.kv.Range(count, timeout=TIMEOUT_S) for _ in range(10)],
+                partial(_catch_up, client, first_change, TEAM, team_count),
+            ),
             _mean_s(partial(_catch_up, client, first_change, FIRST, keys_count)),
-            _mean_s(partial(_catch_up, client, first_change, TEAM, team_count)),
         ]
         compaction = pb.CompactionRequest(revision=_write(client, keys[:1]), physical=True)
         figures.append(_timed_s(partial(client.kv.Compact, compaction, timeout=TIMEOUT_S)))

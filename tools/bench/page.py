@@ -1,53 +1,19 @@
-"""Write docs/benchmark.json into the documents: the marked parts of docs/benchmark.md and README.md, and the chart."""
+"""Write the benchmark's data into the documents: the marked parts of docs/benchmark.md and README.md, and the chart."""
 
-import json
 import re
 import statistics
 from collections.abc import Iterable, Mapping, Sequence
+from math import inf
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from tools.bench import chart, cloud
-from tools.bench.report import advantage, summary
+from tools.bench.page_data import DOCS, FAULTS, SPEED, Conditions, Figure, Results, load
+from tools.bench.report import number
 
-ROOT: Final = Path(__file__).parents[2]
-DATA: Final = ROOT / "docs/benchmark.json"
-
-IN_CLUSTER: Final = "3 members, "
-FLOORS: Final = {cloud.FLOOR.format(sync_ms) for sync_ms in cloud.SYNCS_MS}
+IN_CLUSTER: Final = "3 members"
+FLOORS: Final = {cloud.FLOOR.format(sync_ms): sync_ms for sync_ms in cloud.SYNCS_MS}
 """Figures of the machine, not of a server."""
-
-
-class Figure(NamedTuple):
-    """One value for each round and program. *threads* is actcd with `dispatcher: threads`."""
-
-    name: str
-    unit: str
-    actcd: Sequence[float]
-    etcd: Sequence[float]
-    threads: Sequence[float] = ()
-
-    @property
-    def factor(self) -> float:
-        return advantage(self.unit, self.actcd, self.etcd)
-
-    @property
-    def is_clear(self) -> bool:
-        """Whether one program is better in all its rounds than the other in any. Nothing else is claimed."""
-        return self.name not in FLOORS and (max(self.actcd) < min(self.etcd) or max(self.etcd) < min(self.actcd))
-
-
-class Run(NamedTuple):
-    date: str
-    actcd: str
-    etcd: str
-    processors: int
-    machine: str
-    python: str
-    seconds: float
-    figures: Sequence[Figure]
-    stolen_share: float = 0.0
-    """Share of the processor time that the host of a virtual machine withheld."""
 
 
 class Topic(NamedTuple):
@@ -60,92 +26,121 @@ class Topic(NamedTuple):
 
 TOPICS: Final = (
     Topic(
-        "delete all",
-        "deleting very many keys",
-        "actcd reads each key's row and record, and writes three rows and a record for it. A deletion of more than "
-        "65,536 keys is written before it is answered. Status, `/metrics` and serializable reads go on meanwhile.",
+        "delete all|revoke",
+        "deleting many keys at once",
+        "actcd updates its indexes on disk for each key, while etcd's index is in memory. Other writes wait meanwhile.",
     ),
-    Topic("^(put|txn|linearizable).*, 1 client", "some requests of a lone client"),
-    Topic("^mutex", "locks"),
+    Topic("overwrite all", "bulk overwrites", "Each put looks up the key's previous version in an index on disk."),
+    Topic("^mutex", "contended locks", "Each handover of the lock waits for single requests, which cannot be batched."),
     Topic(
-        "^3 members.*lone put",
-        "a lone client's puts in a cluster",
-        "The members wait for the processors that they share, and a single entry costs actcd more processor time.",
+        "lone put|1 client",
+        "sequential puts of a single client",
+        "actcd gains by handling requests in batches. A request that arrives alone bears the fixed costs of a batch.",
     ),
     Topic("^memory, empty", "the memory of an empty member", "It includes Python and its libraries."),
 )
 
 
-def load() -> Run:
-    content = json.loads(DATA.read_text())
-    return Run(**{**content, "figures": [Figure(**figure) for figure in content["figures"]]})
+def _compared(results: Results) -> list[Figure]:
+    return [figure for figure in results.figures if figure.name not in FLOORS]
 
 
-def save(run: Run) -> None:
-    """Write the data file, with one line for each figure."""
-    figures = [{field: value for field, value in figure._asdict().items() if value} for figure in run.figures]
-    lines = ",\n".join(f"  {json.dumps(figure)}" for figure in figures)
-    DATA.write_text(json.dumps(run._replace(figures=[])._asdict(), indent=1).replace("[]", f"[\n{lines}\n ]") + "\n")
-
-
-def _behind(run: Run) -> Mapping[Topic, Sequence[Figure]]:
+def _losses(figures: Iterable[Figure]) -> Mapping[Topic, Sequence[Figure]]:
     """Group the figures in which etcd is ahead, the largest lead first."""
     groups: dict[Topic, list[Figure]] = {}
-    for figure in sorted(run.figures, key=lambda figure: figure.factor):
-        if figure.is_clear and figure.factor < 1:
+    for figure in sorted(figures, key=lambda figure: figure.factor or 0):
+        if figure.winner == "etcd":
             known = (topic for topic in TOPICS if re.search(topic.pattern, figure.name))
-            groups.setdefault(next(known, Topic("", "other figures")), []).append(figure)
-    return groups
+            groups.setdefault(next(known, Topic("", "some other figures")), []).append(figure)
+    return dict(sorted(groups.items(), key=lambda group: group[0] not in TOPICS))
 
 
 def _rate(figure: Figure, noun: str) -> str:
-    comparison = f" ({figure.factor:.1f} times etcd's)" if figure.is_clear else ""
+    comparison = f" ({figure.factor:.1f} times etcd's throughput)" if figure.winner else ""
     return f"{round(statistics.median(figure.actcd), -3):,.0f} {noun} per second{comparison}"
 
 
-def _summary(run: Run) -> str:
-    by_name = {figure.name: figure for figure in run.figures}
+def _summary(speed: Results, losses: Iterable[Topic]) -> str:
+    by_name = {figure.name: figure for figure in speed.figures}
     sync_ms = cloud.SYNCS_MS[0]
     lone, puts = by_name[cloud.LONE_PUT.format(sync_ms)], by_name[cloud.PUTS.format(sync_ms)]
+    conditions = speed.rows[puts.row]
     text = (
-        f"Three members with TLS and syncs of {sync_ms} ms, on {run.processors} shared processors, give 1,000 clients "
-        f"{_rate(puts, 'puts')} or {_rate(by_name[cloud.READS], 'reads')}. A lone put takes "
-        f"{statistics.median(lone.actcd):.1f} ms, and {statistics.median(lone.etcd):.1f} ms with etcd {run.etcd}."
+        f"With 1,000 clients, three members serve {_rate(puts, 'puts')} or {_rate(by_name[cloud.READS], 'reads')}, "
+        f"using TLS, {sync_ms} ms per fsync and {conditions.processors} shared CPUs. The latency of a single put is "
+        f"{statistics.median(lone.actcd):.1f} ms, against {statistics.median(lone.etcd):.1f} ms "
+        f"with etcd {conditions.etcd}."
     )
-    titles = sorted((topic for topic in _behind(run) if topic in TOPICS), key=TOPICS.index)
-    if not titles:
-        return text
-    listed = " and ".join(", ".join(topic.title for topic in titles).rsplit(", ", 1))
-    return f"{text} etcd is ahead in {listed}."
+    listed = " and ".join(", ".join(topic.title for topic in losses).rsplit(", ", 1))
+    return f"{text} etcd is ahead in {listed}." if listed else text
 
 
-def _list(run: Run) -> str:
+def _list(losses: Mapping[Topic, Sequence[Figure]]) -> str:
     lines = []
-    for topic, figures in _behind(run).items():
-        leads = "; ".join(f"{1 / figure.factor:.1f} times in *{figure.name}*" for figure in figures)
-        lines.append(f"- **{topic.title[0].upper()}{topic.title[1:]}**: {leads}. {topic.reason}".rstrip())
+    for topic, figures in losses.items():
+        leads = [f"*{each.name}*" + (f" ({1 / each.factor:.2f} times)" if each.factor else "") for each in figures]
+        lines.append(f"- **{topic.title.capitalize()}**: {'; '.join(leads)}. {topic.reason}".rstrip())
     return "\n".join(lines)
 
 
-def _table(figures: Iterable[Figure]) -> str:
-    lines = ["| figure | unit | actcd | etcd | factor |", "| --- | --- | ---: | ---: | ---: |"]
+def _markdown(rows: Iterable[Iterable[str]]) -> str:
+    return "\n".join(f"| {' | '.join(cells)} |" for cells in rows)
+
+
+def _median(values: Sequence[float]) -> str:
+    median = statistics.median(values)
+    return "timed out" if median == inf else number(median)
+
+
+def _speed_table(figures: Iterable[Figure]) -> str:
+    rows = [
+        ["figure", "unit", "actcd", "etcd", "factor", "lowest", "highest", "ahead"],
+        ["---", "---", *["---:"] * 5, "---"],
+    ]
     for each in figures:
-        factor = f"{each.factor:.1f}" if each.is_clear else ""
-        name = each.name.removeprefix(IN_CLUSTER)
-        lines.append(f"| {name} | {each.unit} | {summary(each.actcd)} | {summary(each.etcd)} | {factor} |")
+        factors = [f"{pick(each.factors):.2f}" if each.factors else "" for pick in (statistics.median, min, max)]
+        name = each.name.removeprefix(f"{IN_CLUSTER}, ")
+        rows.append([name, each.unit, _median(each.actcd), _median(each.etcd), *factors, each.winner])
+    return _markdown(rows)
+
+
+def _faults_table(faults: Results) -> str:
+    rows = [["fault", "figure (lower is better)", "unit", "actcd", "etcd", "rounds"], [*["---"] * 3, *["---:"] * 3]]
+    previous = ""
+    for each in faults.figures:
+        fault, _, name = each.name.partition(": ")
+        values = _median(each.actcd), _median(each.etcd), str(faults.rows[each.row].rounds)
+        rows.append(["" if fault == previous else fault, name, each.unit, *values])
+        previous = fault
+    return _markdown(rows)
+
+
+def _floors(speed: Results) -> str:
+    floors = [
+        f"{_median([*each.actcd, *each.etcd])} ms with syncs of {FLOORS[each.name]} ms"
+        for each in speed.figures
+        if each.name in FLOORS
+    ]
+    return f"No put can be faster than one sync and one round trip, which took {', and '.join(floors)}."
+
+
+def _conditions(results: Results) -> str:
+    """Return a list with one item for all rows that were measured under the same conditions."""
+    groups: dict[Conditions, list[str]] = {}
+    for row, conditions in results.rows.items():
+        groups.setdefault(conditions._replace(stolen_share=0), []).append(row)
+    lines = []
+    for each, rows in groups.items():
+        stolen = max(results.rows[row].stolen_share for row in rows)
+        lines.append(
+            f"- {', '.join(f'`{row}`' for row in rows)}: {each.rounds} round{'s' if each.rounds > 1 else ''} of actcd "
+            f"{each.actcd} and etcd {each.etcd} on {each.date}, on {each.processors} CPUs ({each.machine})."
+            + (f" The host withheld up to {stolen * 100:.0f} % of the CPU time." if stolen else "")
+        )
     return "\n".join(lines)
 
 
-def _method(run: Run) -> str:
-    stolen = f"The host withheld {run.stolen_share * 100:.0f} % of the processor time. " if run.stolen_share else ""
-    return (
-        f"actcd {run.actcd} on Python {run.python} and etcd {run.etcd} ran {len(run.figures[0].actcd)} rounds on "
-        f"{run.date}, on {run.processors} processors ({run.machine}). A load lasts at least {run.seconds} s. "
-        f"{stolen}[benchmark.json](benchmark.json) has the values of all rounds."
-    )
-
-
-def filled(path: Path, parts: Mapping[str, str]) -> str:
+def _filled(path: Path, parts: Mapping[str, str]) -> str:
     """Return the text of *path*, with each part between its marks."""
     text = path.read_text()
     for name, part in parts.items():
@@ -154,31 +149,30 @@ def filled(path: Path, parts: Mapping[str, str]) -> str:
     return text
 
 
-def documents(run: Run) -> Mapping[Path, str]:
+def documents(speed: Results, faults: Results) -> Mapping[Path, str]:
     """Return the content that each document must have."""
-    page, readme = ROOT / "docs/benchmark.md", ROOT / "README.md"
-    cluster = [each for each in run.figures if each.name.startswith(IN_CLUSTER)]
-    single = [each for each in run.figures if each not in cluster]
-    single += [
-        each._replace(name=f"`dispatcher: threads`: {each.name}", actcd=each.threads) for each in single if each.threads
-    ]
+    page, readme, figures = DOCS / "benchmark.md", DOCS.parent / "README.md", _compared(speed)
+    cluster = [each for each in figures if IN_CLUSTER in each.name]
+    losses = _losses([*figures, *faults.figures])
     parts = {
-        "summary": _summary(run),
-        "cluster": _table(cluster),
-        "single": _table(single),
-        "behind": _list(run),
-        "run": _method(run),
+        "summary": _summary(speed, losses),
+        "cluster": f"{_speed_table(cluster)}\n\n{_floors(speed)}",
+        "single": _speed_table(each for each in figures if each not in cluster),
+        "behind": _list(losses),
+        "run": _conditions(speed),
+        "faults": _faults_table(faults),
+        "fault runs": _conditions(faults),
     }
-    bars = {each.name: each.factor for each in run.figures if each.is_clear and each.unit != "us"}
+    bars = {each.name: each.factor for each in figures if each.winner and each.factor}
     return {
-        page: filled(page, {name: f"\n\n{part}\n\n" for name, part in parts.items()}),
-        readme: filled(readme, {"summary": _summary(run)}),
+        page: _filled(page, {name: f"\n\n{part}\n\n" for name, part in parts.items()}),
+        readme: _filled(readme, {"summary": parts["summary"]}),
         page.with_suffix(".svg"): chart.draw(bars),
     }
 
 
 def main() -> None:
-    for path, text in documents(load()).items():
+    for path, text in documents(load(SPEED), load(FAULTS)).items():
         path.write_text(text)
 
 

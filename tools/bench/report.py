@@ -20,11 +20,11 @@ def summary(values: Sequence[float]) -> str:
     """Median, with the smallest and largest of several rounds."""
     if not values:
         return "-"
-    median = f"{_number(statistics.median(values))}"
-    return median if len(values) == 1 else f"{median} ({_number(min(values))}-{_number(max(values))})"
+    median = f"{number(statistics.median(values))}"
+    return median if len(values) == 1 else f"{median} ({number(min(values))}-{number(max(values))})"
 
 
-def _number(value: float) -> str:
+def number(value: float) -> str:
     return f"{value:,.0f}" if value >= 100 else f"{value:.3g}"
 
 

@@ -1,0 +1,79 @@
+"""The benchmark's page treats gains and losses alike, and its rows can be measured one at a time."""
+
+import shutil
+from functools import partial
+from math import inf
+
+import pytest
+
+from tests.e2e.harness import Program
+from tests.illness import table
+from tools.bench import page, page_data, page_run, rounds
+from tools.bench.page_data import DOCS, FAULTS, SPEED, Figure, load, record
+
+
+@pytest.fixture
+def data(tmp_path):
+    return shutil.copyfile(SPEED, tmp_path / "data.json")
+
+
+@pytest.mark.parametrize(
+    ("small", "large", "is_decided"),
+    [
+        ([1, 2, 3, 4, 5], [2, 3, 4, 5, 6], True),  # although the ranges overlap
+        ([0] * 5, [inf] * 5, True),
+        ([1, 1, 1, 1, 9], [8] * 5, False),
+        ([1, 1, 1, 1, 8], [8] * 5, False),
+        ([1] * 4, [8] * 4, False),
+    ],
+)
+def test_a_program_is_ahead_if_it_wins_each_of_five_rounds(small, large, is_decided):
+    winners = [Figure("", "", unit, *pair).winner for unit in ("s", "/s") for pair in ((small, large), (large, small))]
+    assert winners == (["actcd", "etcd", "etcd", "actcd"] if is_decided else [""] * 4)
+
+
+@pytest.mark.parametrize("values", [(1, 2), (2, 1), (2, 2)])
+def test_the_page_shows_each_figure_and_lists_each_loss(data, monkeypatch, values):
+    def measure(plan, count, _seconds):
+        return {
+            program.name: {name: [value] * count for name in row.units}
+            for (program, [row]), value in zip(plan.items(), values, strict=True)
+        }
+
+    monkeypatch.setattr(rounds, "measure", measure)
+    monkeypatch.setattr(rounds, "etcd", lambda: Program("etcd", ("etcd",)))
+    record(data, page_run.ROWS, partial(page_run.measure, rounds_count=5), "3.7.4")
+    text = page.documents(load(data), load(FAULTS))[DOCS / "benchmark.md"]
+    for figure in load(data).figures:
+        if figure.name not in page.FLOORS:
+            assert f"| {figure.name.removeprefix('3 members, ')} | {figure.unit} | {values[0]} | {values[1]} |" in text
+            assert (f"*{figure.name}* (2.00 times)" in text) == (figure.winner == "etcd")
+
+
+@pytest.mark.parametrize(("error", "saved"), [(SystemExit, ["mutex", "threads"]), (KeyboardInterrupt, ["mutex"])])
+def test_finished_rows_are_kept_when_another_one_fails(data, error, saved):
+    def measure(row):
+        if row == "watch":
+            raise error
+        return [Figure(row, "new", "s", [1], [2])]
+
+    with pytest.raises(error):
+        record(data, ["mutex", "watch", "threads"], measure, "3.7.4")
+    figures = load(data).figures
+    assert [each.row for each in figures if each.name == "new"] == saved
+    assert [each for each in figures if each.name != "new"] == [
+        each for each in load(SPEED).figures if each.row not in saved
+    ]
+
+
+def test_a_fault_that_timed_out_is_shown_as_such(tmp_path, monkeypatch):
+    data = shutil.copyfile(FAULTS, tmp_path / "faults.json")
+    monkeypatch.setattr(table, "play", lambda took, _: {"caught_up_s": took, "sick.put": {"failed": 0}})
+    record(data, ["thin-link-snapshot"], partial(table.measure, ("not in time", 9.5), 1), "3.7.4")
+    text = page.documents(load(SPEED), load(data))[DOCS / "benchmark.md"]
+    assert "| time to catch up | s | timed out | 9.5 | 1 |" in text
+
+
+def test_a_misspelt_row_is_answered_with_the_names():
+    with pytest.raises(SystemExit, match="cluster, pods"):
+        page_data.select(list(page_run.ROWS), "mutx")
