@@ -1,4 +1,4 @@
-"""Build hook: adds the client's modules from the repository.
+"""Build hook: adds the client's modules from the repository, or from actcd's source package.
 
 They are installed as the package ``actcd`` in a folder of their own, which a .pth file appends to Python's path.  So no
 file belongs to both actcd and actcd-client, and the full package takes precedence while it is installed.
@@ -47,7 +47,8 @@ class SourcesHook(BuildHookInterface):  # type: ignore[type-arg]  # the hook has
             return
         build_data["force_include"][str(repository / "LICENSE")] = "actcd_client/LICENSE"
         for pattern in MODULES:
-            paths = sorted(repository.glob(pattern))
+            # In actcd's source package, the top-level folders are inside actcd/.
+            paths = sorted(repository.glob(pattern)) or sorted(repository.glob(f"actcd/{pattern}"))
             if not paths:
                 raise FileNotFoundError(f"{repository} has no {pattern}: actcd-client is built in actcd's repository")
             for path in paths:

@@ -2,8 +2,10 @@
 
 import ast
 import runpy
+import shutil
 import sys
 import tomllib
+import zipfile
 
 import pytest
 
@@ -32,6 +34,21 @@ def test_its_modules_import_only_each_other_and_its_dependencies():
                     missing.add(f"{path.relative_to(ROOT)} imports {name}")
     assert len(paths) > 50
     assert missing == set()
+
+
+def test_its_wheel_from_the_source_package_of_actcd_equals_that_from_the_repository(tmp_path):
+    sdist, wheel = (pytest.importorskip(f"hatchling.builders.{name}") for name in ("sdist", "wheel"))
+    for file in sdist.SdistBuilder(str(ROOT)).recurse_included_files():
+        copy = tmp_path / "source" / file.distribution_path
+        copy.parent.mkdir(parents=True, exist_ok=True)
+        shutil.copyfile(file.path, copy)
+
+    def content(folder):
+        [path] = wheel.WheelBuilder(str(folder)).build(directory=str(tmp_path), versions=["standard"])
+        with zipfile.ZipFile(path) as built:
+            return {each.filename: each.CRC for each in built.infolist()}
+
+    assert content(tmp_path / "source/packaging/client") == content(FOLDER)
 
 
 def test_it_has_the_version_of_actcd():
