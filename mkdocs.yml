@@ -99,6 +99,7 @@ nav:
       - Glossary: glossary.md
       - Compatibility: compatibility.md
       - Log events: log-events.md
+      - Security policy: security.md
       - Advisories: advisories.md
       - Python API:
           - reference/client.md

@@ -23,6 +23,7 @@ PAGES: Final = {
     ROOT / "ARCHITECTURE.md": "architecture.md",
     ROOT / "CONTRIBUTING.md": "contributing.md",
     ROOT / "CHANGELOG.md": "changelog.md",
+    ROOT / "SECURITY.md": "security.md",
 }
 GENERATED: Final = {
     "<!-- settings -->": reference.settings,
