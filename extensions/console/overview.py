@@ -12,6 +12,7 @@ from actcd.extensions.console.calls import as_json
 from actcd.extensions.console.history import ROUND_TRIPS, SYNCS, LastMinute, MetricsHistory, Snapshot, archives_in
 from actcd.extensions.console.pending import PendingRequests, Timeout, Visitor, reply_to
 from actcd.proto import rpc_pb2 as pb
+from actcd.release import COMMIT, VERSION
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -109,6 +110,7 @@ class Overview:
         )
         return {
             "member": self._node.member_name,
+            "release": f"{VERSION} ({COMMIT})",
             "revision": str(status.header.revision),
             "members": members,
             "list": self._list(),

@@ -21,6 +21,7 @@ import pytest
 from actcd.archive.buckets.objects import Folder
 from actcd.archive.format.catalog import Catalog
 from actcd.proto import rpc_pb2 as pb
+from actcd.release import VERSION
 from tests.e2e.client import connect
 from tests.e2e.cluster import cluster_of
 from tests.e2e.harness import Server, actcd, running, wait_for
@@ -306,6 +307,7 @@ def test_the_keyboard_suffices(open_page: Callable[[str], Any]) -> None:
     """Every page can be reached without a mouse, and the focus is visible."""
     page = open_page("overview")
     expect(page.get_by_role("heading", level=1)).to_contain_text("One member")
+    expect(page.get_by_role("heading", level=1)).to_contain_text(f"runs actcd {VERSION}")
     for _ in range(10):
         page.keyboard.press("Tab")
         if page.evaluate("document.activeElement.textContent") == "Keys":

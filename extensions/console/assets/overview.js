@@ -4,7 +4,7 @@ import { chart } from "./chart.js";
 import { changing } from "./changes.js";
 import { bytes, count, fill, h, seconds, table, whole } from "./dom.js";
 
-const HEADINGS = ["Member", "Role", "Term", "Index", "Version", "Size", "Round trip", "Disk sync, p99"];
+const HEADINGS = ["Member", "Role", "Term", "Index", "etcd version", "Size", "Round trip", "Disk sync, p99"];
 
 function row(member) {
   const { status } = member;
@@ -20,10 +20,10 @@ function row(member) {
   ];
 }
 
-function headline({ members, revision }) {
+function headline({ members, revision, member, release }) {
   const leader = members.find((each) => each.role === "leader");
   const who = members.length === 1 ? "One member" : `${members.length} members, ${leader ? `led by ${leader.name}` : "without a leader"}`;
-  return [who, h("span", { class: "quiet" }, ` revision ${whole(revision)}`)];
+  return [who, h("span", { class: "quiet" }, ` revision ${whole(revision)} · ${member} runs actcd ${release}`)];
 }
 
 function archiveRow({ url, lag_s, lag_revisions, is_writer }) {

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from actcd.proto import rpc_pb2 as pb
+from actcd.release import VERSION
 from tests.e2e.client import connect
 from tests.e2e.harness import Server, actcd, running, wait_for
 
@@ -63,6 +64,7 @@ def test_requests_from_other_pages_are_rejected(tmp_path: Path) -> None:
                 assert 400 <= question(name, fields)[0] < 500, (name, fields)
         status, overview = question("overview", {})
         assert (status, [member["role"] for member in overview["members"]]) == (200, ["leader"])
+        assert overview["release"].startswith(VERSION)
         _, found = question("actors", {})
         assert [each["restarts"] for each in found["extensions"]] == [0]
         with connect(server.endpoint) as client:
