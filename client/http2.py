@@ -97,7 +97,7 @@ class Connection:
         self._send_window = WINDOW_BYTES_DEFAULT
         self._received_bytes = 0
         self._blocks: dict[bytes, tuple[bool, Outcome]] = {}
-        """Of each header block: whether it refuses the call, and the outcome if it is the last one."""
+        """Decoded header blocks: whether each refuses the call, and the outcome if it is the last one."""
         self._unfinished: tuple[int, int, bytes] | None = None
         self._quiet_since_s: float | None = None
         """The start of the server's silence; None until the first check after input."""

@@ -35,7 +35,7 @@ class ExtensionEntry(NamedTuple):
     """Whether all its routes refuse anonymous clients while authentication is on."""
     guard: GuardPolicy = GuardPolicy()
     folder: str = ""
-    """That of the configuration file. A module that is not installed is looked for there."""
+    """The folder of the configuration file. A module that is not installed is looked for there."""
 
 
 def read_extensions(value: object) -> tuple[ExtensionEntry, ...]:

@@ -86,7 +86,7 @@ class NoSpace(EtcdError):
     def __init__(self, response: bytes = b"") -> None:
         super().__init__()
         self.response = response
-        """Of a write that took effect, and exceeded the quota by that."""
+        """The response of a write that took effect, and thereby exceeded the quota."""
 
 
 class LeaseNotFound(EtcdError):

@@ -8,7 +8,10 @@ from actcd.core.metrics import Sample
 
 NOTICE_S_MAX: Final = 14 * 86_400
 NOTICE_SHARE_MAX: Final = 0.2
-"""Of the whole validity. Tools renew short-lived certificates when a third remains, which must raise no alert."""
+"""The longest notice, as a fraction of the certificate's lifetime.
+
+Tools renew short-lived certificates when a third remains, which must raise no alert.
+"""
 
 
 class Expiry(NamedTuple):
@@ -16,7 +19,7 @@ class Expiry(NamedTuple):
     """The setting that names the file, such as peer-cert-file."""
     since_s: int
     until_s: int
-    """Both in seconds since 1970."""
+    """The start and the end of the validity, in seconds since 1970."""
 
     def is_near(self, now_s: float) -> bool:
         """Return whether it is time to warn. The alert in deploy/chart/alerts/ has the same condition."""

@@ -35,7 +35,7 @@ POLL_INTERVAL_S: Final = 0.5
 RETRY_POLLS: Final = 4
 """A refused file is loaded again after this many readings, because a secret or a module may have arrived."""
 REFUSAL_CHARACTERS_MAX: Final = 500
-"""Of the cause in a seat's report. The log has all of it."""
+"""The longest cause of a refusal that a seat's report quotes. The log has all of it."""
 
 
 class ConfigFile(NamedTuple):

@@ -46,7 +46,7 @@ KEY_CHARACTERS_MAX: Final = 1024
 REQUEST_CHARACTERS_MAX: Final = 1 << 19
 """Approximate size of a recorded request.  Three lists of 128 operations with the longest keys fit."""
 REFUSED_CHARACTERS_MAX: Final = 1024
-"""The same for a request without an effect, which any client can send to push other records out of the files."""
+"""The size for a refused request. It is small, because any client could push other records out of the files."""
 _FIELD_CHARACTERS: Final = 16
 """Counted for each field besides its text."""
 

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 REQUEST_BYTES_MIN: Final = 1000
 LOGGED_MAX: Final = 10
-"""Of the keys or revisions in one line of the log."""
+"""The most keys or revisions that one line of the log lists."""
 
 
 @dataclass(frozen=True)

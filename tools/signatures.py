@@ -96,7 +96,7 @@ def _literal(default: object) -> object:
 class _Parameters(NamedTuple):
     positional: list[str]
     defaults: dict[str, str | None]
-    """Of all parameters, with `*` and `**` for variable ones; None for one that is required."""
+    """The default of each parameter; None if it is required. Variable ones are named with `*` and `**`."""
     by_name: set[str]
     is_awaited: bool
 

@@ -37,9 +37,9 @@ class ExtensionActor(NodeActor[Any]):
     pages: ClassVar[Sequence[str]] = ()
     """Paths whose HTTP requests `handle` receives, even without a login. A final slash includes everything below."""
     methods: ClassVar[Sequence[str]] = ()
-    """The same for unary gRPC methods, by full paths such as ``/shop.Orders/Cancel``."""
+    """Unary gRPC methods whose calls `handle` receives, even without a login, such as ``/shop.Orders/Cancel``."""
     streams: ClassVar[Sequence[str]] = ()
-    """The same for streaming gRPC methods."""
+    """Streaming gRPC methods whose messages `handle` receives, even without a login."""
     public_routes: ClassVar[Sequence[str]] = ()
     """The paths in these three lists that are open on purpose. The log warns of the others."""
 

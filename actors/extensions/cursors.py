@@ -5,14 +5,14 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 DIGITS: Final = 20
-"""Of each field. actcd 0.2.0 accepts only digits, and takes the first 20 for the revision."""
+"""The width of each field. actcd 0.2.0 accepts only digits, and takes the first 20 for the revision."""
 
 
 class Cursor(NamedTuple):
     revision: int
     cluster_id: int
     history_id: int
-    """Both are 0 in a cursor of actcd 0.2.0."""
+    """A cursor of actcd 0.2.0 has 0 here and in `cluster_id`."""
 
     def encode(self) -> str:
         return "".join(f"{number:0{DIGITS}}" for number in self)

@@ -37,7 +37,7 @@ READ_KEYS_MAX: Final = 64
 
 
 class Follower:
-    """The result of `NodeApi.follow`. It runs on the extension's thread."""
+    """Delivers the changes of a prefix on the extension's thread; see `NodeApi.follow`. Unrelated to raft's role."""
 
     def __init__(
         self,
@@ -52,11 +52,14 @@ class Follower:
         self.revision = 0
         """All changes up to this revision are handled."""
         self.history_id = 0
-        """Drawn for each reload, and kept in the cursor. It tells revisions apart that a restored store repeats."""
+        """A random number that changes with each reload, and is stored in the cursor.
+
+        A restored store can use a revision again, so only the pair (history_id, revision) identifies a change.
+        """
         self._info = info
         self._reload_keys = reload_keys
         self._reload_revision = 0
-        """That of a reload that is not handled yet."""
+        """The revision of a reload that the handler has not finished; 0 without one."""
         self._node = node
         self._client = node.links.client
         self._prefix = decode(encode(prefix))

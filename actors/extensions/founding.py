@@ -19,7 +19,7 @@ class Founding(NamedTuple):
     """A member without data that is about to found a cluster."""
 
     member_count: int
-    """Of the new cluster."""
+    """The size of the new cluster."""
     restore_flags: Sequence[str]
     """The flags of `actcd snapshot restore` that describe this member, without its directories."""
     data_dir: Path

@@ -47,7 +47,7 @@ if TYPE_CHECKING:
 
 JSON: Final = "application/json"
 KEY_CHARACTERS_MAX: Final = 200
-"""Of a key in a refusal, so that the reason fits, too."""
+"""The longest key that a refusal quotes. Longer ones are cut, to leave room for the reason."""
 
 
 class _Query(dict[str, str]):

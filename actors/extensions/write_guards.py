@@ -63,8 +63,9 @@ class WriteGuards:
         self._backend = backend
         self._logger = logger
         self._counts: Counter[tuple[str, str]] = Counter()
+        """The number of checked writes for each (extension, result)."""
         self._logged_s: dict[tuple[str, str], int] = {}
-        """Both by extension and result."""
+        """When each (extension, result) was last logged."""
 
     def replace(self, guards: Sequence[Guard]) -> None:
         """Use *guards* from now on. Waiting writes begin again, so that each passes all guards of one configuration."""
@@ -78,7 +79,7 @@ class WriteGuards:
     ) -> None:
         """Call *then* if the write may be proposed, or else reject *call*. *is_inside*: an extension has made it."""
         if is_inside and tag == tags.ENTRY_PUT and touches(tag, body, (CURSORS.encode(),)):
-            then()  # a guard of all keys must not keep followers from storing their positions
+            then()  # a guard of all keys must not keep extensions from storing their cursors
             return
         request = WriteRequest(0, tag, body, Caller(call.peer, identity))
         write = _Write(call, request, call.metadata.get(AUTHOR, ()) if is_inside else (), then)

@@ -29,7 +29,7 @@ class KeepAlive(NamedTuple):
     may_forward: bool = True
     """Whether to forward the request if this member is not the primary lessor. If not, the reply is an error."""
     ticket: Ticket | None = None
-    """Of a request on a pipelined connection. With NO_TICKET, the reply is a Ticket if the request has to wait."""
+    """Set for requests on a pipelined connection. With NO_TICKET, the reply is a Ticket if the request has to wait."""
 
 
 class Withdraw(NamedTuple):
@@ -47,7 +47,7 @@ class TimeToLive(NamedTuple):
     reply_to: Address[Reply]
     may_forward: bool = True
     ticket: Ticket | None = None
-    """Both as in KeepAlive."""
+    """KeepAlive describes `may_forward` and `ticket`."""
 
 
 class ListLeases(NamedTuple):

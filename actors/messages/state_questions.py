@@ -51,7 +51,7 @@ class HasEarlierState(NamedTuple):
 
     member: MemberId
     last_index: int
-    """Of its log at the start."""
+    """The last index of the member's log at its start."""
     needs_auth: bool
 
     def answer(self, applier: Applier) -> bool:

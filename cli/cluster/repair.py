@@ -118,7 +118,7 @@ def _restore(given: Invocation) -> None:
             _confirm(given, name)
             replaced = predecessor_on(survey, backup.cluster, own_ids).cluster_ids
             former_id = next(iter(replaced), 0)
-            cluster_id = draw_ids(new, backup.cluster.cluster_ids[0] if backup.cluster else former_id or random_id())
+            cluster_id = draw_ids(new, _ancestor_id(backup, former_id))
             with _held(folder):
                 check_held(name, ask_cluster(config)[0], survey)
                 if aside := folder.next_aside(time.time()) if folder.has_data else None:
@@ -130,6 +130,15 @@ def _restore(given: Invocation) -> None:
         finally:
             put_line(_undoing(given, aside, better_copy(name, survey, found)))
             sys.stdout.flush()
+
+
+def _ancestor_id(backup: Backup, former_id: int) -> int:
+    """Return the id from which that of the restored cluster is derived. *former_id* is 0 if the seats are empty."""
+    if backup.cluster:
+        return backup.cluster.cluster_ids[0]  # so that the archive accepts the restored cluster
+    if former_id:
+        return former_id
+    return random_id()
 
 
 def _undoing(given: Invocation, aside: Path | None, better: str) -> str:

@@ -137,9 +137,10 @@ class AuthRules:
     def decisive_keys(
         self, identity: AuthInfo, first_from: Callable[[bytes], bytes | None], access: int
     ) -> list[bytes]:
-        """Return a few keys of a sorted set, for which check_keys() has the same result as for all.
+        """Return a sample of a large set of keys, which passes check_keys() exactly if the whole set does.
 
-        They are one for each of the user's ranges, up to the first key outside of these. *first_from* searches the set.
+        If one key of a permitted range passes, all do. So the sample has the set's first key in each such range, and
+        ends with the first forbidden key. *first_from* returns the set's first key at or after its argument, or None.
         """
         user, key = self.users.get(identity.user), first_from(b"")
         keys: list[bytes] = []

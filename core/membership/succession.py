@@ -12,13 +12,15 @@ if TYPE_CHECKING:
     from random import Random
 
 _HALF_BITS: Final = 32
+_LOWER_HALF: Final = (1 << _HALF_BITS) - 1
 
 
 def successor_id(former_id: int, chance: Random) -> int:
     """Return another id that is related to *former_id*."""
-    return former_id ^ chance.randrange(1, 1 << _HALF_BITS) << _HALF_BITS
+    flipped_bits = chance.randrange(1, 1 << _HALF_BITS) << _HALF_BITS
+    return former_id ^ flipped_bits
 
 
 def are_related(one_id: int, other_id: int) -> bool:
     """Return whether both clusters go back to the same founding."""
-    return not (one_id ^ other_id) % (1 << _HALF_BITS)
+    return (one_id & _LOWER_HALF) == (other_id & _LOWER_HALF)

@@ -35,7 +35,7 @@ class Fitness:
         self._trial_index = 0
         """An entry that was appended during the current stall; 0 without a stall."""
         self._acknowledged_ticks = self._committed_ticks = 0
-        """For how long another voter has had that entry, and a majority."""
+        """Ticks since another voter acknowledged that entry, and since a majority did."""
 
     def note_stall(self, trial_index: int) -> None:
         """Record that the disk has stalled, and that the entry at *trial_index* was appended after that."""
@@ -50,8 +50,11 @@ class Fitness:
         """Compare the ends of the log: in memory, and on the disks of the best voter, a majority and the leader."""
         if not is_stalled:
             self.note_stall(0)
-        self._acknowledged_ticks += 0 < self._trial_index <= acknowledged
-        self._committed_ticks += 0 < self._trial_index <= commit
+        if self._trial_index:
+            if acknowledged >= self._trial_index:
+                self._acknowledged_ticks += 1
+            if commit >= self._trial_index:
+                self._committed_ticks += 1
         # The numbers of waiting entries are in the ratio of the waiting times.
         is_slow = synced < self._commit and last - synced > SLOW_FACTOR * (last - commit)
         slow_ticks = self._slow_ticks + (1 if is_slow else -1)

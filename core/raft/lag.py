@@ -49,8 +49,9 @@ class Lag:
         self._commits: deque[int] = deque(maxlen=length)
         """The highest known commit index at each tick, newest first."""
         self._bests: deque[int] = deque(maxlen=length)
+        """The value of `best_applied` at each tick, newest first."""
         self._received: deque[int] = deque(maxlen=SYNC_TIMEOUTS_MAX * election_ticks + 1)
-        """The last committed entry that this member has received, likewise."""
+        """The last committed index that this member had received at each tick, newest first."""
 
     @property
     def is_behind(self) -> bool:

@@ -33,11 +33,15 @@ class OpenProposals(Generic[P]):
 
     def __init__(self) -> None:
         self._open: dict[bytes, _Batch[P]] = {}
-        """By their data, which contains the request's id. Neither terms nor ticks decrease in this order."""
+        """The batch of each proposal, by its data, which contains the request's id. Ordered by term and by tick."""
+        self._last_term = self._last_tick = 0
         self._committed_term = 0
 
     def add(self, proposals: Sequence[tuple[RequestId, bytes]], proposer: P, term: Term, tick: int) -> None:
         """Record proposals that raft has appended or forwarded in *term*."""
+        assert term >= self._last_term, "_take_while needs the order of terms"
+        assert tick >= self._last_tick, "_take_while needs the order of ticks"
+        self._last_term, self._last_tick = term, tick
         batch = _Batch(proposals, proposer, term, tick)
         for _, data in proposals:
             self._open.setdefault(data, batch)

@@ -38,7 +38,7 @@ class Begin(NamedTuple):
     """Whether the log begins with the entries that add the *members*. Otherwise the leader sends all entries."""
     former_cluster_id: int = 0
     replaced: tuple[int, ...] = ()
-    """Both as the cluster reports them. Each member keeps them, and so can stop a late member of those clusters."""
+    """Ids of the clusters that a restore has replaced. Each member keeps them, to stop late members of those."""
 
 
 class Start(NamedTuple):

@@ -48,7 +48,7 @@ class LogPosition(NamedTuple):
 
     @property
     def end(self) -> tuple[int, int]:
-        """Of two logs, that with the greater end wins an election."""
+        """The position of the last entry. The log with the greater one wins an election."""
         return self.last_term, self.last
 
 
@@ -58,7 +58,7 @@ class Report(NamedTuple):
     """Its list, sorted by name."""
     state: State
     id: MemberId
-    """Of an empty seat, its ticket: the random id with which it will become a member. 0 if damage has destroyed it."""
+    """The member's id; 0 if damage has destroyed it. An empty seat reports its ticket: its future, random id."""
     release: str
     """The release of etcd that it reports to clients."""
     cluster_id: int = 0
@@ -76,7 +76,7 @@ class Report(NamedTuple):
     alarmed: tuple[MemberId, ...] = ()
     """Members with a CORRUPT alarm."""
     diverged: tuple[MemberId, ...] = ()
-    """Of a leader: the members whose hash differs from that of a majority."""
+    """The members whose hash differs from that of a majority. Only a leader reports them."""
     former_cluster_id: int = 0
     """The cluster whose place its own has taken, by a recovery or a restore."""
     is_full: bool = False

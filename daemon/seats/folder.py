@@ -52,9 +52,9 @@ class Ids(Enum):
     """While a restored store gets its ids: the cluster that it succeeds."""
     FORMER = "former"
     REPLACED = "replaced"
-    """Both as in the seat's report."""
+    """FORMER and REPLACED store `former_cluster_id` and `replaced` of the seat's report."""
     CLUSTER = "cluster"
-    """That of the data, for the report of a seat that cannot start."""
+    """The cluster that the data belongs to, for the report of a seat that cannot start."""
 
 
 _NOTES: Final = tuple(each.value for each in (*KEPT_STATES, *Ids))
@@ -107,6 +107,10 @@ class SeatFolder:
         kept = tuple(filter(None, cluster_ids))
         if kept != self.ids(kind):
             _write(self.member / kind.value, " ".join(f"{each:x}" for each in kept))
+
+    def forget(self, kind: Ids) -> None:
+        if self.ids(kind):
+            _write(self.member / kind.value, "")
 
     def keep_seat(self, seat: Seat) -> None:
         path = self.member / "seat"

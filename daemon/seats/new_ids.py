@@ -76,12 +76,13 @@ def provisional_cluster(folder: SeatFolder) -> Provisional | None:
 def draw_ids(folder: SeatFolder, former_id: int, name: str = "") -> int:
     """Make the restored cluster a successor of *former_id*, and return its id. After a crash, this is repeated.
 
-    Of several members, only that with this *name* remains.
+    One member remains: the one with this *name*, or else the first, because a restore may have used any name.
     """
     metadata = Metadata(random_id(), successor_id(former_id, SystemRandom()))
     with closing(open_leveldb(folder.member / "db")) as backend:
         restored = _applier(backend, metadata)
-        own = max(restored.cluster.members, key=lambda each: each.name == name)
+        named = [each for each in restored.cluster.members if each.name == name]
+        own = named[0] if named else restored.cluster.members[0]
         members = [own._replace(id=MemberId(metadata.node_id))]
         start = first_entries(members)
         # A CORRUPT alarm names a member that is gone, and would block all writes.
@@ -97,7 +98,7 @@ def draw_ids(folder: SeatFolder, former_id: int, name: str = "") -> int:
         path.unlink()
     write_log(folder.wal, folder.snap, PosixFileSystem(), metadata, start, snapshot.data)
     folder.keep(Ids.CLUSTER, metadata.cluster_id)
-    folder.keep(Ids.RESTORED)
+    folder.forget(Ids.RESTORED)
     return metadata.cluster_id
 
 
