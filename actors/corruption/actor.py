@@ -60,7 +60,7 @@ class CheckSchedule(NamedTuple):
     compaction_s: float
     """Interval of the check after compactions; 0 disables it."""
     by_majority: bool = False
-    """Whether only a majority of witnesses can find a member corrupt, because it is then rebuilt."""
+    """Whether only a majority of independent hashes can find a member corrupt, because it is then rebuilt."""
 
     @property
     def own_s(self) -> float:

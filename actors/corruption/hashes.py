@@ -47,7 +47,7 @@ class MemberHashes:
         *,
         trusts_copies: bool = False,
     ) -> None:
-        """With *trusts_copies*, every member is a witness, as in etcd."""
+        """With *trusts_copies*, every member's hash counts, as in etcd."""
         self._trusts_copies = trusts_copies
         self.is_copy = False
         """Whether this member's store had the COPY_MARK when it was last read."""
@@ -69,7 +69,7 @@ class MemberHashes:
         return {member.id for member in (self.cluster.members if self.cluster else ()) if not member.is_learner}
 
     def copies(self, answers: Mapping[MemberId, Answer]) -> set[MemberId]:
-        """Return the members that are no witnesses, among this one and those that gave *answers*."""
+        """Return the members whose hashes do not count, among this one and those that gave *answers*."""
         if self._trusts_copies:
             return set()
         found = {member for member, answer in answers.items() if isinstance(answer, PeerHash) and answer.is_copy}

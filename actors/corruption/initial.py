@@ -142,9 +142,9 @@ class InitialCheck:
     def _is_outvoted(self, own: HashKv, answers: dict[MemberId, Answer]) -> bool:
         """Return whether a majority agrees on another hash. Otherwise blame the others, or ask all of them again."""
         others = set(self._hashes.others())
-        # A learner is a copy of the leader, and therefore no witness. It is compared before its promotion.
-        witnesses = {member: answers[member] for member in answers.keys() & self._hashes.voters()}
-        verdict = compaction_verdict(self._local, own, witnesses, self._hashes.copies(answers))
+        # A learner is a copy of the leader, so its hash does not count. It is compared before its promotion.
+        counted = {member: answers[member] for member in answers.keys() & self._hashes.voters()}
+        verdict = compaction_verdict(self._local, own, counted, self._hashes.copies(answers))
         blamed = [member for member, _ in verdict.alarms]
         if self._local not in self._hashes.voters() and self._local not in blamed and blamed:
             blamed = [WHOLE_CLUSTER]

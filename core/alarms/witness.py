@@ -1,4 +1,4 @@
-"""A store from the leader's snapshot has the leader's faults, so its hash is no second witness for the leader's.
+"""A store from the leader's snapshot has the leader's faults, so its hash does not confirm the leader's.
 
 Such a store is marked until its hash has matched that of each other voter. Snapshots and hashes leave the mark out.
 """

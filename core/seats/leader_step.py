@@ -189,7 +189,7 @@ class _Leader:
             return Wait(f"the learner to catch up: {self._describe([learner])}")
         if not memory.is_steady(learner.id):
             return Wait(f"the learner {name} to keep up for {STEADY_S:.0f} s")
-        # It is a copy of the leader. As a voter, it would be a second witness for the leader's data.
+        # It is a copy of the leader. As a voter, its hash would seem to confirm the leader's data.
         return self._unless_hashes_differ([*self._voting, learner]) or Promote(learner)
 
     def _admit(self, seat: Seat) -> Add | Wait:

@@ -35,7 +35,7 @@ class Memory:
         self.hashes: Mapping[MemberId, int] | None = None
         """Hashes of the members at one revision, if they were compared recently, and the members are the same."""
         self._copies: Collection[MemberId] = ()
-        """The members among them that are no witnesses (core/alarms/witness.py)."""
+        """The members among them whose hashes do not count (core/alarms/witness.py)."""
         self.members: tuple[Member, ...] = ()
         """The members according to others. Through them, a seat that is no member finds a leader that is not listed."""
         self._latest: Survey | None = None
@@ -89,8 +89,8 @@ class Memory:
     def diverged(self, own: Report) -> tuple[MemberId, ...]:
         """Return the members whose hash differs from that of a majority of the voters."""
         hashes = self.hashes or {}
-        witnesses = [it.id for it in own.voters if it.id in hashes and it.id not in self._copies]
-        for shared, count in Counter(hashes[it] for it in witnesses).most_common(1):
+        counted = [it.id for it in own.voters if it.id in hashes and it.id not in self._copies]
+        for shared, count in Counter(hashes[it] for it in counted).most_common(1):
             if count >= quorum(len(own.voters)):
                 return tuple(sorted(member for member, made in hashes.items() if made != shared))
         return ()

@@ -273,7 +273,7 @@ def test_a_copy_of_a_diverged_leader_does_not_outvote_the_sound_member(seats):
 
 
 @pytest.mark.parametrize("diverged", ["a", "b"])
-def test_a_voter_that_got_a_snapshot_is_a_witness_only_after_a_comparison(seats, diverged):
+def test_the_hash_of_a_voter_that_got_a_snapshot_counts_only_after_a_comparison(seats, diverged):
     """41. a leads, and c gets its snapshot: after a has diverged, or before b does."""
     seats.settings |= {"snapshot-count": 100, "snapshot-catchup-entries": 50}
     seats.settings["feature-gates"] = "InitialCorruptCheck=false"
