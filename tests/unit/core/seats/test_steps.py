@@ -11,6 +11,7 @@ from actcd.core.seats.listed import Policy, Seat
 from actcd.core.seats.memory import AGREED_S, STEADY_S, Memory
 from actcd.core.seats.own_step import Become, Begin, MoveAside, Start, Vote, Wait, own_step
 from actcd.core.seats.recovery import (
+    Predecessor,
     Refused,
     better_copy,
     check_held,
@@ -18,6 +19,7 @@ from actcd.core.seats.recovery import (
     check_space,
     plan_recovery,
     plan_restore,
+    predecessor_on,
 )
 from actcd.core.seats.report import LogPosition, NoReport, Report, State, decode_answer, encode_report
 from actcd.core.seats.status import status, why_not_stop
@@ -414,3 +416,12 @@ def test_a_copy_outvotes_nobody(copies, diverged):
     hashes = {ord("a"): 1, ord("b"): 2, ord("c"): 1}
     scene.memory.keep_hashes(hashes, 0.0, is_complete=True, copies={*map(ord, copies)})
     assert scene.memory.diverged(scene.answers["a"]) == tuple(map(ord, diverged))
+
+
+def test_a_restore_follows_the_highest_revision_of_the_seats_and_the_backup():
+    scene = Scene()
+    scene.change("ac", revision=40)
+    scene.change("b", revision=50)
+    assert predecessor_on(scene.survey, None) == Predecessor((CLUSTER,), 50)
+    assert predecessor_on(scene.survey, Predecessor((5,), 30)) == Predecessor((CLUSTER, 5), 50)
+    assert predecessor_on(scene.survey, Predecessor((CLUSTER,), 60)) == Predecessor((CLUSTER,), 60)
