@@ -10,7 +10,6 @@ from __future__ import annotations
 import errno
 import fcntl
 import os
-import shutil
 import struct
 import sys
 import time
@@ -101,9 +100,6 @@ class FileSystem(Protocol):
 
     def remove_in_pieces(self, path: Path) -> None:
         """Delete a large file that is not in use, without delaying syncs. This takes long."""
-
-    def remove_folder(self, folder: Path) -> None:
-        """Delete a folder and its contents."""
 
     def fsync_folder(self, folder: Path) -> None:
         """Make the names in *folder* durable."""
@@ -294,10 +290,6 @@ class PosixFileSystem(FileSystem):
     @override
     def remove_in_pieces(self, path: Path) -> None:
         delete_in_pieces(path)
-
-    @override
-    def remove_folder(self, folder: Path) -> None:
-        shutil.rmtree(folder)
 
     @override
     def fsync_folder(self, folder: Path) -> None:

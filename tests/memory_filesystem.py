@@ -293,10 +293,6 @@ class MemoryFileSystem(FileSystem):
         self.remove(path)
 
     @override
-    def remove_folder(self, folder: Path) -> None:
-        self.remove(folder)
-
-    @override
     def fsync_folder(self, folder: Path) -> None:
         self.note_change(folder)
         found = self._folder(folder)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.core.membership.strict_reconfig import quorum
 from actcd.core.seats.backup import Backup, backups
@@ -15,26 +15,12 @@ if TYPE_CHECKING:
     from actcd.core.seats.report import Report
     from actcd.core.seats.survey import Survey
 
-ROLES: Final = (
-    "leader",
-    "voter",
-    "learner",
-    "member",
-    "empty",
-    "damaged",
-    "removed",
-    "superseded",
-    "held",
-    "silent",
-    "unmanaged",
-)
-"""A `member` has data, but no leader's cluster contains it. An `unmanaged` one is an etcd, or has no list."""
-
 
 class SeatStatus(NamedTuple):
     seat: Seat
     role: str
-    """One of ROLES."""
+    """leader, voter, learner, member, empty, damaged, removed, superseded, held, silent or unmanaged.
+    A `member` has data, but no leader's cluster contains it. An `unmanaged` one is an etcd, or has no list."""
     is_healthy: bool
     is_listed: bool
     answer: Report | NoReport

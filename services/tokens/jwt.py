@@ -26,7 +26,6 @@ from actcd.services.tokens.provider import JwtKeyError, StatelessTokenProvider
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-ALGORITHMS = frozenset(f"{family}{size}" for family in ("HS", "RS", "PS", "ES") for size in (256, 384, 512)) | {"EdDSA"}
 CURVES: dict[str, type[ec.EllipticCurve]] = {"ES256": ec.SECP256R1, "ES384": ec.SECP384R1, "ES512": ec.SECP521R1}
 
 REMEMBERED_MAX = 4096

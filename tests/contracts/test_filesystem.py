@@ -132,8 +132,7 @@ def test_a_folder_is_renamed_with_all_in_it(fs: FileSystem, folder: Path) -> Non
     fs.create(folder / "wal.tmp" / "a").close()
     fs.rename(folder / "wal.tmp", folder / "wal")
     assert fs.list(folder / "wal") == ["a"]
-    fs.remove_folder(folder / "wal")
-    assert fs.list(folder) == []
+    assert fs.list(folder) == ["wal"]
 
 
 @pytest.mark.parametrize("way", ["remove", "remove_in_pieces"])

@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from actcd.config.auth import SIGN_METHODS
 from actcd.core.auth.rules import NO_RULES, AuthInfo
 from actcd.core.errors import VerifyOnly
-from actcd.services.tokens.jwt import ALGORITHMS, CURVES, JwtTokenProvider, parse_keys
+from actcd.services.tokens.jwt import CURVES, JwtTokenProvider, parse_keys
 from actcd.services.tokens.provider import JwtKeyError
 
 if TYPE_CHECKING:
@@ -92,12 +92,7 @@ def signed(claims: Mapping[str, object], secret: bytes = SECRET, algorithm: str 
     return jwt.encode(dict(claims), secret, algorithm=algorithm, headers=headers or None)
 
 
-def test_the_algorithms_are_those_of_the_setting() -> None:
-    """The configuration accepts exactly the algorithms that are implemented."""
-    assert ALGORITHMS == SIGN_METHODS
-
-
-@pytest.mark.parametrize("algorithm", sorted(ALGORITHMS))
+@pytest.mark.parametrize("algorithm", sorted(SIGN_METHODS))
 def test_a_token_is_valid_on_every_member_with_the_key(algorithm: str) -> None:
     """Members share only the key. With the public key alone, they verify tokens but cannot sign them."""
     private, public = files_for(algorithm)
