@@ -8,16 +8,11 @@ import signal
 import sys
 import threading
 from importlib import import_module
-from pathlib import Path
 
 import pytest
 from hypothesis import settings
 
-TESTS = Path(__file__).parent
-E2E = TESTS / "e2e"
-"""All tests that start servers as processes, except those in CONSOLE (tests/tidy/test_marks.py checks this)."""
-CONSOLE = TESTS / "console"
-"""Tests of the console, which also need a browser."""
+pytest_plugins = ["tests.skips", "tests.suites"]
 
 EXIT_STATUS = pytest.StashKey[int]()
 
@@ -49,17 +44,6 @@ def contained():
     set_supervisor(errors.append)
     yield errors
     set_supervisor(None)
-
-
-def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Do not import modules whose tests the option -m excludes, for `make check` and the other half of `make test`."""
-    match config.option.markexpr.removesuffix(" and not extended"):
-        case "not e2e":
-            return collection_path in {E2E, CONSOLE} or None
-        case "e2e":
-            return (collection_path.parent == TESTS and collection_path.is_dir() and collection_path != E2E) or None
-        case _:
-            return None
 
 
 @pytest.hookimpl(trylast=True)

@@ -1,6 +1,6 @@
 """Compile the hot path, restart a killed member, and run the tests of `make test`, on each installed version of Python.
 
-    python -m tools.pythons [PYTHON...]    on these interpreters instead
+    python -m tools.pythons [PYTHON...] [-- OPTION...]    on these interpreters instead, with options for pytest
 
 The oldest Python gets the oldest dependencies that pyproject.toml allows; the others get the newest, whatever
 constraints.txt says.  The environments are kept in build/pythons/ for the next run.
@@ -21,12 +21,9 @@ if TYPE_CHECKING:
 ROOT: Final = Path(__file__).resolve().parents[1]
 FOLDER: Final = ROOT / "build" / "pythons"
 MINORS: Final = (11, 12, 13, 14)
-TESTS: Final = (
-    ("-m", "tools.compiled", "build"),
-    ("tools/try_installed.py",),
-    ("-m", "pytest", "-q", "-n", "2", "--dist", "worksteal", "-m", "not e2e and not extended"),
-    ("-m", "pytest", "-q", "-n", "5", "--dist", "worksteal", "-m", "e2e and not extended"),
-)
+STEPS: Final = (("-m", "tools.compiled", "build"), ("tools/try_installed.py",))
+PYTEST: Final = ("-m", "pytest", "-q", "--dist", "worksteal")
+SUITES: Final = (("-n", "2", "--suite=fast"), ("-n", "5", "--suite=e2e"))
 UV: Final = str(Path(sys.executable).with_name("uv"))
 
 
@@ -85,13 +82,16 @@ def install(version: str, python: Path, *, oldest: bool) -> str:
 
 def main(arguments: Sequence[str]) -> int:
     """Run the tests on each Python; return 1 if a test failed, or if there is no Python."""
-    pythons = one_of_each(map(Path, arguments) if arguments else candidates())
+    end = [*arguments, "--"].index("--")
+    named, options = arguments[:end], arguments[end + 1 :]
+    steps = [*STEPS, *((*PYTEST, *suite, *options) for suite in SUITES)]
+    pythons = one_of_each(map(Path, named) if named else candidates())
     failed = []
     for version, python in pythons.items():
         oldest = version == f"3.{MINORS[0]}"
         print(f"Python {version} ({python}), {'oldest' if oldest else 'newest'} dependencies", flush=True)
         made = install(version, python, oldest=oldest)
-        codes = [subprocess.run([made, *test], cwd=ROOT, check=False).returncode for test in TESTS]
+        codes = [subprocess.run([made, *step], cwd=ROOT, check=False).returncode for step in steps]
         if any(codes):
             failed.append(version)
     print(f"tested on: {', '.join(pythons) or 'none'}; failed on: {', '.join(failed) or 'none'}")

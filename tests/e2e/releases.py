@@ -1,7 +1,6 @@
 """Real etcds newer than the 3.5.1 of `harness.real_etcd`: the last of each release, built by `make reference`.
 
-Tests that use them are marked `reference`. They are skipped if the programs are missing, and `make interop` selects
-them by the mark.
+Tests that use them are marked `reference`. `make test-reference` builds the programs and runs them.
 """
 
 import os

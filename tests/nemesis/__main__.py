@@ -39,10 +39,12 @@ def main() -> int:
     parser.add_argument("--minutes", type=float, default=10.0, help="how long in all (default 10)")
     parser.add_argument("--seconds", type=float, default=60.0, help="how long faults happen in one cluster")
     parser.add_argument("--seed", type=int, help="run this seed only")
+    parser.add_argument("--from", dest="first", type=int, default=int(time.time()), help="the first seed")
     parser.add_argument("--programs", default="", help="one for each member, comma separated; default all actcd")
     options = parser.parse_args()
     end_s = time.monotonic() + options.minutes * 60
-    seed = int(time.time()) if options.seed is None else options.seed
+    seed = options.first if options.seed is None else options.seed
+    seconds = min(options.seconds, options.minutes * 60)
     while True:
         named = options.programs.split(",") if options.programs else ["actcd"] * SIZES[seed % len(SIZES)]
         directory = Path(tempfile.mkdtemp(prefix=f"nemesis-{seed}-"))
@@ -54,7 +56,7 @@ def main() -> int:
         print(f"seed {seed}: {', '.join(named)} in {directory}", flush=True)
         programs = [PROGRAMS[name]() for name in named]
         try:
-            print(run(directory, programs=programs, seed=seed, seconds=options.seconds, say=say), flush=True)
+            print(run(directory, programs=programs, seed=seed, seconds=seconds, say=say), flush=True)
         except (Failure, BaseExceptionGroup) as failure:
             print(f"seed {seed} failed: {failure!r}", flush=True)
             return 1

@@ -1,15 +1,37 @@
-"""The mark e2e and the folder e2e contain the same tests."""
+"""Marks alone decide where a test runs, and no test is left out silently."""
 
-from __future__ import annotations
+import re
+import subprocess
+import sys
 
-from tests.conftest import E2E, TESTS
+from tests.suites import FAST, TESTS, suite_of
 
-MARK = "pytest.mark.e2e"
+SKIPPING = """
+import pytest
+def test_listed(): pytest.skip("inspect has a public marker")
+def test_in_the_body(): pytest.skip("no curl")
+@pytest.mark.skipif(True, reason="no root")
+def test_by_a_mark(): pass
+"""
 
 
-def test_the_mark_and_the_folder_agree() -> None:
-    """Otherwise a test could be missing from both halves of the suite."""
-    modules = {path for path in TESTS.rglob("test_*.py") if path.parent != TESTS / "tidy"}
-    marked = {path for path in modules if MARK in path.read_text()}
-    assert marked == {path for path in modules if E2E in path.parents}
-    assert marked
+def test_a_suite_with_more_prerequisites_takes_the_test():
+    assert suite_of({"long"}) == FAST
+    assert suite_of({"e2e", "extended"}) == "extended"
+    assert suite_of({"e2e", "extended", "reference"}) == "reference"
+
+
+def test_no_file_name_hides_tests():
+    helpers = [path for path in TESTS.rglob("*.py") if not path.name.startswith("test_")]
+    assert [path for path in helpers if re.search(r"^(async )?def test_", path.read_text(), re.MULTILINE)] == []
+
+
+def test_unlisted_skips_fail_a_strict_run(tmp_path):
+    (tmp_path / "test_functions.py").write_text(SKIPPING)
+    (tmp_path / "test_module.py").write_text("import pytest; pytest.importorskip('absent', reason='no module')")
+    command = [sys.executable, "-m", "pytest", "--disable-plugin-autoload", "-p", "tests.skips", "--strict-skips"]
+    command += ["--continue-on-collection-errors", tmp_path]
+    done = subprocess.run(command, cwd=TESTS.parent, capture_output=True, text=True, check=False)
+    assert done.returncode == 1
+    assert set(re.findall(r"\nunexpected skip: (.*)", done.stdout)) == {"no curl", "no root", "no module"}
+    assert "1 skipped" in done.stdout

@@ -136,6 +136,7 @@ def pair(make_server: MakeServer) -> tuple[Server, Server]:
     return make_server(settings=SHORT_TIMEOUTS), make_server(real_etcd(), settings=SHORT_TIMEOUTS)
 
 
+@pytest.mark.seeded
 @pytest.mark.parametrize("seed", sampled(seeds((1, 2)), 1))
 def test_random_requests_get_etcds_answers(pair: tuple[Server, Server], seed: int) -> None:
     """A thousand valid and invalid requests get equal responses and leave equal stores."""
@@ -153,6 +154,7 @@ def test_random_requests_get_etcds_answers_from_actors_on_threads(make_server: M
         conversation.compare_everything()
 
 
+@pytest.mark.seeded
 @pytest.mark.parametrize("seed", seeds((11,)))
 def test_the_store_equals_etcds_after_a_kill(pair: tuple[Server, Server], seed: int) -> None:
     """A killed actcd recovers the same history, hashes, leases with keys, and compaction as a restarted etcd."""

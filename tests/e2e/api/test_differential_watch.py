@@ -369,6 +369,7 @@ class Story:
         self._compact_revision = revision
 
 
+@pytest.mark.seeded
 @pytest.mark.parametrize("seed", seeds((1, 2)))
 def test_watchers_receive_the_same_events_as_from_etcd(make_server: MakeServer, seed: int) -> None:
     """Random watchers receive the same events in the same order from both servers, and the same reasons if rejected."""

@@ -15,7 +15,7 @@ import pytest
 from tests.e2e.auth_client import CHEAP
 from tests.e2e.harness import Server, actcd, real_etcd, running
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.extended]
 
 PACKAGE: Final = "etcd3@1.1.2"
 PROGRAM: Final = Path(__file__).parent / "node_client.js"

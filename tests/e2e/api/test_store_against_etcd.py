@@ -206,6 +206,7 @@ class Comparison:
             self.call(self._reference.kv.Range, request)
 
 
+@pytest.mark.seeded
 @pytest.mark.parametrize("seed", seeds((21,)))
 def test_the_store_gives_etcds_answers(make_server: MakeServer, tmp_path: Path, seed: int) -> None:
     """Any mix of requests gets etcd's answers, with staged or flushed changes and partial compactions and counts."""

@@ -23,6 +23,7 @@ WAIT_S = 60.0
 
 pytestmark = [
     pytest.mark.e2e,
+    pytest.mark.archive,
     pytest.mark.long,
     pytest.mark.skipif(not PROGRAM.exists(), reason="there is no Azurite: make test-archive"),
 ]

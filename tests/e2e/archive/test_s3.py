@@ -24,7 +24,7 @@ from tests.e2e.client import connect
 from tests.e2e.harness import ACTCD, ROOT, Server, actcd, reserve_port, running, wait_for
 from tests.e2e.s3 import S3Server, needs_s3
 
-pytestmark = [pytest.mark.e2e, pytest.mark.long, needs_s3]
+pytestmark = [pytest.mark.e2e, pytest.mark.archive, pytest.mark.long, needs_s3]
 
 URL = "s3://backups/etcd"
 LOSS_S = 1.0

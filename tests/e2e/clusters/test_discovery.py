@@ -132,6 +132,7 @@ def test_a_member_that_waits_for_others_can_be_stopped(tmp_path: Path) -> None:
                 assert names_at(second) == {"m0", "m1"}
 
 
+@pytest.mark.reference
 @pytest.mark.skipif(not shutil.which(DISCOVERY) or not shutil.which(OLD_ETCD), reason="needs Debian's etcd-discovery")
 def test_members_find_each_other_through_the_older_service(tmp_path: Path) -> None:
     """An etcd 3.5 and an actcd form a cluster through etcd-discovery, on top of an etcd 3.4 with its v2 API."""

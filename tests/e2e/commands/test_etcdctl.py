@@ -380,7 +380,7 @@ def pair(request: pytest.FixtureRequest, pairs: Callable[[Program], Pair]) -> Pa
     return pairs(releases.etcd("3.7") if newest else real_etcd())
 
 
-@pytest.fixture(params=["3.5", "3.4", pytest.param("3.7", marks=pytest.mark.reference)])
+@pytest.fixture(params=["3.5", *(pytest.param(each, marks=pytest.mark.reference) for each in ("3.4", "3.7"))])
 def tool(request: pytest.FixtureRequest) -> str:
     """Path of an etcdctl: 3.5.1, the newest, or 3.4. The tests are skipped where it is not installed."""
     if request.param == "3.5":

@@ -115,8 +115,8 @@ def test_a_start_with_a_damaged_file_has_all_data_or_changes_nothing(killed, tmp
     [
         'cp -r "$0"/. "$1"',
         'cp -a "$0"/. "$1"',
-        'rsync -r "$0"/ "$1"',
-        'rsync -aHS "$0"/ "$1"',
+        pytest.param('rsync -r "$0"/ "$1"', marks=pytest.mark.extended),
+        pytest.param('rsync -aHS "$0"/ "$1"', marks=pytest.mark.extended),
         'tar -C "$0" -cf - . | tar -C "$1" -xf -',
     ],
 )

@@ -123,7 +123,8 @@ def accepts_a_put(server: Server) -> bool:
 
 
 @pytest.mark.parametrize(
-    ("make_disk", "value_bytes"), [(small_disk, 1_000_000), (small_disk, 50_000), (btrfs_quota, 50_000)]
+    ("make_disk", "value_bytes"),
+    [(small_disk, 1_000_000), (small_disk, 50_000), pytest.param(btrfs_quota, 50_000, marks=pytest.mark.extended)],
 )
 def test_clients_can_free_space_on_a_full_disk(
     tmp_path: Path, make_disk: Callable[[Path], AbstractContextManager[Path]], value_bytes: int

@@ -30,9 +30,9 @@ from tests.e2e.client import connect
 from tests.e2e.cluster import cluster_of
 from tests.e2e.harness import ROOT, STOP_TIMEOUT_S, Server, reserve_port, wait_for
 
-pytestmark = [pytest.mark.e2e, pytest.mark.long]
+pytestmark = [pytest.mark.e2e, pytest.mark.programs, pytest.mark.long]
 
-FOLDERS: Final = (ROOT / "build" / "programs" / "bin", ROOT / "reference" / "kubernetes")
+FOLDERS: Final = (ROOT / "build/programs/bin", ROOT / "reference/kubernetes", ROOT / "build/deploy/bin")
 PATH: Final = os.pathsep.join([*map(str, FOLDERS), os.environ["PATH"]])
 READY_TIMEOUT_S: Final = 60.0
 ANSWER_TIMEOUT_S: Final = 10.0

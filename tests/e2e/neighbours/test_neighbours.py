@@ -12,7 +12,7 @@ from tests.e2e.harness import actcd
 from tests.e2e.neighbours.clients import with_go, with_grpcio
 from tests.e2e.neighbours.loads import LOADS, MIB
 
-pytestmark = [pytest.mark.e2e, pytest.mark.extended, pytest.mark.reference, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.e2e, pytest.mark.neighbours, pytest.mark.reference, pytest.mark.timeout(600)]
 
 
 def prepare(server, load):

@@ -55,6 +55,7 @@ def test_a_crash_in_compiled_code_prints_the_stacks(tmp_path):
         assert "in run_forever" in server.log_path.read_text()
 
 
+@pytest.mark.extended
 @pytest.mark.skipif(shutil.which("systemd-analyze") is None, reason="systemd-analyze is not installed")
 def test_the_unit_file_is_valid(tmp_path: Path) -> None:
     """Systemd finds no fault in the unit file if the program exists at its path."""

@@ -12,8 +12,6 @@ import pytest
 
 from tests.e2e.harness import reserve_port, wait_for
 
-thorough = pytest.mark.skipif(not os.environ.get("ACTCD_TEST_CLIENT"), reason="slow: make test-client")
-
 
 def _nginx(folder, port, targets, idle_s):
     temporary = "".join(f"{kind}_temp_path {folder};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))

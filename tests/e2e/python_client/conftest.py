@@ -1,6 +1,5 @@
 """Each test runs for both forms of the client, and most of them at both programs."""
 
-import os
 import threading
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -11,17 +10,19 @@ from tests.e2e import releases
 from tests.e2e.harness import Server, actcd, real_etcd, running
 from tests.e2e.python_client.forms import Forms
 
-
-def newest_etcd():
-    """Return the etcd of `make reference` if it is built, else 3.5.1."""
-    return real_etcd() if releases.missing(releases.NEWEST) else releases.etcd()
+PROGRAMS = {"actcd": actcd, "etcd": real_etcd, "newest-etcd": releases.etcd}
 
 
-@pytest.fixture(scope="module", params=["actcd", "etcd"])
+@pytest.fixture(
+    scope="module",
+    params=[
+        "actcd",
+        pytest.param("etcd", marks=pytest.mark.client),
+        pytest.param("newest-etcd", marks=[pytest.mark.client, pytest.mark.reference]),
+    ],
+)
 def member(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
-    """A server of each program: `make test` uses etcd 3.5.1, and `make test-client` the newest."""
-    etcd = newest_etcd if os.environ.get("ACTCD_TEST_CLIENT") else real_etcd
-    program = actcd() if request.param == "actcd" else etcd()
+    program = PROGRAMS[request.param]()
     with running(Server(program, tmp_path_factory.mktemp(request.param), {"unsafe-no-fsync": True})) as started:
         yield started
 

@@ -10,7 +10,6 @@ import pytest
 
 from actcd.client import AsyncClient, AsyncLock, Closed
 from tests.e2e.harness import ROOT
-from tests.e2e.python_client.balancers import thorough
 
 pytestmark = pytest.mark.e2e
 
@@ -99,7 +98,7 @@ asyncio.run(main())
 """
 
 
-@thorough
+@pytest.mark.client
 @pytest.mark.skipif(sys.version_info >= (3, 14), reason="nest_asyncio does not support it")
 @pytest.mark.parametrize("first", ["", "nest_asyncio.apply()\n"])
 def test_the_loop_can_be_reentered_under_nest_asyncio(member, first):

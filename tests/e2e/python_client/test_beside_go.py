@@ -1,4 +1,4 @@
-"""Programs in Go and in Python share a lock: `make interop`."""
+"""Programs in Go and in Python share a lock: `make test-reference`."""
 
 import shutil
 import subprocess

@@ -228,7 +228,6 @@ def watcher_count(client):
     return present and len(present[1]._watchers) + len(present[1]._requested)
 
 
-@pytest.mark.parametrize("member", sampled(["actcd", "etcd"], "actcd"), indirect=True)
 @pytest.mark.parametrize("when", sampled(["waiting", "woken", "again"], "waiting"))
 @pytest.mark.parametrize("program", sampled(PROGRAMS, *QUICK, closing))
 def test_a_cancelled_call_loses_nothing_and_leaves_nothing(program, when, member, monkeypatch, tmp_path):

@@ -13,11 +13,12 @@ from itertools import count
 import pytest
 
 from actcd.client import AsyncClient, Client, Closed, OutcomeUnknown, Unavailable
+from tests.e2e import releases
 from tests.e2e.cluster import SharedCluster
 from tests.e2e.harness import ROOT, Server, actcd, reserve_port, running, wait_for
-from tests.e2e.python_client.balancers import Relay, balancer, thorough
-from tests.e2e.python_client.conftest import newest_etcd
+from tests.e2e.python_client.balancers import Relay, balancer
 from tests.e2e.python_client.test_faults import Traffic
+from tests.samples import sampled
 
 pytestmark = pytest.mark.e2e
 
@@ -37,6 +38,7 @@ def wait_for_renewals(lease):
 
 
 @pytest.mark.parametrize("kind", ["nginx", "haproxy"])
+@pytest.mark.client
 def test_more_watches_than_streams_leave_room_for_renewals(kind, member, client, make_client, tmp_path, often):
     with balancer(kind, tmp_path, [member.endpoint]) as endpoint, closing(make_client(endpoint)) as behind:
         with behind.lock("lock", ttl=60) as lock:
@@ -47,6 +49,7 @@ def test_more_watches_than_streams_leave_room_for_renewals(kind, member, client,
             assert next(iter(watches[number])).text == str(number)
 
 
+@pytest.mark.client
 def test_a_write_is_not_repeated_behind_haproxy(member, client, make_client, tmp_path):
     """HAProxy loses the member's answer, and claims that it has not forwarded the request."""
     with closing(Relay(member)) as relay, balancer("haproxy", tmp_path, [relay.endpoint]) as endpoint:
@@ -165,13 +168,13 @@ def test_a_signal_handler_may_call_the_client_at_any_point(member):
     assert at > 30
 
 
-def test_a_signal_handler_may_close_the_client_at_any_point(member, monkeypatch):
+@pytest.mark.parametrize("member", ["actcd"], indirect=True)
+@pytest.mark.parametrize("step", sampled([1, 5], 5))
+def test_a_signal_handler_may_close_the_client_at_any_point(member, step, monkeypatch):
     """Its lease is revoked, although a cache and the interrupted call use the connections."""
-    if member.program.name != "actcd":
-        pytest.skip("does not depend on the server")
     monkeypatch.setattr("actcd.client.blocking.renewer.REVOKE_TIMEOUT_S", 60)
     with Client(member.endpoint) as other:
-        for at in count(step=1 if os.environ.get("ACTCD_TEST_CLIENT") else 5):
+        for at in count(step=step):
             client = Client(member.endpoint, timeout=60)
             lease, watch = client.lease(600), client.watch("closing")
             client.cache("closing")
@@ -190,13 +193,13 @@ def test_a_signal_handler_may_close_the_client_at_any_point(member, monkeypatch)
 
 @pytest.fixture(scope="module", params=["actcd", "etcd"])
 def shared(request, tmp_path_factory):
-    program = actcd() if request.param == "actcd" else newest_etcd()
+    program = actcd() if request.param == "actcd" else releases.etcd()
     settings = {"unsafe-no-fsync": True, "bcrypt-cost": 4}
     with closing(SharedCluster(tmp_path_factory.mktemp("clusters"), [program] * 3, settings)) as cluster:
         yield cluster
 
 
-@thorough
+@pytest.mark.client
 @pytest.mark.parametrize("kind", ["nginx", "haproxy", "haproxy-tcp"])
 def test_events_and_writes_survive_killed_members_behind_one_address(kind, shared, make_client, tmp_path):
     cluster = shared.whole()
@@ -211,7 +214,7 @@ def test_events_and_writes_survive_killed_members_behind_one_address(kind, share
             traffic.check()
 
 
-@thorough
+@pytest.mark.client
 def test_the_client_leaves_a_leaderless_member_behind_one_address(shared, make_client, often):
     cluster = shared.whole()
     follower, healthy = cluster.followers()
@@ -227,7 +230,7 @@ def test_the_client_leaves_a_leaderless_member_behind_one_address(shared, make_c
         wait_for_renewals(lease)
 
 
-@thorough
+@pytest.mark.client
 def test_a_login_leaves_a_leaderless_member(shared, make_client):
     cluster = shared.whole()
     follower, healthy = cluster.followers()
@@ -238,7 +241,7 @@ def test_a_login_leaves_a_leaderless_member(shared, make_client):
     assert make_client([follower.endpoint, healthy.endpoint], user="ann:secret", ordered=True, timeout=40).revision()
 
 
-@thorough
+@pytest.mark.client
 def test_the_leadership_is_moved(shared, make_client):
     cluster = shared.whole()
     admin = make_client([member.endpoint for member in cluster.members], timeout=40).admin
@@ -247,7 +250,7 @@ def test_the_leadership_is_moved(shared, make_client):
     assert cluster.leader() is follower
 
 
-@thorough
+@pytest.mark.client
 @pytest.mark.parametrize("kind", ["nginx", "haproxy"])
 def test_a_proxy_does_not_end_a_quiet_watch(kind, member, client, make_client, tmp_path, often):
     with balancer(kind, tmp_path, [member.endpoint], idle_s=5) as endpoint, make_client(endpoint).watch("a") as watch:
@@ -256,10 +259,10 @@ def test_a_proxy_does_not_end_a_quiet_watch(kind, member, client, make_client, t
         assert watch._subscription is subscription
 
 
-@thorough
+@pytest.mark.client
 def test_a_watch_resumes_behind_etcds_grpc_proxy(make_client, tmp_path):
     """The proxy assigns its own ids, and confirms a watch with a revision that does not exist yet."""
-    program = newest_etcd()
+    program = releases.etcd()
     with running(Server(program, tmp_path)) as server, closing(reserve_port()) as reservation:
         port = reservation.getsockname()[1]
         reservation.close()
@@ -317,7 +320,7 @@ client.close()
 """
 
 
-@thorough
+@pytest.mark.client
 @pytest.mark.parametrize("library", ["gevent", "eventlet"])
 def test_green_threads_share_a_client_and_time_out(library, member):
     environment = {**os.environ, "PYTHONPATH": str(ROOT / "build" / "green")}

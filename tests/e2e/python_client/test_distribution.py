@@ -8,10 +8,9 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.harness import ROOT
-from tests.e2e.python_client.balancers import thorough
 from tests.e2e.python_client.test_connections import secured  # noqa: F401 - a fixture
 
-pytestmark = [pytest.mark.e2e, thorough]
+pytestmark = [pytest.mark.e2e, pytest.mark.client]
 
 SOURCE = ROOT / "packaging" / "client"
 USE = """

@@ -8,15 +8,14 @@ from contextlib import ExitStack, closing, suppress
 import pytest
 
 from actcd.client.torchrun.job import Job
+from tests.e2e import releases
 from tests.e2e.cluster import SharedCluster
 from tests.e2e.harness import ROOT, actcd, wait_for
 from tests.e2e.python_client.balancers import Relay
-from tests.e2e.python_client.conftest import newest_etcd
 
 pytestmark = pytest.mark.e2e
 
 TORCH = ROOT / "build" / "torch" / "bin"
-needs_torch = pytest.mark.skipif(not os.environ.get("ACTCD_TEST_TORCH"), reason="needs PyTorch: make test-programs")
 
 
 def test_a_write_whose_answer_is_lost_takes_effect_once(member):
@@ -56,14 +55,14 @@ assert seen[0] == seen[1], seen
 """
 
 
-@needs_torch
+@pytest.mark.programs
 def test_the_store_behaves_as_pytorchs_own(member):
     subprocess.run([TORCH / "python", "-I", "-c", STORE, member.endpoint], check=True, timeout=200)
 
 
-@needs_torch
+@pytest.mark.programs
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("program", [actcd, newest_etcd], ids=["actcd", "etcd"])
+@pytest.mark.parametrize("program", [actcd, releases.etcd], ids=["actcd", "etcd"])
 def test_an_elastic_job_survives_the_death_of_a_worker_and_of_a_member(program, tmp_path):
     """Three nodes train.  The leader of etcd is killed, then a worker, then the whole node with rank 0."""
     with closing(SharedCluster(tmp_path, [program()] * 3)) as shared, ExitStack() as stack:

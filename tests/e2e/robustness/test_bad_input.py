@@ -129,6 +129,7 @@ def etcd(tmp_path: Path) -> Iterator[Server]:
         yield started
 
 
+@pytest.mark.seeded
 @pytest.mark.parametrize("seed", seeds([1]))
 def test_invalid_calls_get_the_same_errors(server: Server, etcd: Server, seed: int) -> None:
     """Both servers return the same errors for invalid requests, and no bytes harm the server."""
@@ -271,6 +272,7 @@ def streams_agree(page: Page, theirs: list[Any], ours: list[Any]) -> bool:
     return True
 
 
+@pytest.mark.seeded
 @pytest.mark.parametrize("seed", seeds([1]))
 def test_invalid_pages_get_the_same_errors(server: Server, etcd: Server, seed: int) -> None:
     """The JSON gateway of both servers returns the same statuses, error texts and lines of streams."""

@@ -289,6 +289,7 @@ def asks(caller: Caller, case_method: MethodDescriptor, payload: bytes, metadata
     return watched(caller, payload, metadata, answered=message is None or create)
 
 
+@pytest.mark.seeded
 def test_calls_without_permission_return_no_secrets(twins: tuple[AuthClient, AuthClient]) -> None:
     """Calls without permission fail with etcd's errors.
 

@@ -13,7 +13,7 @@ from tests.e2e.client import CALL_TIMEOUT_S, connect
 from tests.e2e.cluster import Cluster
 from tests.e2e.harness import ROOT, Program, actcd, wait_for
 
-pytestmark = [pytest.mark.e2e, pytest.mark.long]
+pytestmark = [pytest.mark.e2e, pytest.mark.upgrade, pytest.mark.long]
 
 EARLIER, PREVIOUS = "700c587", "b7bd5fc1"
 PATIENCE_S = 60.0

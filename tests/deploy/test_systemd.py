@@ -8,10 +8,14 @@ import socket
 import sys
 from contextlib import ExitStack, closing
 
+import pytest
+
 from actcd import Client
 from tests.deploy.machines import PATIENCE_S, Machine, run
 from tests.e2e.harness import ROOT
 from tests.pki import Authority
+
+pytestmark = pytest.mark.deploy
 
 UNIT = (ROOT / "config/systemd/actcd.service").read_text().replace("/opt/actcd", sys.prefix)
 COMMAND = shlex.split(re.search(r"^ExecStart=(.*)", UNIT, re.MULTILINE)[1])

@@ -17,7 +17,7 @@ from tests.e2e.harness import ROOT, wait_for
 from tests.e2e.seats import Seats
 from tests.pki import Authority
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.deploy, pytest.mark.timeout(900)]
 
 CHART = ROOT / "deploy/chart"
 DASHBOARD = json.loads((CHART / "dashboards/actcd.json").read_text())

@@ -25,7 +25,7 @@ from tests.e2e.extensions.helpers import receiving
 from tests.e2e.harness import ROOT, wait_for
 from tests.pki import Authority
 
-pytestmark = pytest.mark.timeout(1200)
+pytestmark = [pytest.mark.deploy, pytest.mark.timeout(1200)]
 
 CHART = ROOT / "deploy" / "chart"
 REQUIRED = "image=actcd:1,auth.existingSecret=root"

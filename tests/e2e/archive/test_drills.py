@@ -22,7 +22,7 @@ from tests.e2e.archive.test_bad_days import copy_of, run
 from tests.e2e.archive.test_run import MemoryBucket, recording
 from tests.e2e.harness import ACTCD, ROOT, Server, actcd, running, wait_for
 
-pytestmark = [pytest.mark.e2e, pytest.mark.long]
+pytestmark = [pytest.mark.e2e, pytest.mark.archive, pytest.mark.long]
 
 WAIT_S = 90.0
 

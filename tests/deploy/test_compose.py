@@ -5,10 +5,14 @@ import shutil
 import signal
 from contextlib import ExitStack, closing
 
+import pytest
+
 from actcd import Client
 from tests.deploy.machines import IMAGE_ENTRYPOINT, IMAGE_ENVIRONMENT, PATIENCE_S, Machine, run
 from tests.deploy.writer import Writer
 from tests.e2e.harness import ROOT, wait_for
+
+pytestmark = pytest.mark.deploy
 
 
 def test_the_services_found_a_cluster_and_replace_a_lost_volume(network, tmp_path):

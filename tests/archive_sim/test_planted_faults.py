@@ -105,6 +105,7 @@ def a_restore_does_not_miss_users(patch):
         (a_restore_does_not_miss_users, 38),
     ],
 )
+@pytest.mark.archive
 def test_a_planted_fault_is_found(plant, first_seed):
     """The seed that finds it passes without it. *first_seed* only saves time."""
     for seed in range(first_seed, first_seed + SEED_COUNT):
