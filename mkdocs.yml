@@ -62,7 +62,7 @@ nav:
   - Guides:
       - Run:
           - Run a cluster: cluster.md
-          - Recover a cluster: recovery.md
+          - Recover from a disaster: recovery.md
           - Configure and run members: operating.md
           - Size and tune: sizing.md
           - Limits and overload: limits.md
