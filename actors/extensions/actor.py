@@ -29,7 +29,7 @@ class ExtensionActor(NodeActor[Any]):
     Options: ClassVar[type[Any]] = NoOptions
     """A frozen dataclass of the settings below ``options``. Its __post_init__ may raise ValueError."""
     leader_only: ClassVar[bool] = False
-    """Whether it runs only on the leader: one life for each term, whose writes are refused after that term."""
+    """Whether it runs only on the leader: one instance for each term, whose writes are refused after that term."""
     runs_on_learners: ClassVar[bool] = False
     """Whether it starts on a learner, which refuses most calls. Otherwise it waits for the promotion."""
     observes_calls: ClassVar[bool] = False

@@ -117,7 +117,7 @@ class ExtensionInfo:
 
 
 class NodeApi:
-    """The member's interface for one life of an extension, from a start to its end.
+    """The member's interface for one instance of an extension, from a start to its end.
 
     Use its methods only on the extension's thread.
 
@@ -134,7 +134,7 @@ class NodeApi:
         metadata: Mapping[str, str] | None = None,
     ) -> None:
         self.stopping = Event()
-        """Set when this life is about to end, for any reason. Threads and long loops of the extension wait for it."""
+        """Set when this instance is about to stop. Threads and long loops of the extension should end then."""
         self.is_write_pending: Callable[[], bool] = lambda: True
         """For a slow guard: returns whether the client of the write that it checks still waits for the verdict."""
         self.links = Links(life, supervisor, metadata or {})
@@ -200,12 +200,12 @@ class NodeApi:
 
     @property
     def is_leader(self) -> bool:
-        """Whether this member is the leader now, whatever waits in the mailbox. False after this life."""
+        """Whether this member is the leader now, whatever waits in the mailbox. False once this instance stops."""
         return self._role.is_leader and not self.links.is_cut_off
 
     @property
     def term(self) -> int:
-        """Raft's current term. With `leader_only` it is the same for a whole life, and a later leader's is higher."""
+        """Raft's current term. With `leader_only` it is constant for an instance, and a later leader's is higher."""
         return self._role.term
 
     @property
@@ -333,7 +333,7 @@ class NodeApi:
 
         The position is kept in the store, for this class of extension, the prefix and the name *cursor*; unless the
         extension is `leader_only`, for each member. Without a position, and after a compaction has passed it, *handler*
-        gets a reload with all keys. With ``cursor=None`` no position is kept, so each life begins with a reload.
+        gets a reload with all keys. With ``cursor=None`` no position is kept, so each start begins with a reload.
         A restore causes one, too. With ``reload_keys=False`` a reload has no events, and *handler* can read the keys of
         a large prefix gradually, by ``keys_at(changes.revision)`` of the result.
 
@@ -407,7 +407,7 @@ class NodeApi:
     # -- time --------------------------------------------------------------------------------------------------------
 
     def later(self, delay_s: float, message: object) -> None:
-        """Send *message* to this extension after *delay_s* seconds, unless this life has ended by then."""
+        """Send *message* to this extension after *delay_s* seconds, unless this instance has ended by then."""
         assert self._self is not None, "for use from setup on"
         self.timers.start(delay_s, Delivery(self._self, message))
 
