@@ -1,8 +1,9 @@
 """Records a flame graph of a server under load, with py-spy.
 
     python -m tools.bench.profile put          100 clients that put; see --help for the other loads
+    python -m tools.bench.profile --counts     prints what a lone request costs three members (counts.py)
 
-Writes an SVG to bench-results/ that any browser shows: width is time, the stack grows downwards.
+The graph is an SVG in bench-results/ that any browser shows: width is time, the stack grows downwards.
 """
 
 import argparse
@@ -15,7 +16,7 @@ from typing import Final
 from actcd.proto import rpc_pb2
 from tests.e2e.client import connect
 from tests.e2e.harness import Server, actcd, running
-from tools.bench import h2load, load, report
+from tools.bench import counts, h2load, load, report
 from tools.bench.rows import PUT, READ_KEY, Bench, txn_requests
 
 SAMPLES_PER_S: Final = 200
@@ -39,11 +40,16 @@ def main() -> None:
     parser.add_argument("load", nargs="?", choices=LOADS, default="put")
     parser.add_argument("--clients", type=int, choices=h2load.CLIENTS, default=100, help="requests in flight")
     parser.add_argument("--seconds", type=float, default=10.0, help="duration of the recording (default 10)")
+    parser.add_argument("--counts", action="store_true", help="count instructions, wake-ups, system calls and messages")
     options = parser.parse_args()
-    h2load.require()
     report.RESULTS_DIRECTORY.mkdir(exist_ok=True)
-    graph = report.RESULTS_DIRECTORY / f"{options.load}-{options.clients}-clients.svg"
     method, request = LOADS[options.load]
+    if options.counts:
+        with tempfile.TemporaryDirectory(dir=report.RESULTS_DIRECTORY) as place:
+            print(counts.table(actcd(), method, request.SerializeToString(), Path(place).resolve()))
+        return
+    h2load.require()
+    graph = report.RESULTS_DIRECTORY / f"{options.load}-{options.clients}-clients.svg"
     with (
         tempfile.TemporaryDirectory(dir=report.RESULTS_DIRECTORY) as place,
         running(Server(actcd(), Path(place).resolve() / "server")) as server,
