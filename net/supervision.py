@@ -21,27 +21,38 @@ Owner = Callable[[], None]
 Supervisor = Callable[[Exception], None]
 """Receives each contained exception.  It may still end the process, as for a damaged store."""
 
+
+class Boundary:
+    """The owner and the supervisor of one thread.  Hot loops keep it, and write out `run` to save its arguments."""
+
+    def __init__(self) -> None:
+        self.owner: Owner | None = None
+        self.supervisor: Supervisor | None = None
+
+
 _thread: Final = threading.local()
 
 
+def boundary() -> Boundary:
+    """Return the boundary of the running thread."""
+    found: Boundary | None = getattr(_thread, "boundary", None)
+    if found is None:
+        found = _thread.boundary = Boundary()
+    return found
+
+
 def set_supervisor(supervisor: Supervisor | None) -> None:
-    _thread.supervisor = supervisor
+    boundary().supervisor = supervisor
 
 
 def owner() -> Owner | None:
     """Return the owner of the running code."""
-    found: Owner | None = getattr(_thread, "owner", None)
-    return found
-
-
-def set_owner(new: Owner | None) -> None:
-    """Replace the owner.  Only for hot paths, which write out `run` because its arguments cost time."""
-    _thread.owner = new
+    return boundary().owner
 
 
 def report(error: Exception) -> None:
     """Pass *error* to the supervisor; the caller ends the call.  Without a supervisor, raise it again."""
-    supervisor = getattr(_thread, "supervisor", None)
+    supervisor = boundary().supervisor
     if supervisor is None:
         raise error
     supervisor(error)
@@ -57,14 +68,14 @@ def contain(failed: Owner | None, error: Exception) -> None:
 
 def run(new: Owner | None, work: Callable[..., object], *arguments: Any) -> None:
     """Call *work* for the owner *new*."""
-    previous = owner()
-    _thread.owner = new
+    current = boundary()
+    previous, current.owner = current.owner, new
     try:
         work(*arguments)
     except Exception as error:  # noqa: BLE001 - the boundary
         contain(new, error)
     finally:
-        _thread.owner = previous
+        current.owner = previous
 
 
 def bound(then: F) -> F:

@@ -181,17 +181,18 @@ class ServerReads:
         if not reads:
             return
         view, times, group_s = self.view, self.times, None
+        boundary = supervision.boundary()
         for asker, then, since_s, owner in reads:
             if since_s != group_s:
                 group_s = since_s
                 times.answering(since_s)
             if not asker.done:
-                supervision.set_owner(owner)
+                boundary.owner = owner
                 try:
                     then(view)
                 except Exception as error:  # noqa: BLE001 - the boundary
                     supervision.contain(owner, error)
-        supervision.set_owner(None)
+        boundary.owner = None
         times.answering(None)
 
     def _note_read(self, call: Call, took_s: float, now_s: float, request: Message, answer_bytes: int) -> None:

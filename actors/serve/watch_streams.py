@@ -19,7 +19,7 @@ from actcd.net import supervision
 from actcd.net.rpc import piece_sender
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
     from actcd.actors.messages.serve import WatchFrames
     from actcd.actors.messages.usage import WatchWork
@@ -38,6 +38,29 @@ COPIED_BYTES_MAX: Final = 4 << 20
 """Size of the messages that are built at once. A job builds the others."""
 
 
+class _Outlet:
+    """An open stream, with the state of its output."""
+
+    def __init__(self, number: StreamId, stream: Stream) -> None:
+        self.number = number
+        self.stream = stream
+        self.send: Callable[[bytes], None] = stream.send
+        self.owner = supervision.owner()
+        self.taken_bytes = 0
+        """The size of the events that the stream has been given."""
+        self.queued: deque[Frame] | None = None
+        """The frames that wait while the stream is blocked; None while it is not."""
+        self.is_resuming = False
+        """Whether a job sends the queued frames."""
+        self.is_closed = False
+
+    def is_full(self) -> bool:
+        unsent_bytes = self.stream.unsent_bytes
+        if unsent_bytes <= STREAM_BYTES_MIN or self.is_closed:
+            return False
+        return unsent_bytes > budget_bytes(max(self.taken_bytes - unsent_bytes, 0))
+
+
 class WatchStreams:
     """Implements services.server.WatchStreams. Belongs to the listener's thread."""
 
@@ -49,14 +72,8 @@ class WatchStreams:
         self._listener = listener
         self._owner = owner
         self._opened_count = 0
-        self._streams: dict[StreamId, Stream] = {}
-        self._owners: dict[StreamId, supervision.Owner | None] = {}
+        self._outlets: dict[StreamId, _Outlet] = {}
         self._scheduler = scheduler
-        self._taken_bytes: dict[StreamId, int] = {}
-        """The size of the events that each open stream has been given."""
-        self._blocked: dict[StreamId, deque[Frame]] = {}
-        self._resuming: set[StreamId] = set()
-        """Blocked streams with a running _send_queued job."""
         self.sent_bytes: dict[StreamId, int] | None = None
         """Counted only while the load is measured."""
 
@@ -64,105 +81,102 @@ class WatchStreams:
         """Register a stream, and return its number, which is unique among all listeners of the member."""
         self._opened_count += 1
         number = StreamId(self._opened_count * OWNERS_MAX + self._owner)
-        self._streams[number] = stream
-        self._taken_bytes[number] = 0
-        self._owners[number] = supervision.owner()
+        self._outlets[number] = _Outlet(number, stream)
         return number
 
     def request(self, number: StreamId, request: bytes, user: str | None = None, refusal: str = "") -> None:
         """Forward a valid WatchRequest to WatchActor."""
-        stream = self._streams.get(number)
+        stream = self.find(number)
         is_batched = stream is not None and BATCHED in stream.metadata
         self._watch.tell(WatchRequestReceived(self._listener, number, request, user, refusal, is_batched))
 
     def drained(self, number: StreamId) -> None:
         """Resume the stream's watchers if they were paused."""
-        if self._blocked.get(number):
-            self._resume(number)
-        elif number in self._blocked and number not in self._resuming:
-            self._unblock(number)
+        outlet = self._outlets.get(number)
+        if outlet is None or outlet.queued is None or outlet.is_resuming:
+            return
+        if outlet.queued:
+            self._resume(outlet)
+        else:
+            self._unblock(outlet)
 
     def close(self, number: StreamId) -> None:
         """Remove the stream, and let WatchActor remove its watchers."""
-        del self._streams[number], self._owners[number], self._taken_bytes[number]
-        self._blocked.pop(number, None)
+        outlet = self._outlets.pop(number)
+        outlet.is_closed, outlet.queued = True, None
         self._watch.tell(StreamClosed(self._listener, number))
 
     def send(self, frames: Sequence[Frame]) -> None:
         """Send each frame on its stream, or queue it."""
-        left_bytes = COPIED_BYTES_MAX
+        left_bytes, boundary = COPIED_BYTES_MAX, supervision.boundary()
         for frame in frames:
-            number, head, body = frame
-            stream = self._streams.get(number)
-            if stream is None:
+            outlet = self._outlets.get(frame.stream)
+            if outlet is None:
                 continue  # closed while the frame was in transit
+            head, body = frame.head, frame.body
             size_bytes = size_of(body)
             if self.sent_bytes is not None:
-                self.sent_bytes[number] = self.sent_bytes.get(number, 0) + len(head) + size_bytes
-            if number in self._blocked:
-                self._blocked[number].append(frame)
+                self.sent_bytes[outlet.number] = self.sent_bytes.get(outlet.number, 0) + len(head) + size_bytes
+            if outlet.queued is not None:
+                outlet.queued.append(frame)
                 continue
-            self._taken_bytes[number] += size_bytes
             is_shared = size_bytes >= SHARED_BYTES_MIN and (
-                size_bytes > min(STREAM_BYTES_MIN, left_bytes) or stream.unsent_bytes > 0
+                size_bytes > min(STREAM_BYTES_MIN, left_bytes) or outlet.stream.unsent_bytes > 0
             )
-            if is_shared and (send_pieces := piece_sender(stream)) is not None:
+            if is_shared and (send_pieces := piece_sender(outlet.stream)) is not None:
                 send_pieces(_pieces(frame))
             elif size_bytes <= left_bytes:
                 left_bytes -= size_bytes
-                supervision.run(self._owners[number], stream.send, head + b"".join(body))
+                boundary.owner = outlet.owner
+                try:
+                    outlet.send(head + b"".join(body))
+                except Exception as error:  # noqa: BLE001 - the boundary
+                    supervision.contain(outlet.owner, error)
+                boundary.owner = None
             else:
-                self._taken_bytes[number] -= size_bytes
-                self._block(number, stream).append(frame)
-                self._resume(number)
+                self._block(outlet, deque([frame]))
+                self._resume(outlet)
                 continue
-            if self._is_full(number, stream):
-                self._block(number, stream)
+            outlet.taken_bytes += size_bytes
+            if outlet.is_full():
+                self._block(outlet, deque())
 
     def find(self, number: StreamId) -> Stream | None:
-        return self._streams.get(number)
+        outlet = self._outlets.get(number)
+        return None if outlet is None else outlet.stream
 
     def streams(self) -> list[Stream]:
         """Return the open streams, oldest first."""
-        return list(self._streams.values())
+        return [outlet.stream for outlet in self._outlets.values()]
 
-    def _is_full(self, number: StreamId, stream: Stream) -> bool:
-        unsent_bytes = stream.unsent_bytes
-        if unsent_bytes <= STREAM_BYTES_MIN or number not in self._streams:
-            return False
-        return unsent_bytes > budget_bytes(max(self._taken_bytes[number] - unsent_bytes, 0))
+    def _block(self, outlet: _Outlet, queued: deque[Frame]) -> None:
+        outlet.queued = queued
+        outlet.stream.pause_reading()  # otherwise the responses to further requests would accumulate, too
+        self._watch.tell(StreamBlocked(self._listener, outlet.number))
 
-    def _block(self, number: StreamId, stream: Stream) -> deque[Frame]:
-        self._blocked[number] = deque()
-        stream.pause_reading()  # otherwise the responses to further requests would accumulate, too
-        self._watch.tell(StreamBlocked(self._listener, number))
-        return self._blocked[number]
+    def _unblock(self, outlet: _Outlet) -> None:
+        outlet.queued = None
+        self._watch.tell(StreamDrained(self._listener, outlet.number))
+        supervision.run(outlet.owner, outlet.stream.resume_reading)
 
-    def _unblock(self, number: StreamId) -> None:
-        del self._blocked[number]
-        self._watch.tell(StreamDrained(self._listener, number))
-        supervision.run(self._owners[number], self._streams[number].resume_reading)
+    def _resume(self, outlet: _Outlet) -> None:
+        outlet.is_resuming = True
+        self._scheduler.run(self._send_queued(outlet), lambda _: None, APPLYING, Share("watches"), at_once=False)
 
-    def _resume(self, number: StreamId) -> None:
-        if number not in self._resuming:
-            self._resuming.add(number)
-            job = self._send_queued(number, self._streams[number])
-            self._scheduler.run(job, lambda _: None, APPLYING, Share("watches"), at_once=False)
-
-    def _send_queued(self, number: StreamId, stream: Stream) -> Steps[None]:
-        send_pieces = piece_sender(stream)
-        while self._blocked.get(number) and not self._is_full(number, stream):
-            pieces = _pieces(self._blocked[number].popleft())
-            self._taken_bytes[number] += size_of(pieces)
+    def _send_queued(self, outlet: _Outlet) -> Steps[None]:
+        send_pieces = piece_sender(outlet.stream)
+        while outlet.queued and not outlet.is_full():
+            pieces = _pieces(outlet.queued.popleft())
+            outlet.taken_bytes += size_of(pieces)
             if send_pieces is None or len(pieces) == 1:
                 message = yield from joined(pieces)
-                supervision.run(self._owners.get(number), stream.send, message)
+                supervision.run(outlet.owner, outlet.send, message)
             else:
                 send_pieces(pieces)
             yield
-        self._resuming.remove(number)
-        if number in self._blocked and not self._is_full(number, stream):
-            self._unblock(number)
+        outlet.is_resuming = False
+        if outlet.queued is not None and not outlet.is_full():
+            self._unblock(outlet)
 
 
 def _pieces(frame: Frame) -> list[bytes]:

@@ -220,13 +220,14 @@ class UnaryCall(GrpcCall):
         unary = self.request.unary
         assert unary is not None, self.request.path
         self.request.tally.received_bytes += len(message)
-        supervision.set_owner(self.crash)
+        boundary = supervision.boundary()
+        boundary.owner = self.crash
         try:
             unary(self, message)
         except Exception as error:  # noqa: BLE001 - the boundary
             supervision.contain(self.crash, error)
         finally:
-            supervision.set_owner(None)
+            boundary.owner = None
 
     def receive(self, payload: bytes, ended: bool) -> None:
         """Collect the request's single message, and deliver it when the client has ended the request."""

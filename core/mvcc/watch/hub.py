@@ -422,7 +422,7 @@ class WatchHub:
         """Send these events in one message, or in fragments if the watcher has requested them."""
         watcher.quiet = False
         self._event_count += body.events_count
-        self._streams[watcher.stream].sent_bytes += body.size_bytes
+        watcher.sent_bytes += body.size_bytes
         frame = make_tuple(Frame, (watcher.stream, header + watcher.id_field, body.pieces))
         if watcher.fragment:
             frames.extend(fragments(frame, self._fragment_size_bytes))
@@ -443,8 +443,10 @@ class WatchHub:
         want_prev = any(wants_prev_kv(watcher.variant) for watcher in readers)
         ranges, size_bytes = self._unsynced.ranges, STREAM_BYTES_MAX
         if self._blocked:  # these readers may stall, too
-            streams = {watcher.stream for watcher in readers}
-            size_bytes = min(size_bytes, sum([budget_bytes(self._streams[each].sent_bytes) for each in streams]))
+            sent_bytes: dict[StreamId, int] = {}
+            for watcher in readers:
+                sent_bytes[watcher.stream] = sent_bytes.get(watcher.stream, 0) + watcher.sent_bytes
+            size_bytes = min(size_bytes, sum([budget_bytes(each) for each in sent_bytes.values()]))
         revisions = history.revised(start, REVISIONS_PER_MESSAGE_MAX, want_prev, ranges, size_bytes)
         # The result may be empty: a restored store may skip revisions.
         reached = revisions[-1].revision if revisions else history.revision

@@ -91,6 +91,7 @@ class Watcher:
         "progress_notify",
         "quiet",
         "range_end",
+        "sent_bytes",
         "start_revision",
         "stream",
         "synced",
@@ -120,19 +121,19 @@ class Watcher:
         self.user = request.user
         self.quiet = request.progress_notify
         self.synced = False
+        self.sent_bytes = 0
 
 
 class WatchStream:
     """One stream and its watchers by id."""
 
-    __slots__ = ("compacted", "next_id", "progress_due_s", "progress_interval_s", "sent_bytes", "waiting", "watchers")
+    __slots__ = ("compacted", "next_id", "progress_due_s", "progress_interval_s", "waiting", "watchers")
 
     def __init__(self, progress_interval_s: float, progress_due_s: float) -> None:
         self.watchers: dict[int, Watcher] = {}
         self.compacted: set[int] = set()
         """Ids of watchers that a compaction has ended. They stay reserved until the client cancels them, too."""
         self.next_id = 0
-        self.sent_bytes = 0
         self.waiting: dict[Watcher, None] = {}
         """Watchers that have held messages, or that read the history when the stream has drained."""
         self.progress_interval_s = progress_interval_s
