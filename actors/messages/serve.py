@@ -55,6 +55,7 @@ class LagUpdate(NamedTuple):
     """From RaftActor: how well this member keeps up with its cluster (core/raft/lag.py)."""
 
     standing: Standing
+    majority_backlog_s: float = 0.0
 
 
 class ReadIndexResult(NamedTuple):

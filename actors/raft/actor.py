@@ -146,7 +146,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
         self._taken: list[AnyDelivery] = []
         self._observers: list[Address[SoftState]] = []
         self._lag_observers: list[Address[LagUpdate]] = []
-        self._standing = Standing.CURRENT
+        self._lag = LagUpdate(Standing.CURRENT)
         self._last_leader = MemberId(0)
         self._leader_changes = 0
         self._kept_for: dict[MemberId, int] = {}
@@ -257,7 +257,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
                 return
             case ObserveLag():
                 self._lag_observers.append(message.observer)
-                message.observer.tell(LagUpdate(self._standing))
+                message.observer.tell(self._lag)
                 return
             case ObserveRole():
                 self._observers.append(message.observer)
@@ -284,12 +284,13 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
             self._node.transfer_leader(self._node.id)
         if self._history is not None:
             self._history.tick()
-        if self._node.lag.standing is not self._standing:
-            self._notice_lag()
+        lag = LagUpdate(self._node.lag.standing, self._node.lag.majority_backlog_ticks * self._tick_s)
+        if lag != self._lag:
+            self._notice_lag(lag)
 
-    def _notice_lag(self) -> None:
+    def _notice_lag(self, lag: LagUpdate) -> None:
         node = self._node
-        was_behind, self._standing = self._standing >= Standing.BEHIND, node.lag.standing
+        was_behind, self._lag = self._lag.standing >= Standing.BEHIND, lag
         if node.lag.is_behind and not was_behind:
             self._logger.warning(
                 "this member is behind its cluster, and sends its clients away",
@@ -300,7 +301,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
         elif was_behind and not node.lag.is_behind:
             self._logger.info("this member has caught up with its cluster")
         for observer in self._lag_observers:
-            observer.tell(LagUpdate(self._standing))
+            observer.tell(self._lag)
 
     def _schedule_drain(self) -> None:
         if self._drain_scheduled:

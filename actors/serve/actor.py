@@ -533,6 +533,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
     def _notice_lag(self, message: LagUpdate) -> None:
         """Send watchers away while this member is behind. Renewals stay, because they only pass through it."""
         self.reads.standing = message.standing
+        self._proposals.set_majority_backlog(message.majority_backlog_s)
         if self.is_behind:
             self._end_streams(EVENT_METHODS, MemberBehind())
 

@@ -138,6 +138,9 @@ class ProposalQueue:
     def set_backlog(self, applied_index: int, commit_index: int, now_s: float) -> None:
         self._backlog.publish(applied_index, commit_index, now_s)
 
+    def set_majority_backlog(self, age_s: float) -> None:
+        self._backlog.majority_age_s = age_s
+
     def _dequeue(self, now_s: float) -> None:
         """Propose as many queued writes as the backlog allows, and drop those that are too late."""
         queued, backlog = self._queued, self._backlog

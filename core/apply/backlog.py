@@ -14,6 +14,10 @@ TARGET_S: Final = 0.1
 """The wanted age of the oldest committed entry that is not applied. If a commit takes longer, its duration is the
 target: a slow disk commits large batches, which are no overload."""
 
+MAJORITY_TARGETS: Final = 2
+"""The backlog of a majority may be this many times longer, because heartbeats report it late. Without that limit, the
+fastest member would admit writes at its own pace, and the clients of all others would miss their deadlines."""
+
 TARGET_COUNT: Final = 4000
 """The wanted number of these entries, below etcd's limit of 5,000."""
 
@@ -40,8 +44,9 @@ class Backlog:
         self._commits: deque[tuple[int, float]] = deque()
         """The commit indexes that are not applied yet, each with the time at which it became known."""
         self._count = 0
-        self._fullness = 0.0
-        """The backlog in multiples of its target."""
+        self._own_fullness = 0.0
+        self._target_s = TARGET_S
+        self.majority_age_s = 0.0
         self._credit_bytes = 0.0
         self._overloaded_until_s = self._missed_timeout_s = 0.0
         self.latency_s = 0.0
@@ -50,6 +55,11 @@ class Backlog:
         """When a write was last applied."""
         self._resumed_s = 0.0
         """The end of the last stall."""
+
+    @property
+    def _fullness(self) -> float:
+        """The backlog in multiples of its target."""
+        return max(self._own_fullness, self.majority_age_s / (MAJORITY_TARGETS * self._target_s))
 
     @property
     def is_long(self) -> bool:
@@ -89,8 +99,8 @@ class Backlog:
         if commit_index > (commits[-1][0] if commits else applied_index):
             commits.append((commit_index, now_s))
         age_s = now_s - commits[0][1] if commits else 0.0
-        target_s = max(TARGET_S, self.latency_s - age_s)
-        self._fullness = max(age_s / target_s, self._count / TARGET_COUNT)
+        self._target_s = max(TARGET_S, self.latency_s - age_s)
+        self._own_fullness = max(age_s / self._target_s, self._count / TARGET_COUNT)
 
     def note_applied(self, proposed_s: float, now_s: float) -> None:
         if self._is_stalled(now_s):

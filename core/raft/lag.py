@@ -43,6 +43,10 @@ class Lag:
         self.commit = 0
         self.best_applied = 0
         """The highest applied index of the voters that respond; 0 if one does not report it, as etcd does not."""
+        self.backlog_ticks = 0
+        """The age of the oldest committed entry that this member has received and not applied."""
+        self.majority_backlog_ticks = 0
+        """A majority of the voters has at least this backlog. Those that report none count with 0."""
         self._election_ticks = election_ticks
         self._request_timeouts = request_ticks / election_ticks
         length = max(APPLY_TIMEOUTS_MAX * election_ticks, request_ticks) + 1
@@ -65,6 +69,7 @@ class Lag:
         self._commits.appendleft(self.commit)
         self._bests.appendleft(self.best_applied)
         self._received.appendleft(received)
+        self.backlog_ticks = max(len([index for index in self._received if index > applied]) - 1, 0)
         self.standing = self._judge(synced, applied)
 
     def _judge(self, synced: int, applied: int) -> Standing:

@@ -139,7 +139,8 @@ class Message(NamedTuple):
     *log_term*) is the candidate's last entry. READ_INDEX and its response: the data of the only entry identifies the
     read. TRANSFER_LEADER: *sender* is the future leader. READ_INDEX has term 0. So has a PROPOSE that any leader may
     append; one with a term is only for the leader of that term. HEARTBEAT_RESPONSE: *index* is the sender's applied
-    index, and in a HEARTBEAT the highest one of the voters (lag.py); etcd neither sets nor reads them.
+    index, and in a HEARTBEAT the highest one of the voters (lag.py). In the same way, *reject_hint* is the sender's
+    backlog, and that of a majority. etcd neither sets nor reads these fields of heartbeats.
     """
 
     type: MessageType

@@ -50,10 +50,18 @@ class Replication:
 
     def best_applied(self) -> int:
         """Return the highest applied index of the voters that respond; 0 if one of them does not report it."""
-        node = self._node
-        others = [self.progress[voter] for voter in node.conf_state.voters if voter != node.id]
-        indexes = [node.applied, *[each.applied for each in others if each.active or each.was_active]]
+        indexes = [self._node.applied, *[each.applied for each in self._responding_voters()]]
         return max(indexes) if all(indexes) else 0
+
+    def majority_backlog_ticks(self) -> int:
+        """Return the longest backlog that a majority of the voters has. So a sick minority slows nobody."""
+        backlogs = [self._node.lag.backlog_ticks, *[each.backlog_ticks for each in self._responding_voters()]]
+        majority = len(self._node.conf_state.voters) // 2 + 1
+        return sorted(backlogs)[-majority] if len(backlogs) >= majority else 0
+
+    def _responding_voters(self) -> list[Progress]:
+        others = [self.progress[voter] for voter in self._node.conf_state.voters if voter != self._node.id]
+        return [each for each in others if each.active or each.was_active]
 
     def take_quorum_active(self) -> bool:
         """Return whether a quorum was active since the last call."""
@@ -110,7 +118,6 @@ class Replication:
 
     def _send_heartbeats(self, context: bytes) -> None:
         node = self._node
-        best = Index(node.lag.best_applied)
         for peer, progress in self.progress.items():
             if peer != node.id:
                 # Beyond its match index, a member's log may differ from the leader's, so nothing there is committed for
@@ -119,7 +126,14 @@ class Replication:
                 progress.commit_sent = commit
                 node.send(
                     Message(
-                        MessageType.HEARTBEAT, peer, node.id, term=node.term, index=best, commit=commit, context=context
+                        MessageType.HEARTBEAT,
+                        peer,
+                        node.id,
+                        term=node.term,
+                        index=Index(node.lag.best_applied),
+                        commit=commit,
+                        reject_hint=Index(node.lag.majority_backlog_ticks),
+                        context=context,
                     )
                 )
 

@@ -26,6 +26,7 @@ class Progress:
     __slots__ = (
         "active",
         "applied",
+        "backlog_ticks",
         "commit_sent",
         "in_flight",
         "match",
@@ -51,6 +52,8 @@ class Progress:
         """Whether it did in the period before that check."""
         self.applied = Index(0)
         """The applied index in its last response to a heartbeat; 0 if it reports none."""
+        self.backlog_ticks = 0
+        """The backlog in that response (lag.py)."""
         self.snapshot_index = Index(0)
         """The index of the snapshot on its way. Invariant: it is 0 outside SNAPSHOT."""
         self.commit_sent = Index(0)
