@@ -54,7 +54,7 @@ MODULES: Final = {
     "net/http1": "chunks parser response",
     "net/http2": "connection flood_protection frame_handler frames grpc_framing grpc_stream grpc_unary headers"
     " http_exchange huffman lifecycle open_stream request stream uploads writer",
-    "net/rafthttp": "body messages response stream_codec",
+    "net/rafthttp": "body messages response stream_codec streams",
     "services": "decode",
     "services/gateway": "json_codec",
     "services/interceptors": "admission availability request_duration",

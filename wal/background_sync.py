@@ -104,8 +104,10 @@ class BackgroundSync:
 
     def poll(self) -> None:
         """Call *ended* if the sync has finished."""
-        with suppress(BlockingIOError):
+        try:  # noqa: SIM105 - suppress costs three calls
             self._context.poll()
+        except BlockingIOError:
+            pass
         self._context.process_events()
         if self._operation is not None and self._over:
             self._operation = None

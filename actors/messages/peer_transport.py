@@ -28,7 +28,7 @@ class Send(NamedTuple):
 
 
 class StepAck(NamedTuple):
-    """RaftActor has processed a batch of messages, so more can be read from peers."""
+    """RaftActor has processed several batches of messages, so more can be read from peers."""
 
 
 class ObserveActivity(NamedTuple):

@@ -46,10 +46,10 @@ from actcd.core.errors import Canceled, EtcdError, NotLeader
 from actcd.core.membership.force_new_cluster import is_removal_credible
 from actcd.core.metrics import SYNC_BOUNDS_S, TRANSFER_BOUNDS_S, Histogram, Sample, exponential
 from actcd.core.mvcc.upkeep.hashing import hash_at_zero, hash_kv_steps
-from actcd.core.raft.messages import MessageType
 from actcd.core.seats.report import REPORT_PATH
 from actcd.core.seats.survey import dialled
 from actcd.core.snapshot_metrics import SnapshotMetrics
+from actcd.core.tuples import make_tuple
 from actcd.net import supervision
 from actcd.net.rafthttp.client import PeerUnreachable
 from actcd.net.rafthttp.transport import RaftTransport, TransportEnv, TransportHandler
@@ -92,7 +92,8 @@ ROUND_TRIP_BOUNDS_S = exponential(0.0001, 2, 16)
 READS_MAX = 64
 """Requests of peers that wait for a leader. Older ones get no response."""
 UNTAKEN_BATCHES_MAX = 64
-"""Reading from peers pauses while RaftActor has more than this many unprocessed batches of messages."""
+"""Reading from peers pauses while RaftActor has more than this many unacknowledged batches of messages."""
+BATCHES_PER_ACK = 16
 
 
 @final
@@ -195,7 +196,7 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
             case Send():
                 self._send(message.messages)
             case StepAck():
-                self._untaken -= 1
+                self._untaken -= BATCHES_PER_ACK
                 if self._paused and self._untaken <= UNTAKEN_BATCHES_MAX // 2:
                     self._set_paused(paused=False)
             case PeerRequest():
@@ -245,7 +246,8 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
         self._untaken += 1
         if self._untaken > UNTAKEN_BATCHES_MAX and not self._paused:
             self._set_paused(paused=True)
-        self._dispatcher.run_and_drain(partial(self._raft.tell, Step(messages, Delivery(self.actor_ref, StepAck()))))
+        after = None if self._untaken % BATCHES_PER_ACK else Delivery(self.actor_ref, StepAck())
+        self._dispatcher.run_and_drain(partial(self._raft.tell, make_tuple(Step, (messages, after))))
 
     @override
     def unreachable(self, member: MemberId) -> None:
@@ -429,12 +431,13 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
     # -- messages, snapshots and requests to members -----------------------------------------------------------------
 
     def _send(self, messages: Sequence[Message]) -> None:
-        snapshots = [message for message in messages if message.type is MessageType.SNAPSHOT]
-        if snapshots:
-            messages = [message for message in messages if message.type is not MessageType.SNAPSHOT]
-            for snapshot in snapshots:
-                self._tasks.run(self._outgoing.send(snapshot))
-        self._links.send(messages)
+        plain = []
+        for message in messages:
+            if message.snapshot is None:
+                plain.append(message)
+            else:
+                self._tasks.run(self._outgoing.send(message))
+        self._links.send(plain)
 
     def _follow(self, cluster: MembershipUpdate) -> None:
         self._cluster = cluster

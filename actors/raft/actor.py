@@ -175,27 +175,26 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
                 return
             case Step():
                 history = self._history
-                if history is not None:
+                if history is not None and len(self._node.conf_state.voters) == 1:
                     expect_no_other_leader(self._node, message.messages)
                 if history is not None and history.is_active:
                     history.step(message.messages)
                 else:
-                    step = self._node.step
                     for stepped in message.messages:
-                        step(stepped)
+                        self._node.step(stepped)
                 if message.after is not None:
                     self._taken.append(message.after)
             case Stable():
                 self._node.stable(message.term, message.index)
                 self._proposals.note_sync()
+            case Applied():
+                self._applied(message.index)
             case DiskStallUpdate():
                 self._node.report_disk_stall(stalled=message.stalled)
             case LogSpaceUpdate():
                 self._node.report_disk_space(message.size_bytes)
             case ReadIndex():
                 self._read_index(message)
-            case Applied():
-                self._applied(message.index)
             case Tick():
                 self._tick()
             case Reply():
@@ -396,7 +395,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
 
     def _send(self, messages: Sequence[Message]) -> None:
         if self._transport is not None:
-            self._transport.tell(Send(only_last_acknowledgement(messages)))
+            self._transport.tell(_sending(messages))
 
     def _update_wal(self) -> None:
         self._wal.tell(ObserveStalls(self.actor_ref, alone=self._node.is_sole_voter))
@@ -409,7 +408,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
         if ready.stable is not None:
             after.append(make_tuple(Delivery, (self.actor_ref, make_tuple(Stable, ready.stable))))
         if ready.after_sync and self._transport is not None:
-            after.append(Delivery(self._transport, Send(only_last_acknowledgement(ready.after_sync))))
+            after.append(make_tuple(Delivery, (self._transport, _sending(ready.after_sync))))
         if after or ready.hard_state is not None:
             self._wal.tell(make_tuple(Append, (ready.entries, ready.hard_state, tuple(after), ready.must_sync)))
 
@@ -440,6 +439,10 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
             observer.tell(role)
         if role.leader:
             self._proposals.release_held()
+
+
+def _sending(messages: Sequence[Message]) -> Send:
+    return make_tuple(Send, (only_last_acknowledgement(messages),))
 
 
 def only_last_acknowledgement(messages: Sequence[Message]) -> Sequence[Message]:

@@ -36,7 +36,7 @@ KEEP_ALIVE_S = 10
 TIMEOUT_S_MIN = 5.0
 """Shortest read or write timeout.  Peers send heartbeats every third of it (BEAT_S in net.rafthttp.peer)."""
 
-P = TypeVar("P", bound=asyncio.Protocol)
+P = TypeVar("P", bound=asyncio.BaseProtocol)
 
 
 class Answer(NamedTuple):

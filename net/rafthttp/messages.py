@@ -1,13 +1,14 @@
 """Encodes raft messages as raftpb.Message, and decodes them.
 
-Entries are encoded by hand, because each put is sent to every follower; everything else goes through the generated
+Messages and entries are encoded by hand, because each put needs several; everything else goes through the generated
 classes.  Messages of peers are checked here, so that no other module depends on protobuf: anything that members do not
 exchange raises ValueError.  Format: raftpb of etcd 3.5 (zero scalars may be written or missing).
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from functools import lru_cache
+from typing import TYPE_CHECKING, Final
 
 from google.protobuf.message import DecodeError
 
@@ -22,15 +23,15 @@ from actcd.core.raft.messages import (
 )
 from actcd.core.tuples import make_tuple
 from actcd.core.types import Index, MemberId, Term
-from actcd.core.wire.varint import varint
+from actcd.core.wire.varint import field, varint
 from actcd.proto import raft_pb2
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-_HANDLERS = {int(kind): kind for kind in MessageType}
-_ENTRY_TYPES = tuple(EntryType)
-_ENTRIES_TAG = b"\x3a"
+_HANDLERS: Final = {int(kind): kind for kind in MessageType}
+_ENTRY_TYPES: Final = tuple(EntryType)
+_ENTRIES_TAG: Final = b"\x3a"
 
 
 class EntryEncoder:
@@ -62,34 +63,32 @@ class EntryEncoder:
 def decode_entry(data: bytes) -> Entry:
     """Decode a raftpb.Entry.  Raises ValueError."""
     try:
-        entry = raft_pb2.Entry.FromString(data)
+        return _entry(raft_pb2.Entry.FromString(data))
     except DecodeError as error:
         raise ValueError("not a raftpb.Entry") from error
+
+
+def _entry(entry: raft_pb2.Entry) -> Entry:
     return make_tuple(Entry, (entry.Term, entry.Index, _ENTRY_TYPES[entry.Type], entry.Data))
 
 
 def encode_message(message: Message, encode_entries: EntryEncoder) -> bytes:
-    fields = raft_pb2.Message(
-        type=raft_pb2.MessageType.Name(message.type),
-        to=message.to,
-        term=message.term,
-        logTerm=message.log_term,
-        index=message.index,
-        commit=message.commit,
-        reject=message.reject,
-        rejectHint=message.reject_hint,
-        context=message.context or None,
-    )
-    setattr(fields, "from", message.sender)
+    pieces = [_head(message[:5]), b"\x30", varint(message.index), b"\x40", varint(message.commit)]
     if message.snapshot is not None:
-        fields.snapshot.CopyFrom(_snapshot_fields(message.snapshot))
-    head = fields.SerializeToString()
-    if not message.entries:
-        return head
-    pieces = [head]
-    for entry in encode_entries.encode(message.entries):
-        pieces += (_ENTRIES_TAG, varint(len(entry)), entry)
+        pieces.append(field(b"\x4a", _snapshot_fields(message.snapshot).SerializeToString()))
+    pieces += (b"\x50", varint(int(message.reject)), b"\x58", varint(message.reject_hint))
+    if message.context:
+        pieces.append(field(b"\x62", message.context))
+    if message.entries:
+        for entry in encode_entries.encode(message.entries):
+            pieces += (_ENTRIES_TAG, varint(len(entry)), entry)
     return b"".join(pieces)
+
+
+@lru_cache(maxsize=256)
+def _head(fields: Sequence[int]) -> bytes:
+    """Encode the fields 1 to 5, which rarely change: type, receiver, sender, term and log term."""
+    return b"".join([varint(number << 3) + varint(value) for number, value in enumerate(fields, 1)])
 
 
 def decode_message(data: bytes) -> Message | None:
@@ -107,23 +106,22 @@ def decode_message(data: bytes) -> Message | None:
     to, sender = fields.to, getattr(fields, "from")
     if kind is MessageType.HEARTBEAT and not to and not sender:
         return None
-    return Message(
+    entries = fields.entries
+    decoded = (
         kind,
-        MemberId(to),
-        MemberId(sender),
-        Term(fields.term),
-        Term(fields.logTerm),
-        Index(fields.index),
-        tuple(
-            Entry(Term(entry.Term), Index(entry.Index), _ENTRY_TYPES[entry.Type], entry.Data)
-            for entry in fields.entries
-        ),
-        Index(fields.commit),
+        to,
+        sender,
+        fields.term,
+        fields.logTerm,
+        fields.index,
+        tuple([_entry(entry) for entry in entries]) if entries else (),
+        fields.commit,
         fields.reject,
-        Index(fields.rejectHint),
+        fields.rejectHint,
         fields.context,
         _snapshot(fields.snapshot) if kind is MessageType.SNAPSHOT and fields.HasField("snapshot") else None,
     )
+    return make_tuple(Message, decoded)
 
 
 def decode_message_alone(data: bytes) -> Message | None:

@@ -11,7 +11,8 @@ import asyncio
 import json
 from collections import defaultdict, deque
 from datetime import datetime
-from enum import Enum
+from enum import StrEnum
+from functools import partial
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Final
 
@@ -54,7 +55,7 @@ MISMATCH_ADVICE: Final = (
 )
 
 
-class StreamKind(Enum):
+class StreamKind(StrEnum):
     """Which messages a stream carries; the value is part of its URL."""
 
     APPENDS = "msgapp"
@@ -150,23 +151,12 @@ class Peer:
 
     # -- sending -----------------------------------------------------------------------------------------------------
 
-    def send(self, messages: Sequence[Message]) -> None:
-        """Send *messages* on streams, or by POST while there is none.
+    def send(self, kind: StreamKind, messages: Sequence[Message]) -> None:
+        """Send *messages* on the stream of their *kind*, else on the general one, or by POST while there is none.
 
         Messages that do not fit are dropped and reported.
         """
-        appends = self._outgoing.get(StreamKind.APPENDS)
-        others = self._outgoing.get(StreamKind.MESSAGES)
-        if appends is None:
-            self._send_on(others, messages)
-            return
-        for_appends = [message for message in messages if message.type is MessageType.APPEND]
-        if for_appends:
-            self._send_on(appends, for_appends)
-        if len(for_appends) < len(messages):
-            self._send_on(others, [message for message in messages if message.type is not MessageType.APPEND])
-
-    def _send_on(self, stream: OutgoingStream | None, messages: Sequence[Message]) -> None:
+        stream = self._outgoing.get(kind) or self._outgoing.get(StreamKind.MESSAGES)
         if stream is not None:
             if not stream.send(messages):
                 self._failed()
@@ -300,8 +290,9 @@ class Peer:
         decoder: FrameDecoder = (
             MsgAppV2Decoder(links.local, self.member) if kind is StreamKind.APPENDS else MessageDecoder()
         )
+        receive = partial(links.receive, self.member)
         try:
-            stream = await links.client.dial(url, lambda: IncomingStream(request, decoder, self._received))
+            stream = await links.client.dial(url, lambda: IncomingStream(request, decoder, receive))
         except PeerUnreachable as error:
             self._url_at += 1
             self._log_once(kind.value, str(error))
@@ -364,9 +355,6 @@ class Peer:
         if self._is_present and self.active_since_s is None:
             self._is_present = False
             self._links.gone(self.member)
-
-    def _received(self, messages: Sequence[Message]) -> None:
-        self._links.receive(self.member, messages)
 
     def pause(self) -> None:
         """Stop reading messages until resume()."""

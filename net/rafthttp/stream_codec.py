@@ -12,7 +12,7 @@ are big-endian.
 from __future__ import annotations
 
 from struct import Struct
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
 
 from actcd.core.raft.messages import Message, MessageType
 from actcd.core.types import Index, MemberId, Term
@@ -35,8 +35,11 @@ MESSAGE_BYTES_MAX = 512 << 20
 ENTRIES_MAX = 1 << 20
 """Most entries that are accepted in one frame; members send about a mebibyte at a time."""
 
-_NUMBER = Struct(">Q")
-_HEARTBEAT, _ENTRIES, _WHOLE = 0, 1, 2
+_NUMBER: Final = Struct(">Q")
+_NUMBER_BYTES: Final = 8
+_HEARTBEAT: Final = 0
+_ENTRIES: Final = 1
+_WHOLE: Final = 2
 
 
 class FrameEncoder(Protocol):
@@ -88,11 +91,11 @@ class MessageDecoder(FrameDecoder):
         buffer += data
         messages: list[Message] = []
         at = 0
-        while len(buffer) - at >= _NUMBER.size:
-            end = at + _NUMBER.size + checked_length(_NUMBER.unpack_from(buffer, at)[0])
+        while len(buffer) - at >= _NUMBER_BYTES:
+            end = at + _NUMBER_BYTES + checked_length(_NUMBER.unpack_from(buffer, at)[0])
             if end > len(buffer):
                 break
-            message = self._decode(bytes(buffer[at + _NUMBER.size : end]))
+            message = self._decode(bytes(buffer[at + _NUMBER_BYTES : end]))
             if message is not None:
                 messages.append(message)
             at = end
@@ -168,26 +171,26 @@ class MsgAppV2Decoder(FrameDecoder):
 
     def _read_entries(self, at: int) -> tuple[Message, int] | None:
         buffer, size = self._buffer, len(self._buffer)
-        if size - at < _NUMBER.size:
+        if size - at < _NUMBER_BYTES:
             return None
         (count,) = _NUMBER.unpack_from(buffer, at)
         if count > ENTRIES_MAX:
             raise ValueError(f"too many entries in a frame: {count}")
         if not self._term:
             raise ValueError("entries without a preceding whole message")
-        first = at + _NUMBER.size
+        first = at + _NUMBER_BYTES
         at = first + self._entries_bytes
         found = self._entries
         while len(found) < count:
-            if size - at < _NUMBER.size:
+            if size - at < _NUMBER_BYTES:
                 return None
-            start = at + _NUMBER.size
+            start = at + _NUMBER_BYTES
             at = start + checked_length(_NUMBER.unpack_from(buffer, at)[0])
             if at > size:
                 return None
             found.append(decode_entry(bytes(buffer[start:at])))
             self._entries_bytes = at - first
-        if size - at < _NUMBER.size:
+        if size - at < _NUMBER_BYTES:
             return None
         (commit,) = _NUMBER.unpack_from(buffer, at)
         entries: tuple[Entry, ...] = tuple(found)
@@ -196,13 +199,13 @@ class MsgAppV2Decoder(FrameDecoder):
         self._index = Index(index + count)
         term = self._term
         message = Message(MessageType.APPEND, self._local, self._remote, term, term, index, entries, Index(commit))
-        return message, at + _NUMBER.size
+        return message, at + _NUMBER_BYTES
 
     def _read_whole(self, at: int) -> tuple[Message, int] | None:
         buffer = self._buffer
-        if len(buffer) - at < _NUMBER.size:
+        if len(buffer) - at < _NUMBER_BYTES:
             return None
-        start = at + _NUMBER.size
+        start = at + _NUMBER_BYTES
         end = start + checked_length(_NUMBER.unpack_from(buffer, at)[0])
         if end > len(buffer):
             return None

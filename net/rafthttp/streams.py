@@ -28,11 +28,15 @@ UNSENT_BYTES_MAX: Final = 64 << 20
 PIECE_BYTES: Final = 128 << 10
 """Larger batches are written in pieces of this size, so that their progress on a thin link can be seen."""
 
+READ_BYTES: Final = 256 << 10
+
 REFUSAL_BYTES_MAX: Final = 4096
 """Longest text of a rejection that is kept."""
 
+_OK: Final = int(HTTPStatus.OK)
 
-class IncomingStream(asyncio.Protocol):
+
+class IncomingStream(asyncio.BufferedProtocol):
     """Receives the messages of one peer."""
 
     def __init__(self, request: bytes, decoder: FrameDecoder, receive: Callable[[Sequence[Message]], None]) -> None:
@@ -47,6 +51,7 @@ class IncomingStream(asyncio.Protocol):
         self._decoder = decoder
         self._receive = receive
         self._reader = ResponseReader()
+        self._buffer = memoryview(bytearray(READ_BYTES))
         self._refusal = b""
         self._transport: asyncio.Transport | None = None
 
@@ -86,14 +91,21 @@ class IncomingStream(asyncio.Protocol):
         transport.write(self._request)
 
     @override
-    def data_received(self, data: bytes) -> None:
-        self.received_bytes += len(data)
+    def get_buffer(self, sizehint: int) -> memoryview:
+        del sizehint
+        return self._buffer
+
+    @override
+    def buffer_updated(self, nbytes: int) -> None:
+        self.received_bytes += nbytes
+        had_head = self._reader.status != 0
         try:
-            body = self._reader.feed(data)
+            body = self._reader.feed(self._buffer[:nbytes].tobytes())
             if not self._reader.status:
                 return
-            if self._reader.status == HTTPStatus.OK:
-                self.opened.set()
+            if self._reader.status == _OK:
+                if not had_head:
+                    self.opened.set()
                 messages = self._decoder.feed(body) if body else []
             else:
                 self._refusal = (self._refusal + body)[:REFUSAL_BYTES_MAX]
@@ -139,8 +151,7 @@ class OutgoingStream(asyncio.Protocol):
         transport = self._transport
         if transport is None or transport.is_closing() or self._unsent_bytes > UNSENT_BYTES_MAX:
             return False
-        encode = self._encoder.encode
-        self._write(b"".join([encode(message) for message in messages]))
+        self._write(transport, b"".join([self._encoder.encode(message) for message in messages]))
         return True
 
     def send_heartbeat(self, timeout_s: float) -> None:
@@ -151,7 +162,7 @@ class OutgoingStream(asyncio.Protocol):
         if self._stalled_since_s is not None and self._loop.time() - self._stalled_since_s > timeout_s:
             transport.abort()
         elif self._stalled_since_s is None:
-            self._write(self._encoder.heartbeat())
+            self._write(transport, self._encoder.heartbeat())
 
     def close(self) -> None:
         if self._transport is not None:
@@ -189,8 +200,11 @@ class OutgoingStream(asyncio.Protocol):
         self._stalled_since_s = None
         self._loop.call_soon(self._write_pieces)
 
-    def _write(self, data: bytes) -> None:
+    def _write(self, transport: asyncio.Transport, data: bytes) -> None:
         self.sent_bytes += len(data)
+        if 0 < len(data) <= PIECE_BYTES and not self._unsent_bytes and self._stalled_since_s is None:
+            transport.write(chunk(data))
+            return
         self._unsent_bytes += len(data)
         for start in range(0, len(data), PIECE_BYTES):
             self._pieces.append(data[start : start + PIECE_BYTES])

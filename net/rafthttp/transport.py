@@ -11,6 +11,7 @@ from datetime import UTC, datetime
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
+from actcd.core.raft.messages import MessageType
 from actcd.core.types import MemberId
 from actcd.net.rafthttp.headers import SENDER_NOT_FOUND, TO_FIELD_MISMATCH, Identity, member_id_in
 from actcd.net.rafthttp.messages import EntryEncoder, decode_message_alone
@@ -85,6 +86,7 @@ class RaftTransport:
         self.wall_s = env.wall_s
         self.fatal = env.fatal
         self.entries = EntryEncoder()
+        self.receive = listener.receive
         self._listener = listener
         self._peers: dict[MemberId, Peer] = {}
         self._unknown: dict[MemberId, Peer] = {}
@@ -125,13 +127,14 @@ class RaftTransport:
 
     def send(self, messages: Sequence[Message]) -> None:
         """Send each of *messages* to its receiver; those to unknown members are dropped."""
-        by_member: dict[MemberId, list[Message]] = {}
+        by_stream: dict[tuple[MemberId, StreamKind], list[Message]] = {}
         for message in messages:
-            by_member.setdefault(message.to, []).append(message)
-        for member, own in by_member.items():
+            kind = StreamKind.APPENDS if message.type is MessageType.APPEND else StreamKind.MESSAGES
+            by_stream.setdefault((message.to, kind), []).append(message)
+        for (member, kind), own in by_stream.items():
             peer = self.peer(member)
             if peer is not None:
-                peer.send(own)
+                peer.send(kind, own)
 
     def close(self) -> None:
         for peer in (*self._peers.values(), *self._unknown.values()):
@@ -141,10 +144,6 @@ class RaftTransport:
         self.client.close()
 
     # -- events, reported by peers' connections ------------------------------------------------------------------------
-
-    def receive(self, sender: MemberId, messages: Sequence[Message]) -> None:
-        """Pass on messages that were received on a stream."""
-        self._listener.receive(sender, messages)
 
     def unreachable(self, member: MemberId) -> None:
         """Report the loss of a message."""

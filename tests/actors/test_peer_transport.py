@@ -15,7 +15,7 @@ from actcd.actors.messages.metrics import Collect
 from actcd.actors.messages.peer_transport import ObserveActivity, Send, StepAck
 from actcd.actors.messages.raft import QueryRaft, SetTransport, Step, Unreachable
 from actcd.actors.messages.serve import Drain, KeepAliveResults, StartServing
-from actcd.actors.peer_transport.actor import UNTAKEN_BATCHES_MAX, PeerTransportActor
+from actcd.actors.peer_transport.actor import BATCHES_PER_ACK, UNTAKEN_BATCHES_MAX, PeerTransportActor
 from actcd.actors.runtime.address import Delivery
 from actcd.core.membership import v2store
 from actcd.core.membership.member import Member
@@ -189,7 +189,10 @@ def test_messages_of_raft_go_to_the_links(transport: Transport) -> None:
 
 
 def test_messages_of_others_go_to_raft(transport: Transport) -> None:
-    """They are one batch, which raft acknowledges."""
+    """Raft acknowledges several batches at once."""
+    for _ in range(BATCHES_PER_ACK - 1):
+        transport.actor.receive(OTHER, [HEARTBEAT])
+        assert transport.raft.last(Step) == Step([HEARTBEAT], None)
     transport.actor.receive(OTHER, [HEARTBEAT])
     step = transport.raft.last(Step)
     assert (list(step.messages), step.after) == ([HEARTBEAT], Delivery(transport.actor.actor_ref, StepAck()))
@@ -204,7 +207,7 @@ def test_peers_are_paused_while_raft_is_behind(transport: Transport) -> None:
     reading.append(peer.reading)
     transport.actor.receive(OTHER, [HEARTBEAT])
     reading.append(peer.reading)
-    transport.tell(*[StepAck()] * (UNTAKEN_BATCHES_MAX // 2))
+    transport.tell(*[StepAck()] * (UNTAKEN_BATCHES_MAX // 2 // BATCHES_PER_ACK))
     reading.append(peer.reading)
     transport.tell(StepAck())
     reading.append(peer.reading)

@@ -19,7 +19,7 @@ import grpc
 from tests.e2e.cluster import Cluster, MemberProcess
 from tests.e2e.harness import Program
 
-REQUESTS_COUNT: Final = 300
+REQUESTS_COUNT: Final = 200
 PAUSE_S: Final = 0.01
 SLOWDOWN: Final = 10
 """Under valgrind, pauses and timers are this many times longer, so that ticks keep their share of the work."""
