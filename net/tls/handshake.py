@@ -28,8 +28,8 @@ if TYPE_CHECKING:
     from actcd.net.tls.certificates import Certificate
     from actcd.net.tls.context import ServerTls
 
-HANDSHAKES_MAX: Final = 1000
-"""Concurrent handshakes of one listener."""
+HANDSHAKES_MAX: Final = 10_000
+"""Concurrent handshakes of one listener.  A fleet that restarts has thousands, and each takes about 50 KiB."""
 
 HELLO_BYTES: Final = 16 << 10
 """A queued connection is read up to this size, so that its end is noticed and a client that gave up costs nothing."""
@@ -169,6 +169,9 @@ class HandshakeConnection(SharedBufferProtocol):
             ended,
             server_side=True,
         )
+        # asyncio gives each connection a read buffer of 256 KiB, which it empties immediately after each read.
+        shared = self._server.hurried_buffer[: tls.max_size]
+        vars(tls).update(_ssl_buffer=shared, _ssl_buffer_view=shared)
         transport.set_protocol(tls)
         tls.connection_made(transport)
         room = tls.get_buffer(len(data))

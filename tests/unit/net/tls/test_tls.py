@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import socket
 import ssl
+import tracemalloc
 from contextlib import suppress
 from random import Random
 from typing import TYPE_CHECKING, Any, NamedTuple, Self
@@ -441,6 +442,26 @@ def test_garbage_affects_only_its_own_connection(pki: Pki) -> None:
             assert await served.answer(pki.context(pki.client)) == b"True client"
 
     asyncio.run(run())
+
+
+def test_connections_share_one_read_buffer(pki: Pki) -> None:
+    async def run() -> int:
+        async with Served(pki.files()) as served:
+            before_bytes = tracemalloc.get_traced_memory()[0]
+            writers = [(await asyncio.open_connection("127.0.0.1", served.port))[1] for _ in range(50)]
+            for writer in writers:
+                writer.write(bytes([door.TLS_HANDSHAKE, 3, 1]))
+            assert await served.answer(pki.context(pki.client)) == b"True client"
+            used_bytes = tracemalloc.get_traced_memory()[0] - before_bytes
+            for writer in writers:
+                writer.close()
+            return used_bytes // len(writers)
+
+    tracemalloc.start()
+    try:
+        assert asyncio.run(run()) < 64 << 10
+    finally:
+        tracemalloc.stop()
 
 
 def test_unfinished_handshakes_are_bounded(pki: Pki, monkeypatch: pytest.MonkeyPatch) -> None:
