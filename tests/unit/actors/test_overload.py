@@ -134,3 +134,15 @@ def test_large_writes_in_flight_fit_into_the_connection_to_the_leader():
     assert all(call.is_in_time for call in calls)
     member.write(20.0, data=data)
     assert not member.queue.has_queue
+
+
+def test_the_fastest_member_waits_for_a_majority():
+    member = Member(0.05)
+    member.queue.set_majority_backlog(1.0)
+    calls = member.offer(0.8, 2, 10.0)
+    assert member.applied < len(calls) / 4
+    calls.append(member.write(0.5, "light"))
+    member.offer(0, 0.5)
+    member.queue.set_majority_backlog(0.0)
+    member.offer(0, 4)
+    assert all(call.is_in_time for call in calls)
