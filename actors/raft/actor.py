@@ -377,14 +377,16 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
             if any(isinstance(event, ConfChanged) for event in ready.events):
                 self._update_wal()
         self._notice_role()
+        # With new entries, the disk and the other members work while the committed ones are applied. Without, the
+        # messages and the write only spread the commit index, and this member's clients come first.
+        applies_first = not ready.must_sync and self._proposals.are_open
+        if applies_first:
+            self._hand_out(ready)
         if ready.messages:
             self._send(ready.messages)
-        if ready.must_sync:  # write first, so that the disk and the other members work while entries are applied
-            self._write(ready)
-        if ready.committed:
-            self._apply.tell(make_tuple(ApplyEntries, (ready.committed, node.term, node.commit, self.actor_ref)))
-        if not ready.must_sync:  # only a new commit index: clients wait for the committed entries, not for this write
-            self._write(ready)
+        self._write(ready)
+        if not applies_first:
+            self._hand_out(ready)
         self._proposals.follow(ready)
         for read in ready.reads:
             asked = self._reads.pop(read.context, None)
@@ -392,6 +394,11 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
                 self._punctuality.end_ping()
             elif asked is not None:  # None: dropped when the leader changed
                 asked.reply_to.tell(ReadIndexResult(asked.context, read.index))
+
+    def _hand_out(self, ready: Ready) -> None:
+        node = self._node
+        if ready.committed:
+            self._apply.tell(make_tuple(ApplyEntries, (ready.committed, node.term, node.commit, self.actor_ref)))
 
     def _send(self, messages: Sequence[Message]) -> None:
         if self._transport is not None:

@@ -49,6 +49,11 @@ class Proposals:
         self._breaks: dict[int, int] = {}
         """The term of each recent tick at which messages to the leader were lost."""
 
+    @property
+    def are_open(self) -> bool:
+        """Whether clients of this member wait for a commit."""
+        return len(self._open) > 0
+
     def add(self, message: Propose) -> None:
         """Propose, or gather while the leader writes: each follower then gets one message instead of many."""
         if self._may_gather():

@@ -51,6 +51,8 @@ CANCEL_TIMEOUT_S: Final = 1.0
 APART: Final = frozenset({Barrier, Envelope, StartupProbe, Tick, _ActorStop})
 """Messages that are delivered through Pykka's hooks. All others go directly to the actor's handle."""
 
+_thread_id: Final = threading.get_ident
+
 
 class LoopMailbox:
     """The mailbox of an actor on a shared loop."""
@@ -203,7 +205,7 @@ class LoopDispatcher:
     @property
     def is_current(self) -> bool:
         """Whether the caller runs on this loop's thread."""
-        return threading.get_ident() == self._thread_id
+        return _thread_id() == self._thread_id
 
     def traced(self) -> MessageTrace:
         """Return the trace of messages between the actors, and keep tracing active. Call it on the loop's thread."""
@@ -234,7 +236,7 @@ class LoopDispatcher:
     def schedule(self, inbox: LoopMailbox) -> None:
         """Schedule the delivery of the messages in *inbox*."""
         self._ready.append(inbox)
-        if threading.get_ident() != self._thread_id:
+        if _thread_id() != self._thread_id:
             if self._woken:
                 return  # an earlier message has woken the loop; each wake-up is a system call, and ticks come in dozens
             self._woken = True
@@ -251,7 +253,7 @@ class LoopDispatcher:
             tell = self.trace.settling(tell)
         # Actors must not run within a call, whose boundary would contain their exceptions.
         is_in_call = supervision.owner() is not None
-        if is_in_call or self._draining or self._yielding or threading.get_ident() != self._thread_id:
+        if is_in_call or self._draining or self._yielding or _thread_id() != self._thread_id:
             tell()
             return
         self._draining = True  # prevents the messages from scheduling another drain
@@ -281,7 +283,7 @@ class LoopDispatcher:
         self._runner.join()
 
     def _run_loop(self) -> None:
-        self._thread_id = threading.get_ident()
+        self._thread_id = _thread_id()
         asyncio.set_event_loop(self.loop)
         supervision.set_supervisor(self._supervisor)
         try:

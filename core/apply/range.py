@@ -22,7 +22,7 @@ from actcd.proto.keys_pb2 import Keys
 from actcd.proto.rpc_pb2 import RangeRequest, RangeResponse
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Iterator
 
     from actcd.core.mvcc.range_reader import RangeReader
     from actcd.core.mvcc.view import View
@@ -186,10 +186,14 @@ def _select(found: RangeReader, request: RangeRequest, meter: Meter) -> Steps[li
     records: list[bytes] = []
     values: list[Any] = []
     for read in found.records(kept_count if request.sort_order == _UNSORTED and not has_filters else 0):
-        some = _filtered(read, request) if has_filters else read
+        some = read
+        kvs: list[Any] = RangeResponse.FromString(b"".join(read)).kvs[:] if has_filters or field is not None else []
+        if has_filters:
+            kept = _positions_within_bounds(kvs, request)
+            some, kvs = [read[at] for at in kept], [kvs[at] for at in kept]
         records += some
         if field is not None:
-            values += _decode_fields(some, field)
+            values += map(field, kvs)
         if kept_count and len(records) > 2 * kept_count:
             if field is not None:
                 positions = yield from sorted_positions(values, reverse=descending, count_max=kept_count)
@@ -232,20 +236,15 @@ def _filters(request: RangeRequest) -> bool:
     )
 
 
-def _filtered(records: list[bytes], request: RangeRequest) -> list[bytes]:
-    """Return the *records* within the inclusive bounds of *request*. A bound of 0 means none."""
+def _positions_within_bounds(kvs: list[Any], request: RangeRequest) -> list[int]:
+    """Return the positions of the *kvs* within the inclusive bounds of *request*. A bound of 0 means none."""
     mod_min, mod_max = request.min_mod_revision, request.max_mod_revision or sys.maxsize
     create_min, create_max = request.min_create_revision, request.max_create_revision or sys.maxsize
     return [
-        record
-        for record, (mod, create) in zip(records, _decode_fields(records, _REVISIONS), strict=True)
+        at
+        for at, (mod, create) in enumerate(map(_REVISIONS, kvs))
         if mod_min <= mod <= mod_max and create_min <= create <= create_max
     ]
-
-
-def _decode_fields(records: list[bytes], fields: Callable[[Any], Any]) -> list[Any]:
-    """Apply *fields* to the KeyValue of each record, and return the results."""
-    return [fields(kv) for kv in RangeResponse.FromString(b"".join(records)).kvs]
 
 
 def _keys_of(records: list[bytes]) -> Keys:

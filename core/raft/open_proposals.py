@@ -37,6 +37,9 @@ class OpenProposals(Generic[P]):
         self._last_term = self._last_tick = 0
         self._committed_term = 0
 
+    def __len__(self) -> int:
+        return len(self._open)
+
     def add(self, proposals: Sequence[tuple[RequestId, bytes]], proposer: P, term: Term, tick: int) -> None:
         """Record proposals that raft has appended or forwarded in *term*."""
         assert term >= self._last_term, "_take_while needs the order of terms"

@@ -39,6 +39,13 @@ class ChunkDecoder:
         """The unread data of the current chunk: 0 before its closing CRLF, and None between chunks."""
         self._in_trailers = False
 
+    def whole(self, data: bytes) -> bytes | None:
+        """Return the content of *data* if that is exactly the next chunk of an endless body, as most reads are."""
+        if self._left_bytes is not None or self._room_bytes is not None:
+            return None
+        content = data[data.find(b"\n") + 1 : -2]
+        return content if content and chunk(content) == data else None
+
     def take(self, buffer: bytearray) -> bytes:
         """Remove the decodable start of *buffer*, and return its data.  Raises BodyFault."""
         pieces: list[bytes] = []

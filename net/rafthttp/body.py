@@ -42,6 +42,8 @@ class BodyReader:
     def feed(self, data: bytes) -> bytes:
         """Return the part of the body that *data* contains.  Raises BodyFault."""
         if self._chunks is not None:
+            if not self._buffer and (whole := self._chunks.whole(data)) is not None:
+                return whole
             self._buffer += data
             piece = self._chunks.take(self._buffer)
             self.done = self._chunks.done
