@@ -7,7 +7,7 @@ actor itself. Mailboxes keep their order, so when the marker arrives, everything
 
 A sync may block for as long as the disk does. Therefore it never runs on the loop, which continues to serve requests,
 but in the kernel or on a thread (wal/background_sync.py). If several clients write, the loop prepares the next batch
-during this time. A single client waits only for this sync, so the loop briefly waits, too, because being notified would
+during this time. A single client waits only for this sync, so the loop stays awake for it, because waking up would
 take longer. RaftActor is notified of a sync that does not return, so that a better member can lead.
 
 A full disk is tolerated: a write without space leaves the log unchanged and is repeated on each tick. DiskSpaceActor
@@ -45,12 +45,8 @@ if TYPE_CHECKING:
     from actcd.wal.log import WriteAheadLog
     from actcd.wal.snapshots import Snapshotter
 
-LONE_SYNC_WAIT_S = 0.001
-"""Maximum time for which the event loop waits for the sync of a single log entry. For a lone client this is faster than
-a notification when the sync ends. If the disk hangs, other requests are delayed only by this time."""
-
-LONE_BYTES_MAX: Final = 16 << 10
-"""Size limit of an entry whose sync the loop waits for. During a bulk load, it has earlier entries to apply."""
+SHORT_SYNC_S: Final = 0.001
+"""While syncs take longer, the loop does not stay awake for them."""
 
 SLOW_SYNC_S = 1.0
 """Longer syncs are logged as warnings (etcd's threshold)."""
@@ -129,7 +125,6 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
         self._raft: Address[DiskStallUpdate] | None = None
         self._alone = False
         self._syncs_are_short = True
-        """Whether the last sync took less than the loop would wait. On a slower disk, waiting only delays others."""
         self._full = False
         self._has_logged_full = False
         """Stays set while a snapshot file waits for space, which is tried again on each tick."""
@@ -227,12 +222,12 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
                 self._finish_write(None)
             elif not self._log.waits_for_disk:
                 self._finish_write(_timed(self._log.sync, self._clock))
-            elif not self._begin_in_background(lone=len(batch.entries) == 1 and size_bytes <= LONE_BYTES_MAX):
+            elif not self._begin_in_background(lone=len(batch.entries) == 1):
                 self._syncer_syncs = True
                 self._syncer.tell(Work(_SYNCED, partial(_timed, self._log.sync, self._clock), self.actor_ref))
 
     def _begin_in_background(self, *, lone: bool) -> bool:
-        """Start a sync in the background, and wait briefly for that of a *lone* entry.
+        """Start a sync in the background, and stay awake for that of a *lone* entry.
 
         Return False if it must run elsewhere.
         """
@@ -246,9 +241,9 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
             background.close()
             self._background = None
             return False
-        if lone and self._syncs_are_short:
-            # Several members may share a machine. If they polled, they would take the processors from each other.
-            background.wait(LONE_SYNC_WAIT_S, awake=self._alone)
+        # Several members may share a machine. If they polled, they would take the processors from each other.
+        if lone and self._alone and self._syncs_are_short:
+            background.stay_awake()
         return True
 
     def _notice_end(self, error: OSError | None) -> None:
@@ -275,7 +270,7 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
         batch = self._order.written()
         if isinstance(outcome, float):
             self._sync_times.observe(outcome)
-            self._syncs_are_short = outcome < LONE_SYNC_WAIT_S
+            self._syncs_are_short = outcome < SHORT_SYNC_S
             if outcome > SLOW_SYNC_S:
                 self._logger.warning("slow fdatasync", took_s=round(outcome, 3), expected_s=SLOW_SYNC_S)
         for waiting in batch.after:

@@ -33,7 +33,7 @@ THREAD: Final = "a thread"
 """The backend that is always available."""
 
 SPIN_S: Final = 0.0003
-"""How long an idle caller polls for the end of a sync before it sleeps. Waking up takes a third of the time of a short
+"""How long an idle loop polls for the end of a sync before it sleeps. Waking up takes a third of the time of a short
 sync."""
 
 _NATIVE_CONTEXTS: Final = {"linux_uring": "RingContext", "linux_aio": "AioContext"}
@@ -114,16 +114,18 @@ class BackgroundSync:
             number = self._error_number
             self.ended(OSError(number, os.strerror(number)) if number else None)
 
-    def wait(self, timeout_s: float, *, awake: bool = False) -> bool:
-        """Wait for the end of the sync, and call *ended*. Return False after *timeout_s*.
+    def stay_awake(self) -> None:
+        """Keep the loop from sleeping until the sync ends, for at most SPIN_S. It serves its sockets meanwhile."""
+        if self.name != THREAD:  # a thread could not get the GIL
+            self._spin(time.monotonic() + SPIN_S)
 
-        *awake*: poll for SPIN_S before sleeping.
-        """
-        if awake and self.name != THREAD:  # a thread could not get the GIL during this loop
-            until_s, process_events = time.monotonic() + SPIN_S, self._context.process_events
-            while not self._over and time.monotonic() < until_s:
-                os.sched_yield()
-                process_events()
+    def _spin(self, until_s: float) -> None:
+        if self._operation is not None and self._loop is not None and time.monotonic() < until_s:
+            os.sched_yield()
+            self._loop.call_soon(self._spin, until_s)
+
+    def wait(self, timeout_s: float) -> bool:
+        """Wait for the end of the sync, and call *ended*. Return False after *timeout_s*."""
         self.poll()
         readable: select.poll | None = None
         while self.busy:

@@ -377,16 +377,18 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
             if any(isinstance(event, ConfChanged) for event in ready.events):
                 self._update_wal()
         self._notice_role()
-        # With new entries, the disk and the other members work while the committed ones are applied. Without, the
-        # messages and the write only spread the commit index, and this member's clients come first.
-        applies_first = not ready.must_sync and self._proposals.are_open
-        if applies_first:
-            self._hand_out(ready)
-        if ready.messages:
+        if ready.must_sync:  # the other members and the disk work while entries are applied
             self._send(ready.messages)
-        self._write(ready)
-        if not applies_first:
+            self._write(ready)
             self._hand_out(ready)
+        elif self._proposals.are_open:  # only a new commit index, for which this member's clients wait
+            self._hand_out(ready)
+            self._send(ready.messages)
+            self._write(ready)
+        else:  # the clients of other members wait for it
+            self._send(ready.messages)
+            self._hand_out(ready)
+            self._write(ready)
         self._proposals.follow(ready)
         for read in ready.reads:
             asked = self._reads.pop(read.context, None)
@@ -401,7 +403,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
             self._apply.tell(make_tuple(ApplyEntries, (ready.committed, node.term, node.commit, self.actor_ref)))
 
     def _send(self, messages: Sequence[Message]) -> None:
-        if self._transport is not None:
+        if messages and self._transport is not None:
             self._transport.tell(_sending(messages))
 
     def _update_wal(self) -> None:

@@ -14,7 +14,7 @@ from actcd.actors.messages.disk_space import DiskFullUpdate
 from actcd.actors.messages.raft import DiskStallUpdate
 from actcd.actors.messages.wal import Append, ObserveDiskFull, ObserveStalls, SaveSnapshot
 from actcd.actors.runtime.address import Delivery
-from actcd.actors.wal import LONE_BYTES_MAX, LONE_SYNC_WAIT_S, WalActor
+from actcd.actors.wal import WalActor
 from actcd.core.raft.log import RaftLog
 from actcd.core.raft.messages import ConfState, Entry, EntryType, HardState, Snapshot, SnapshotMetadata
 from actcd.core.types import Index, MemberId, Term
@@ -52,8 +52,7 @@ class Kernel:
     def __init__(self, fs: MemoryFileSystem) -> None:
         self._fs = fs
         self.busy = self.refuses = self.closed = False
-        self.quick = False
-        """Whether a sync ends before the actor stops waiting for it."""
+        self.awake_count = 0
         self.ended: Any = None
 
     def watch(self, ended: Any) -> None:
@@ -77,9 +76,11 @@ class Kernel:
                 self._fs.open(WAL / name).fdatasync()
         self.ended(error)
 
-    def wait(self, timeout_s: float, *, awake: bool = False) -> bool:
-        del awake
-        if self.busy and (self.quick or timeout_s > LONE_SYNC_WAIT_S):
+    def stay_awake(self) -> None:
+        self.awake_count += 1
+
+    def wait(self, _timeout_s: float) -> bool:
+        if self.busy:
             self.work()
         return not self.busy
 
@@ -262,7 +263,7 @@ def test_while_the_kernel_syncs_the_next_batch_is_gathered(with_kernel: Disk) ->
 
 
 @pytest.mark.parametrize("alone", [True, False])
-def test_the_loop_never_waits_long_for_the_disk(with_kernel: Disk, *, alone: bool) -> None:
+def test_the_loop_never_waits_for_the_disk(with_kernel: Disk, *, alone: bool) -> None:
     """A stalled sync would block all answers, and in a cluster the transfer of leadership."""
     with_kernel.dispatcher.tell(with_kernel.wal, ObserveStalls(with_kernel.raft, alone=alone))
     with_kernel.append(1)
@@ -282,39 +283,18 @@ def test_the_next_segment_is_not_created_on_the_loop(with_kernel: Disk) -> None:
     assert with_kernel.journal == [1]
 
 
-def test_a_single_entrys_sync_is_waited_for_briefly(with_kernel: Disk) -> None:
-    """There may be a single client, which waits for it. A sync that ends immediately costs no turn of the loop."""
-    with_kernel.kernel.quick = True
-    with_kernel.append(1)
-    with_kernel.dispatcher.run()
-    assert with_kernel.journal == [1]
-
-
-def test_the_loop_waits_only_while_syncs_are_short(with_kernel: Disk) -> None:
-    """With syncs of 2 ms, it would be blocked for half of the time."""
-    for index, took_s in [(1, 0.002), (2, 0.0002)]:
+@pytest.mark.parametrize(("alone", "expected"), [(True, [1, 1, 2]), (False, [0, 0, 0])])
+def test_a_single_member_stays_awake_while_syncs_are_short(with_kernel, alone, expected):
+    with_kernel.dispatcher.tell(with_kernel.wal, ObserveStalls(with_kernel.raft, alone=alone))
+    counts = []
+    for index, took_s in enumerate([0.002, 0.0002, 0.0002], 1):
         with_kernel.append(index)
         with_kernel.dispatcher.run()
-        assert index not in with_kernel.journal
         with_kernel.dispatcher.clock.pass_s(took_s)
         with_kernel.kernel.work()
         with_kernel.dispatcher.run()
-        with_kernel.kernel.quick = True
-    with_kernel.append(3)
-    with_kernel.dispatcher.run()
-    assert with_kernel.journal == [1, 2, 3]
-
-
-def test_a_large_entrys_sync_is_not_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
-    """During a bulk load, the loop has earlier entries to apply."""
-    disk = Disk(monkeypatch, kernel=True, segment_size_bytes=4 * LONE_BYTES_MAX)
-    disk.kernel.quick = True
-    disk.append(1, data=bytes(LONE_BYTES_MAX))
-    disk.dispatcher.run()
-    assert (disk.journal, disk.kernel.busy) == ([], True)
-    disk.kernel.work()
-    disk.dispatcher.run()
-    assert disk.journal == [1]
+        counts.append(with_kernel.kernel.awake_count)
+    assert (counts, with_kernel.journal) == (expected, [1, 2, 3])
 
 
 def test_a_stalled_kernel_sync_is_reported(with_kernel: Disk) -> None:

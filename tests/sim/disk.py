@@ -136,9 +136,11 @@ class SimBackgroundSync:
     def poll(self) -> None:
         """Do nothing: the end of a sync is reported when it occurs."""
 
-    def wait(self, _timeout_s: float, *, awake: bool = False) -> bool:
+    def stay_awake(self) -> None:
+        """Do nothing: waking up takes no virtual time."""
+
+    def wait(self, _timeout_s: float) -> bool:
         """Complete every other sync within the timeout."""
-        del awake
         if self._count % 2:
             self._end()
         return not self.busy

@@ -1,6 +1,7 @@
-"""Counts what a lone request costs each of three members. Unlike times, counts hardly vary between runs.
+"""Counts what a lone request costs each of three members. Counts vary less than times, but include the ticks.
 
 Instructions are counted by valgrind, and system calls by strace. Both slow the members, so each has a run of its own.
+Under valgrind, a request takes longer than the pause, so there is none.
 """
 
 import re
@@ -21,8 +22,7 @@ from tests.e2e.harness import Program
 
 REQUESTS_COUNT: Final = 200
 PAUSE_S: Final = 0.01
-SLOWDOWN: Final = 10
-"""Under valgrind, pauses and timers are this many times longer, so that ticks keep their share of the work."""
+SETTINGS: Final = {"heartbeat-interval": 100, "election-timeout": 5000}
 
 Meter = Callable[[MemberProcess, Counter[str]], AbstractContextManager[None]]
 
@@ -33,20 +33,15 @@ def table(program: Program, method: str, request: bytes, folder: Path) -> str:
         raise SystemExit(f"counting needs {' and '.join(missing)}")
     columns: list[Counter[str]] = [Counter(), Counter(), Counter()]
     valgrind = ("valgrind", "--tool=callgrind", "--instr-atstart=no", f"--callgrind-out-file={folder}/slow/%p.out")
-    runs: list[tuple[str, Program, int, list[Meter]]] = [
-        ("plain", program, 1, [_own_counters, _system_calls]),
-        ("slow", program._replace(command=(*valgrind, *program.command)), SLOWDOWN, [_instructions]),
+    runs: list[tuple[str, Program, float, list[Meter]]] = [
+        ("plain", program, PAUSE_S, [_own_counters, _system_calls]),
+        ("slow", program._replace(command=(*valgrind, *program.command)), 0.0, [_instructions]),
     ]
-    for name, run, slowdown, meters in runs:
-        settings = {
-            "heartbeat-interval": 100 * slowdown,
-            "election-timeout": 1000 * slowdown,
-            "backend-batch-interval": f"{100 * slowdown}ms",
-        }
-        with closing(Cluster(folder / name, programs=[run] * 3, settings=settings, proxied=False)) as cluster:
+    for name, run, pause_s, meters in runs:
+        with closing(Cluster(folder / name, programs=[run] * 3, settings=SETTINGS, proxied=False)) as cluster:
             cluster.found(3)
             for meter in meters:
-                _measure([cluster.leader(), *cluster.followers()], columns, meter, method, request, PAUSE_S * slowdown)
+                _measure([cluster.leader(), *cluster.followers()], columns, meter, method, request, pause_s)
     names = sorted(name for name, count in (columns[0] | columns[1]).items() if count >= REQUESTS_COUNT / 20)
     rows = [f"{name:36}" + "".join(f"{each[name] / REQUESTS_COUNT:12,.1f}" for each in columns) for name in names]
     return "\n".join([f"{'':36}{'leader':>12}{'follower':>12}{'follower':>12}", *rows])

@@ -143,7 +143,7 @@ def held(listeners):
             "places of reads": len(each.reads._long.pages.running + each.reads._long.scans.running),
             "jobs": each.reads._jobs_bytes + each._hashes_waiting,
             "exports": len(each.exports),
-            "watches": len(each.watches._streams),
+            "watches": len(each.watches._outlets),
             "streams": len(each._long_running._open),
             "reservations": sum(not call.done for call, _ in list(each.writes._prefix_limits._reservations)),
         }
@@ -196,7 +196,7 @@ def test_each_function_of_each_route_fails_only_its_call(mode, tmp_path, monkeyp
         events = iter(stack.enter_context(bystander.watch("bystander", start_revision=1)))
         bystander.put("bystander", "first")
         next(events)
-        saboteur.spared = [owner for each in listeners for owner in each.watches._owners.values()]
+        saboteur.spared = [outlet.owner for each in listeners for outlet in each.watches._outlets.values()]
         idle, crashed_count = held(listeners), 0
         for call in calls(node, channel, login, http_port):
             while True:
