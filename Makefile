@@ -209,10 +209,10 @@ bench-page: $(VENV)/dev.stamp ## measure and rewrite docs/benchmark.md, its char
 bench-faults: compiled $(if $(ACTCD_REFERENCE),,reference/3.7/etcd) ## measure and rewrite that page's table of faults
 	$(BIN)/python -m tests.illness.table $(RUNS) --rows '$(ROWS)'
 
-# make profile LOAD=txn; see python -m tools.bench.profile --help.
+# make profile LOAD=txn, make profile COUNTS=1; see python -m tools.bench.profile --help.
 LOAD ?= put
-profile: $(VENV)/dev.stamp ## a flame graph of the server under load
-	$(BIN)/python -m tools.bench.profile $(LOAD)
+profile: $(VENV)/dev.stamp ## a flame graph of the server under load; COUNTS=1: the instructions, wake-ups, system calls and messages of a lone request
+	$(BIN)/python -m tools.bench.profile $(LOAD) $(if $(COUNTS),--counts)
 
 ## Building
 

@@ -19,7 +19,7 @@ from actcd.net import supervision
 from actcd.net.rpc import piece_sender
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Sequence
 
     from actcd.actors.messages.serve import WatchFrames
     from actcd.actors.messages.usage import WatchWork
@@ -44,7 +44,6 @@ class _Outlet:
     def __init__(self, number: StreamId, stream: Stream) -> None:
         self.number = number
         self.stream = stream
-        self.send: Callable[[bytes], None] = stream.send
         self.owner = supervision.owner()
         self.taken_bytes = 0
         """The size of the events that the stream has been given."""
@@ -129,7 +128,7 @@ class WatchStreams:
                 left_bytes -= size_bytes
                 boundary.owner = outlet.owner
                 try:
-                    outlet.send(head + b"".join(body))
+                    outlet.stream.send(head + b"".join(body))
                 except Exception as error:  # noqa: BLE001 - the boundary
                     supervision.contain(outlet.owner, error)
                 boundary.owner = None
@@ -170,7 +169,7 @@ class WatchStreams:
             outlet.taken_bytes += size_of(pieces)
             if send_pieces is None or len(pieces) == 1:
                 message = yield from joined(pieces)
-                supervision.run(outlet.owner, outlet.send, message)
+                supervision.run(outlet.owner, outlet.stream.send, message)
             else:
                 send_pieces(pieces)
             yield

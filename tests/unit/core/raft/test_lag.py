@@ -1,6 +1,10 @@
 """When a member counts as behind its cluster."""
 
+import pytest
+
 from actcd.core.raft.lag import Lag, Standing
+from actcd.core.raft.messages import MessageType
+from tests.unit.core.raft.nodes import drain, make_leader, make_node, message
 
 
 def standings(commit, synced, applied, received=None, best=lambda _tick: 0):
@@ -56,3 +60,25 @@ def test_beside_members_that_report_nothing_a_long_entry_is_only_a_delay():
 
 def test_a_member_is_far_behind_after_the_timeout_of_a_request():
     assert standings(steady, stalled(10, 90), stalled(10, 90), best=steady).index(Standing.FAR_BEHIND) == 81
+
+
+@pytest.mark.parametrize(
+    ("reports", "expected"), [({2: 9, 3: 4}, 4), ({2: 9, 3: 0}, 0), ({2: 9}, 0), ({2: 9, 4: 9}, 0)]
+)
+def test_heartbeats_carry_the_backlog_of_a_majority_of_the_voters(reports, expected):
+    leader = make_leader(learners=[4])
+    for sender, ticks in reports.items():
+        leader.step(message(MessageType.HEARTBEAT_RESPONSE, sender, term=leader.term, reject_hint=ticks))
+    leader.tick()
+    assert {each.reject_hint for each in drain(leader).of(MessageType.HEARTBEAT)} == {expected}
+
+
+def test_a_follower_reports_its_backlog_and_learns_that_of_the_majority():
+    follower = make_node([1, 1], commit=2)
+    for _ in range(4):
+        follower.tick()
+    follower.step(message(MessageType.HEARTBEAT, term=1, reject_hint=7))
+    (response,) = drain(follower).of(MessageType.HEARTBEAT_RESPONSE)
+    assert (response.reject_hint, follower.lag.majority_backlog_ticks) == (3, 7)
+    follower.tick()
+    assert follower.lag.backlog_ticks == 0

@@ -233,7 +233,7 @@ class Silent:
         assert member == 2
 
     def __getattr__(self, name: str) -> Any:
-        raise AssertionError(name)
+        return lambda *_: pytest.fail(name)
 
 
 class Active(Silent):

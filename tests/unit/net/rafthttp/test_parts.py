@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from http import HTTPStatus
+from itertools import combinations
 
 import pytest
 from hypothesis import given
@@ -90,6 +91,15 @@ def test_bad_chunks(data: bytes) -> None:
     """The length and the end of each chunk are checked."""
     with pytest.raises(BodyFault):
         BodyReader({"transfer-encoding": "chunked"}).feed(data)
+
+
+def test_content_that_looks_like_a_chunk_stays_content() -> None:
+    content = chunk(b"inner")
+    sent = chunk(content) * 2 + b"0\r\n\r\n"
+    for first, second in combinations(range(len(sent)), 2):
+        reader = BodyReader({"transfer-encoding": "chunked"})
+        pieces = sent[:first], sent[first:second], sent[second:]
+        assert (b"".join(map(reader.feed, pieces)), reader.done) == (content * 2, True)
 
 
 def test_a_body_that_ends_too_early() -> None:
