@@ -14,7 +14,7 @@ SYNC_TIMEOUTS_MAX: Final = 2
 """Election timeouts within which a member must sync a committed entry that it has, if the others go on committing."""
 
 RECEIVE_TIMEOUTS_MAX: Final = 5
-"""The same for an entry that it still had to receive. TCP delays one for seconds if a few packets are lost in a row."""
+"""The longer limit for an entry that had not arrived yet. TCP stalls for seconds after a few lost packets in a row."""
 
 APPLY_TIMEOUTS_MAX: Final = 10
 """Election timeouts within which it must apply an entry that another voter has applied. This is long, because members
