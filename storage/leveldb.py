@@ -65,6 +65,8 @@ if TYPE_CHECKING:
 WRITE_BUFFER_SIZE_BYTES: Final = 16 << 20
 """Size of LevelDB's table in memory. It also limits the log that is read when the store is opened after a crash."""
 BLOCK_CACHE_SIZE_BYTES: Final = 32 << 20
+BLOCK_SIZE_BYTES: Final = 2 << 10
+"""Half of LevelDB's default. It does not cache blocks of mapped tables, so each lookup verifies a whole block."""
 BLOOM_FILTER_BITS_PER_KEY: Final = 10
 """One false positive in a hundred, so that most puts of new keys read no table."""
 OPEN_FILES_MAX: Final = 512
@@ -428,6 +430,7 @@ def _open_database(directory: Path, *, durable: bool) -> plyvel.DB:
         paranoid_checks=True,
         write_buffer_size=WRITE_BUFFER_SIZE_BYTES,
         lru_cache_size=BLOCK_CACHE_SIZE_BYTES,
+        block_size=BLOCK_SIZE_BYTES,
         bloom_filter_bits=BLOOM_FILTER_BITS_PER_KEY,
         max_open_files=OPEN_FILES_MAX,
         compression=None,  # pointers do not compress, and trying it takes a third of the time of a bulk load
