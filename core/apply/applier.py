@@ -396,7 +396,7 @@ class Applier:
     def _revoke(self, request: InternalRaftRequest) -> Steps[bytes]:
         self.alarms.check_write()
         lease = LeaseId(request.lease_revoke.ID)
-        yield from self._kv.delete_keys(self._moves.revoke(lease))
+        yield from self._kv.delete_keys(lease, self._moves.revoke(lease))
         self.store.bucket_delete(Bucket.LEASE, lease.to_bytes(8, signed=True))
         self._effects.leases.append(Revoked([lease]))
         return self._header()

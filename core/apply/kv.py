@@ -42,6 +42,9 @@ class Leases(Protocol):
     def detach(self, lease_id: int, key: bytes, /) -> None:
         """Detach *key* from the lease."""
 
+    def may_have_keys(self, key: bytes, range_end: bytes, /) -> bool:
+        """Return False only if no key of [key, range_end) is attached to a lease."""
+
 
 class KvExecutor:
     """Applies key-value requests to a store. The checks in core/apply/validation.py must have accepted them."""
@@ -100,15 +103,11 @@ class KvExecutor:
         fields = yield from _deletion_fields(transaction, key, range_end, prev_kv and self.is_awaited)
         return (yield from self._respond(transaction, fields))
 
-    def delete_keys(self, keys: SortedKeys) -> Steps[None]:
-        """Delete the *keys* of a lease in order, at one revision."""
+    def delete_keys(self, lease: int, keys: SortedKeys) -> Steps[None]:
+        """Delete the *keys* of a *lease* in order, at one revision."""
         self.counts.add(deletes=len(keys))
         transaction = self._store.transaction(self._leases)
-        for some in keys.batches():
-            for key in some:
-                transaction.delete(key)
-                if transaction.meter.ends_step():
-                    yield
+        yield from transaction.delete_attached(lease, keys)
         self._end(transaction)
 
     def txn(self, request: TxnRequest | Txn) -> Steps[bytes]:
@@ -226,7 +225,7 @@ def _deletion_fields(transaction: WriteTxn, key: bytes, range_end: bytes, prev_k
     """Delete a range, and return the fields of the response after its header, in pieces."""
     pieces: list[bytes] = []
     count = 0
-    for deleted in transaction.delete_in_steps(key, range_end):
+    for deleted in transaction.delete_in_steps(key, range_end, prev_kv):
         count += len(deleted)
         if prev_kv:
             pieces.append(b"".join([field(tags.DELETE_RANGE_RESPONSE_PREV_KVS, before) for before in deleted]))

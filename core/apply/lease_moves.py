@@ -30,6 +30,9 @@ class LeaseMoves:
         self._leases.detach(lease_id, key)
         self._note(lease_id, key)
 
+    def may_have_keys(self, key: bytes, range_end: bytes, /) -> bool:
+        return self._leases.may_have_keys(key, range_end)
+
     def revoke(self, lease_id: LeaseId) -> SortedKeys:
         """Remove the lease, and return its keys. Raises LeaseNotFound."""
         keys = self._before[lease_id] = self._leases.revoke(lease_id)

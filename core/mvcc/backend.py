@@ -91,7 +91,7 @@ class Batch(Protocol):
         """Set *key*."""
 
     def put_record(self, at: bytes, kv: bytes) -> bytes:
-        """Set the record key *at*, and return the live row that refers to it."""
+        """Set the record key *at*, and return the live row that refers to it, unless it is a tombstone."""
 
     def delete(self, key: bytes) -> None:
         """Delete *key*."""

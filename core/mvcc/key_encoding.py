@@ -117,7 +117,7 @@ def unescape(escaped: bytes) -> bytes:
 
 def history_key(key: bytes, main: int, sub: int) -> bytes:
     """Return the key of the history row for the change of *key* at (main, sub)."""
-    return HISTORY + key.replace(b"\x00", b"\x00\xff") + b"\x00\x00" + _pack_revision(main, sub)
+    return b"%b%b\x00\x00%b" % (HISTORY, key.replace(b"\x00", b"\x00\xff"), _pack_revision(main, sub))
 
 
 def encode_revision(main: int, sub: int) -> bytes:

@@ -50,6 +50,9 @@ class LeaseAttachments(Protocol):
     def detach(self, lease_id: int, key: bytes, /) -> None:
         """Detach *key* from the lease."""
 
+    def may_have_keys(self, key: bytes, range_end: bytes, /) -> bool:
+        """Return False only if no key of [key, range_end) is attached to a lease."""
+
 
 class NoLeases:
     """Ignores lease changes."""
@@ -59,6 +62,9 @@ class NoLeases:
 
     def detach(self, lease_id: int, key: bytes, /) -> None:
         """Do nothing."""
+
+    def may_have_keys(self, _key: bytes, _range_end: bytes, /) -> bool:
+        return True
 
 
 _NO_LEASES: Final = NoLeases()

@@ -393,6 +393,13 @@ class WriteBuffer(LayeredReader):
             return None
         return self._read_current(key)
 
+    def get_expected(self, key: bytes) -> bytes | None:
+        """Like get_current, for a key that should exist and is about to be deleted. The key index is not searched."""
+        for rows in self._remembered:
+            if key in rows:
+                return rows[key]
+        return self._older[key] if key in self._older else self.backend.get(key)
+
     def take_current(self, key: bytes) -> bytes | None:
         """Like get_current, for a key that is about to be put. It is also added to the key index."""
         for rows in self._remembered:

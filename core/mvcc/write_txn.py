@@ -4,6 +4,7 @@ This is the hottest code of the store. A put of a new key stages its record and 
 also stages a history row for the replaced version.
 
 A large deletion keeps no events, and so no values. Watchers read them from the store (core/mvcc/watch/history.py).
+If its keys' lease is known, it does not even read their records.
 """
 
 from __future__ import annotations
@@ -38,7 +39,9 @@ from actcd.core.wire.varint import varint
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
+    from actcd.core.mvcc.index.sorted_keys import SortedKeys
     from actcd.core.mvcc.store import LeaseAttachments, Store
+    from actcd.core.steps import Steps
 
 
 KEYS_PER_GENERATION = 1 << 16
@@ -167,20 +170,26 @@ class WriteTxn:
         self._count += 1
         return before
 
-    def delete(self, key: bytes) -> bytes | None:
-        """Delete *key*, and return its KeyValue, or None."""
-        row = self._staging.get_current(CURRENT + key)
-        return None if row is None else self._delete(key, row)
+    def delete_in_steps(self, key: bytes, range_end: bytes, prev_kv: bool = False) -> Iterator[list[bytes]]:
+        """Delete the keys of [key, range_end), and yield their KeyValues in key order, a step's work at a time.
 
-    def delete_in_steps(self, key: bytes, range_end: bytes) -> Iterator[list[bytes]]:
-        """Delete the keys of [key, range_end), and yield their KeyValues in key order, a step's work at a time."""
-        deleted: list[bytes] = []
-        for at, row in self._live_rows(key, range_end):
-            deleted.append(self._delete(at[1:], row))
-            if self.meter.is_full:
-                yield deleted
-                deleted = []
+        Without *prev_kv*, the KeyValues may be empty.
+        """
+        rows = iter(self._live_rows(key, range_end))
+        deleted = self._delete_step(rows, None)
+        is_long = self.meter.is_full
         yield deleted
+        if is_long:
+            lease = None if prev_kv or self._leases.may_have_keys(key, range_end) else 0
+            while deleted := self._delete_step(rows, lease):
+                yield deleted
+
+    def delete_attached(self, lease: int, keys: SortedKeys) -> Steps[None]:
+        """Delete the *keys* of a *lease* in order."""
+        rows = self._rows_of(keys)
+        while self._delete_step(rows, lease):
+            if self.meter.ends_step():
+                yield
 
     def delete_range(self, key: bytes, range_end: bytes) -> int:
         """Delete the keys of [key, range_end) without a pause, and return their number."""
@@ -209,35 +218,63 @@ class WriteTxn:
         count = None if keys is None else keys.count_range(key, range_end)
         return () if count == 0 else islice(staging.scan(*bounds(CURRENT, key, range_end)), count)
 
-    def _delete(self, key: bytes, row: bytes) -> bytes:
-        staging, key_index, main, sub = self._staging, self._store.key_index, self._main, self._count
+    def _rows_of(self, keys: SortedKeys) -> Iterator[tuple[bytes, bytes]]:
+        for some in keys.batches():
+            for key in some:
+                live_key = CURRENT + key
+                row = self._staging.get_expected(live_key)
+                if row is not None:
+                    yield live_key, row
+
+    def _delete_step(self, rows: Iterator[tuple[bytes, bytes]], lease: int | None) -> list[bytes]:
+        """Delete the next live *rows*, which are sorted, until the step is full. Return their KeyValues.
+
+        *lease* is that of all these keys, or None if it is unknown. With it, a large deletion returns empty KeyValues.
+        """
+        keys: list[bytes] = []
+        deleted: list[bytes] = []
+        for live_key, row in rows:
+            key, before, own_lease = live_key[1:], b"", lease
+            if own_lease is None or self._large is None:
+                before = self._staging.live_kv(row)
+                _, _, own_lease = succession(before, key)
+            self._stage_deletion(live_key, key, row)
+            self._move(key, own_lease, 0)
+            keys.append(key)
+            deleted.append(before)
+            self.meter.spend(1, len(before or key))
+            if self.meter.is_full:
+                break
+        if keys:
+            self._store.key_index.deleted(keys)
+            self._keep_deletions(keys, deleted)
+        return deleted
+
+    def _stage_deletion(self, live_key: bytes, key: bytes, row: bytes) -> None:
+        staging, main, sub = self._staging, self._main, self._count
         if sub - self._divided_at >= KEYS_PER_GENERATION:  # growing or freeing a large dictionary keeps the GIL
             self._divided_at = sub
             staging.divide()
-        before = staging.live_kv(row)
-        self.meter.spend(1, len(before))
         self._keep_version(key, row)
         staging.revision = main
         staging.put_record(record_key(main, sub) + TOMBSTONE, encode_key_only(key))
         staging.put_history(history_key(key, main, sub), TOMBSTONE)
-        staging.put_current(CURRENT + key, None)
-        key_index.deleted(key)
-        key_index.churn.add(main)
-        _, _, lease = succession(before, key)
-        if lease:
-            self._move(key, lease, 0)
+        staging.put_current(live_key, None)
+        self._store.key_index.churn.add(main)
         self._count += 1
-        if self._large is None:
-            self._keep_deletion(key, before)
-        else:
-            self._large.include(key)
-        return before
 
-    def _keep_deletion(self, key: bytes, before: bytes) -> None:
+    def _keep_deletions(self, keys: list[bytes], deleted: list[bytes]) -> None:
+        """Keep the events of a step, or only the range of its *keys* if the deletion is large."""
+        if self._large is not None:
+            self._large.include(keys[0])
+            self._large.include(keys[-1])
+            return
         events = self._events
-        prev_kv = self._before_main(key, before) if events else before
-        events.append(make_tuple(Event, (_DELETE, key, encode_deleted(key, self._encoded_main), prev_kv)))
-        self._kept_bytes += len(before)
+        for at, key in enumerate(keys):
+            before = deleted[at]
+            prev_kv = self._before_main(key, before) if events else before
+            events.append(make_tuple(Event, (_DELETE, key, encode_deleted(key, self._encoded_main), prev_kv)))
+            self._kept_bytes += len(before)
         if len(events) > limits.EVENTS_AT_A_TIME or self._kept_bytes > limits.EVENT_BYTES_AT_A_TIME:
             self._large = LargeDeletion(self._main, self.compact_revision, [event.key for event in events])
             self._keep_earlier_keys()

@@ -62,7 +62,7 @@ class FrameBatch:
         self.ends = array("I")
 
     def add(self, main: int, place: int, at: bytes, kv: bytes) -> bytes:
-        """Add the record *kv* of the change with the key *at*, and return its live row."""
+        """Add the record *kv* of the change with the key *at*, and return its live row; a tombstone has none."""
         plan, frame = self.plan, encode_frame(at, kv)
         start = plan.end
         plan.end = end = start + len(frame)
@@ -70,7 +70,7 @@ class FrameBatch:
         self.frames += frame
         self.ends.append(end)
         self.keys.append((main - plan.first) << 32 | place)
-        return hinted_row(at, plan.number, start, end)
+        return b"" if place & 1 else hinted_row(at, plan.number, start, end)
 
 
 class RecordLog:

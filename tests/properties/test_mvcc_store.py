@@ -27,6 +27,7 @@ from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.hashing import hash_kv
 from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
+from actcd.core.mvcc.view import covers
 from actcd.core.mvcc.watch.history import History
 from actcd.core.steps import finish
 from actcd.proto.kv_pb2 import KeyValue
@@ -117,6 +118,9 @@ class Book:
 
     def detach(self, lease_id: int, key: bytes, /) -> None:
         self.attached.remove((lease_id, key))
+
+    def may_have_keys(self, key: bytes, range_end: bytes, /) -> bool:
+        return any(covers(key, range_end, each) for _, each in self.attached)
 
 
 class StoreMachine(RuleBasedStateMachine):

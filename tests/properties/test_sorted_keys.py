@@ -33,9 +33,11 @@ def test_ranges_are_those_of_a_sorted_set(shape):
         assert keys.first(start, keys.count(start, stop)) == inside
         assert keys.first_from(start) == min((key for key in model if key >= start), default=None)
         if random.random() < 0.3:
-            for key in inside:
-                keys.remove(key)
-            model.difference_update(inside)
+            share, copied = random.choice([0.5, 0.98, 1]), keys.copy()
+            removed = [key for key in inside if random.random() < share]
+            keys.remove_all(removed)
+            assert copied.to_list() == sorted(model)
+            model.difference_update(removed)
         assert len(keys) == keys.count(b"", None) == len(model)
         assert keys.first(b"", len(model) + 1) == sorted(model)
 
@@ -72,8 +74,7 @@ def test_keys_in_many_block_lists_are_counted_listed_and_removed(order):
             assert keys.first(start, 300) == model[first : first + 300]
         first = random.randrange(len(model))
         removed = model[first : first + 25_000]
-        for key in removed:
-            keys.remove(key)
+        keys.remove_all(removed)
         del model[first : first + 25_000]
         for key in removed[::50]:  # where block_lists and blocks were removed
             assert keys.add(key)

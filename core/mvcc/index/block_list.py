@@ -11,7 +11,7 @@ from actcd.core.mvcc.index.key_block import (
     separator,
     unpack,
     with_key,
-    without_key,
+    without_keys,
 )
 
 
@@ -58,16 +58,23 @@ class BlockList:
         at, place, _ = self.find(key)
         return total(self.counts, 0, at) + place
 
-    def remove(self, key: bytes) -> None:
-        """Remove *key*, which must be present."""
-        at, place, found = self.find(key)
-        assert found, key
-        self.blocks[at] = without_key(self.blocks[at], place)
-        self.counts[at] -= 1
+    def remove_run(self, keys: list[bytes], first: int) -> int:
+        """Remove keys[first], and the next ones in its block if no other key is between them. Return their number.
+
+        All *keys* must be present and sorted.
+        """
+        at, place, found = self.find(keys[first])
+        assert found, keys[first]
+        count = min(len(keys) - first, self.counts[at] - place)
+        if count > 1 and key_at(self.blocks[at], place + count - 1) != keys[first + count - 1]:
+            count = 1
+        self.blocks[at] = without_keys(self.blocks[at], place, count)
+        self.counts[at] -= count
         if at and not self.counts[at]:
-            self._starts = without_key(self._starts, at)
+            self._starts = without_keys(self._starts, at, 1)
             del self.blocks[at]
             del self.counts[at]
+        return count
 
     def replace(self, at: int, blocks: list[Block]) -> list[BlockList]:
         """Replace a block by one or more. Return the block lists that take the place of this one."""

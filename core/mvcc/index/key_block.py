@@ -98,9 +98,9 @@ def with_key(block: Block, place: int, key: bytes) -> list[Block]:
     return [grown] if len(grown) - start <= min(KEYS_MAX * size, SLOTS_BYTES_MAX) else halves(grown)
 
 
-def without_key(block: Block, place: int) -> Block:
+def without_keys(block: Block, place: int, count: int) -> Block:
     at = _slots_start(block) + place * _slot_size(block)
-    return Block(block[:at] + block[at + _slot_size(block) :])
+    return Block(block[:at] + block[at + count * _slot_size(block) :])
 
 
 def separator(lower: Block, upper: Block) -> bytes:

@@ -6,6 +6,7 @@ live keys below the frontier, so changes beyond it are left to later steps. Belo
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.index.churn import Churn
@@ -89,11 +90,11 @@ class KeyIndex:
         elif self._records:
             self._records.pop(key, None)
 
-    def deleted(self, key: bytes) -> None:
-        """Remove a key that was deleted."""
-        self.changed(key)
-        if self.frontier is None or key < self.frontier:
-            self._keys.remove(key)
+    def deleted(self, keys: list[bytes]) -> None:
+        """Remove sorted *keys* that were deleted."""
+        for key in keys:
+            self.changed(key)
+        self._keys.remove_all(keys if self.frontier is None else keys[: bisect_left(keys, self.frontier)])
 
     def lacks(self, key: bytes) -> bool:
         """Whether it is certain that *key* is not live."""

@@ -26,8 +26,8 @@ class Predecessors:
 
     def __init__(self, count_max: int = CHANGES_MAX) -> None:
         self._count_max = count_max
-        self._changes = array("q")
-        self._replaced = array("q")
+        self._changes = array("Q")
+        self._replaced = array("Q")
         self._next = 0
         """The position after the last one found, because most callers ask in order."""
 

@@ -75,12 +75,19 @@ class SortedKeys:
 
     def remove(self, key: bytes) -> None:
         """Remove *key*, which must be present."""
-        number = self._block_list_for(key)
-        self._own(number).remove(key)
-        self._count -= 1
-        self._counts[number] -= 1
-        if number and not self._counts[number]:
-            self._replace(number, [])
+        self.remove_all([key])
+
+    def remove_all(self, keys: list[bytes]) -> None:
+        """Remove sorted *keys*, which must be present. Neighbours take one search for each block."""
+        first = 0
+        while first < len(keys):
+            number = self._block_list_for(keys[first])
+            count = self._own(number).remove_run(keys, first)
+            first += count
+            self._count -= count
+            self._counts[number] -= count
+            if number and not self._counts[number]:
+                self._replace(number, [])
 
     def count(self, start: bytes, stop: bytes | None) -> int:
         """Return the number of keys in [start, stop), or from *start* on if *stop* is None."""

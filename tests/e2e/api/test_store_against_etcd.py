@@ -58,6 +58,9 @@ class GrantedLeases:
     def detach(self, lease_id: int, key: bytes, /) -> None:
         assert lease_id in self.granted
 
+    def may_have_keys(self, key: bytes, range_end: bytes, /) -> bool:
+        return bool(self.granted)
+
 
 class InProcess:
     """A store that answers requests like a server, with one entry for each flush. It is sometimes reopened."""

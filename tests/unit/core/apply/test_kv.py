@@ -66,6 +66,9 @@ class Leases:
         assert lease_id == LEASE
         self.keys.remove(key)
 
+    def may_have_keys(self, key: bytes, range_end: bytes, /) -> bool:
+        return bool(self.keys)
+
 
 class Fixture:
     """An executor on an empty store, with decoded responses."""
