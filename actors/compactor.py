@@ -5,6 +5,8 @@ store's revision to it, and proposes the compactions.
 
 With `auto-compaction-spares-old-data`, the schedule applies only to a store that was compacted before. A new cluster
 is compacted at its first revision, which removes nothing. So the store itself carries the decision to later members.
+Clients compact, too. So for a seat that has recorded that its cluster keeps history, only a compaction at the first
+revision counts, with which the operator lets the schedule begin.
 """
 
 from __future__ import annotations
@@ -27,6 +29,8 @@ from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.proto.rpc_pb2 import CompactionRequest
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     import structlog
 
     from actcd.actors.messages.apply import ApplyMessage
@@ -70,11 +74,15 @@ class CompactorActor(NodeActor[CompactorMessage]):
         logger: structlog.stdlib.BoundLogger,
         spares_old_data: bool = False,
         is_founder: bool = False,
+        keeps_history: bool = False,
+        release_history: Callable[[], None] = lambda: None,
     ) -> None:
         """*is_founder*: whether this member starts as a founder of an empty cluster."""
         super().__init__(dispatcher)
         self._is_sparing = spares_old_data
         self._is_founder = is_founder
+        self._keeps_history = keeps_history
+        self._release_history = release_history
         self._has_warned = False
         self._schedule = schedule
         self._ids = request_ids
@@ -85,7 +93,7 @@ class CompactorActor(NodeActor[CompactorMessage]):
         self._raft = raft
         self._logger = logger
         self._role = SoftState(Term(0), MemberId(0), is_leader=False)
-        self._next_s = 0.0
+        self._next_s = self._begins_s = 0.0
         self._attempt: _Attempt | None = None
 
     def setup(self) -> None:
@@ -127,14 +135,18 @@ class CompactorActor(NodeActor[CompactorMessage]):
                 assert_never(message)
 
     def _note_compacted(self, revision: int) -> None:
+        if self._keeps_history and revision == 1:
+            self._keeps_history = False
+            self._release_history()
+            self._begins_s = self._clock.monotonic_s() + self._timeout_s  # the followers must see this revision, too
         if revision > 0:
-            self._is_sparing = False
+            self._is_sparing = self._keeps_history
         elif self._is_founder and self._role.is_leader and self._attempt is None:
             self._propose(1)
 
     def _compact_if_due(self, revision: int) -> None:
         now_s = self._clock.monotonic_s()
-        leads = self._role.is_leader and self._attempt is None
+        leads = self._role.is_leader and self._attempt is None and now_s >= self._begins_s
         due = self._schedule.due(now_s, revision, leads=leads)
         if due is None:
             return
@@ -144,7 +156,7 @@ class CompactorActor(NodeActor[CompactorMessage]):
             self._has_warned = True
             self._logger.warning(
                 "automatic compaction spares this cluster's history",
-                advice="run `actcd compaction 1` to let it begin, or set auto-compaction-retention to 0",
+                advice="turn auto-compaction-spares-old-data off to start it, or set auto-compaction-retention to 0",
             )
 
     def _propose(self, due: int) -> None:

@@ -850,7 +850,8 @@ class ActcdOptions(NamedTuple):
         "auto-compaction-spares-old-data",
         SWITCH,
         False,
-        "Whether automatic compaction skips a cluster that was founded without this setting, and never compacted.",
+        "Whether automatic compaction skips a cluster of the list that began without it, and any older store that was"
+        " never compacted.",
     )
     initial_root_password_file: str = setting(
         "initial-root-password-file",

@@ -29,6 +29,7 @@ from actcd.daemon.bootstrap.discovery import ClusterDiscoveryError, discover_by_
 from actcd.daemon.bootstrap.existing_cluster import JoinError, fetch_remote_cluster
 from actcd.daemon.bootstrap.first_contact import ask_others
 from actcd.daemon.bootstrap.founding import consult_extensions
+from actcd.daemon.bootstrap.kept_history import KeptHistory
 from actcd.daemon.bootstrap.late_names import LateNames
 from actcd.daemon.bootstrap.root_password import root_password_hash
 from actcd.daemon.bootstrap.storage import BootstrapEnv, BootstrapError, bootstrap_storage
@@ -171,6 +172,7 @@ class RunningMember:
             client.tell(StartServing())
         node.extensions.start()
         logger.info("ready to serve client requests")
+        logger.info("grpc service status changed", service="", status="SERVING")  # Testcontainers waits for it
         self._log_client_addresses()
         return True
 
@@ -321,6 +323,10 @@ def launch(
             root_password_hash=root_hash,
             certificates=partial(expiries, transport),
         )
+        if seat is not None:
+            history = KeptHistory(config.member.data_dir)
+            history.settle(config, booted, begin, seat.own.cluster_id)
+            outside = outside._replace(keeps_history=history.is_kept, release_history=history.record)
         try:
             node = assemble(config, booted, outside, extensions)
             host.settle()  # a listener must not serve before it has the view and the rules of auth

@@ -79,10 +79,11 @@ class SeatActor(NodeActor[SeatMessage]):
         logger: structlog.stdlib.BoundLogger,
         certificates: Callable[[], tuple[Expiry, ...]] = tuple,
         free_bytes: Callable[[], int] = int,
+        keeps_history: Callable[[], bool] = bool,
     ) -> None:
         """*own* has what the start knows of this seat. Without a *member*, that is its whole report."""
         super().__init__(dispatcher)
-        self._own = own
+        self._own = own._replace(keeps_history=keeps_history())
         self._policy = policy
         self._peers = peers
         self._process = process
@@ -90,6 +91,7 @@ class SeatActor(NodeActor[SeatMessage]):
         self._logger = logger
         self._certificates = certificates
         self._free_bytes = free_bytes
+        self._keeps_history = keeps_history
         self._extensions = None if member is None else member.extensions
         self._memory = Memory()
         self._replies = PendingReplies(self.actor_ref, NO_APPLY if member is None else member.apply)
@@ -139,8 +141,10 @@ class SeatActor(NodeActor[SeatMessage]):
                 assert_never(message)
 
     def _refresh(self) -> None:
-        """Update the parts of the report that only people and commands read."""
-        self._own = self._own._replace(certificates=self._certificates(), free_bytes=self._free_bytes())
+        """Update the parts of the report that come from files."""
+        self._own = self._own._replace(
+            certificates=self._certificates(), free_bytes=self._free_bytes(), keeps_history=self._keeps_history()
+        )
         if self._extensions is not None:
             self._extensions.tell(Collect(0, self.actor_ref))
 

@@ -39,6 +39,8 @@ class Begin(NamedTuple):
     former_cluster_id: int = 0
     replaced: tuple[int, ...] = ()
     """Ids of the clusters that a restore has replaced. Each member keeps them, to stop late members of those."""
+    keeps_history: bool = False
+    """As the cluster reports it."""
 
 
 class Start(NamedTuple):
@@ -196,7 +198,13 @@ def _join(own: Report, survey: Survey) -> Begin | None:
         is_complete = _has_founding_log(report) or not report.is_blank
         if report.state is State.MEMBER and report.member(own.id) is not None and is_complete:
             return Begin(
-                own.id, report.cluster_id, report.members, report.is_blank, report.former_cluster_id, report.replaced
+                own.id,
+                report.cluster_id,
+                report.members,
+                report.is_blank,
+                report.former_cluster_id,
+                report.replaced,
+                report.keeps_history,
             )
     return None
 

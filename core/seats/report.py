@@ -103,6 +103,8 @@ class Report(NamedTuple):
     store_bytes: int = 0
     file_refusal: str = ""
     """Why it refuses its configuration file, with which it could not start again."""
+    keeps_history: bool = False
+    """Of a member: whether its cluster began without automatic compaction, as the deployments of 0.1.0 did."""
 
     @property
     def is_leader(self) -> bool:
@@ -188,6 +190,7 @@ def _decode(fields: dict[str, Any]) -> Report:
         commit=_of(str, fields.get("commit", "")),
         shares_restore=_of(bool, fields.get("shares_restore", False)),
         file_refusal=_of(str, fields.get("file_refusal", "")),
+        keeps_history=_of(bool, fields.get("keeps_history", "version" not in fields)),
         is_copy=_of(bool, fields.get("is_copy", False)),
         vote=_of(str, fields.get("vote", min(fields["listed"], default=""))),  # 0.2.0 waits for the first seat
         free_bytes=_number(fields.get("free_bytes", 0)),

@@ -216,6 +216,7 @@ def spawn_seat(
         ),
         policy=seat.policy,
         free_bytes=seat.free_bytes,
+        keeps_history=wiring.env.keeps_history,
         member=MemberRefs(storage.apply, cluster.raft, cluster.peers, cluster.membership, space, extensions),
         peers=cluster.peers,
         process=seat.process,
@@ -288,6 +289,8 @@ def spawn_maintenance(
             logger=env.log_of("compactor"),
             spares_old_data=config.own.auto_compaction_spares_old_data,
             is_founder=booted.is_founder,
+            keeps_history=env.keeps_history(),
+            release_history=env.release_history,
         )
     wiring.spawn(
         CorruptionActor,

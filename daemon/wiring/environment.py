@@ -106,6 +106,9 @@ class Environment(NamedTuple):
     """Starts the spans of calls; None without tracing."""
     config_file: ConfigFile | None = None
     seat: SeatEnv | None = None
+    keeps_history: Callable[[], bool] = bool
+    release_history: Callable[[], None] = lambda: None
+    """These two read and change a seat's record in daemon/bootstrap/kept_history.py."""
     root_password_hash: str = ""
     """With `initial-root-password-file`."""
     certificates: Callable[[], tuple[Expiry, ...]] = tuple

@@ -10,7 +10,7 @@ listen-metrics-urls: http://0.0.0.0:2381
 
 # History older than this is removed for good. Without this line, it grows until the quota of 2 GiB stops all writes.
 auto-compaction-retention: 1h
-# Earlier data that was never compacted keeps its history, until you run `actcd compaction 1`.
+# A cluster that began without automatic compaction keeps its history, until you remove this line.
 auto-compaction-spares-old-data: true
 
 # For authentication, put a password into this folder, in a file that the user 2379 can read:

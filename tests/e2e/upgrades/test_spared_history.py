@@ -59,3 +59,51 @@ def test_an_upgraded_cluster_keeps_its_history_until_asked_also_with_a_new_leade
     assert not is_compacted(seats, revision)
     assert run_command(["compaction", "1", "--endpoints", seats["b"].endpoint], {}).returncode == 0
     wait_for(lambda: is_compacted(seats, revision), PATIENCE_S, "it compacts")
+    revision = write_history(seats)
+    for name in "bc":
+        seats[name].kill()
+    seats.launch("bc")
+    wait_for(lambda: is_compacted(seats, revision), PATIENCE_S, "it compacts after a restart, too")
+
+
+def compact(seats):
+    revision = write_history(seats)
+    with seats.client() as client:
+        client.compact(revision)
+
+
+def upgrade_from(release, seats):
+    """Restart with the shipped settings, and without the files that *release* did not write."""
+    seats["a"].stop()
+    for name in {"0.1.0": ["keeps-history", "cluster"], "0.2.0": ["keeps-history"]}[release]:
+        (seats["a"].data_dir / "member" / name).unlink()
+    seats.settings |= SETTINGS
+    seats["a"].settings |= SETTINGS
+    seats.found("abc")
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(("release", "was_compacted"), [("0.1.0", True), ("0.1.0", False), ("0.2.0", False)])
+def test_compactions_by_clients_do_not_start_the_schedule_also_at_later_members(seats, release, was_compacted):
+    seats.found("a")
+    if was_compacted:
+        compact(seats)
+    upgrade_from(release, seats)
+    compact(seats)
+    revision = write_history(seats)
+    seats["a"].wait_for_log("auto-compaction-spared")
+    for name in "abc":
+        seats[name].kill()
+    seats.launch("bc")
+    wait_for(lambda: any(seats[it].logged("auto-compaction-spared") for it in "bc"), PATIENCE_S, "another one leads")
+    assert not is_compacted(seats, revision)
+
+
+@pytest.mark.extended
+def test_a_cluster_that_0_2_0_has_compacted_continues_to_also_at_later_members(seats):
+    seats.found("a")
+    compact(seats)
+    upgrade_from("0.2.0", seats)
+    seats["a"].stop()
+    revision = write_history(seats)
+    wait_for(lambda: is_compacted(seats, revision), PATIENCE_S, "it compacts")
