@@ -19,8 +19,8 @@ files: {}
 auth:
   # Members turn authentication on before they serve a client. Switching this off leaves it on in an existing cluster.
   enabled: true
-  # A Secret with root's first password in the key root-password. Without one, the chart generates NAME-root. Required
-  # if the chart is rendered without access to the cluster, as by Argo CD: each rendering would draw another password.
+  # A Secret with root's first password in the key root-password. Without one, the chart generates NAME-root.
+  # If it is only rendered, as by Argo CD, a Job with the right to create Secrets does that.
   existingSecret: ""
 
 tls:

@@ -4,7 +4,7 @@ import json
 import ssl
 import subprocess
 import sys
-from contextlib import ExitStack, closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager
 from http.client import HTTPSConnection
 
 from tests.deploy.machines import PATIENCE_S, run
@@ -52,9 +52,7 @@ class ControlPlane:
         return run("helm", f"--kubeconfig={self.config}", *arguments, **options)
 
     def is_ready(self):
-        with suppress(OSError, AssertionError):
-            return self.request("default", "GET", "serviceaccounts") and self.request("default", "GET", "")
-        return False
+        return self.kubectl("get", "--raw=/healthz", check=False).returncode == 0
 
 
 @contextmanager
@@ -78,6 +76,7 @@ def control_plane(folder):
             *("--advertise-address=192.0.2.1", "--endpoint-reconciler-type=none"),
             *(f"--tls-cert-file={served.pem}", f"--tls-private-key-file={served.key}"),
             *("--service-account-issuer=https://issuer", "--service-account-key-file=accounts.key"),
+            "--authorization-mode=RBAC",
             "--service-account-signing-key-file=accounts.key",
         )
         wait_for(plane.is_ready, PATIENCE_S, f"the API server answers; see {folder}")

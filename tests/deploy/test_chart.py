@@ -5,6 +5,7 @@ import json
 import re
 import shlex
 import ssl
+import sys
 from contextlib import closing
 from datetime import UTC, datetime
 from functools import partial
@@ -17,7 +18,7 @@ from actcd import Client
 from actcd.client.errors import EtcdError
 from actcd.config.load import load_file
 from actcd.daemon.process.system import THIS_MACHINE
-from tests.deploy.control_plane import control_plane
+from tests.deploy.control_plane import PORT, control_plane
 from tests.deploy.kubelet import Kubelet
 from tests.deploy.machines import PATIENCE_S, run
 from tests.deploy.writer import Writer
@@ -351,7 +352,6 @@ def test_the_api_server_accepts_the_objects_for_all_values(release):
     [
         ("replicas=4", "1, 3, 5, 7, 9"),
         ("image=", "Containerfile"),
-        ("auth.existingSecret=", "overwrite root's password"),
         ("replica=3", "replica"),
         ("config.initial-cluster=a", "initial-cluster"),
         ("tls.certManager.enabled=true", "tls.enabled=true"),
@@ -383,6 +383,34 @@ def test_a_rendered_chart_spares_old_data_unless_asked(values, spares):
     (config,) = of_kind("ConfigMap", rendered(values))
     machine = THIS_MACHINE._replace(read_text=lambda _path: config["data"]["actcd.yaml"])
     assert load_file("file", machine).config.own.auto_compaction_spares_old_data is spares
+
+
+@pytest.mark.parametrize("earlier", [None, "rendered by 0.1.0"])
+def test_a_rendered_chart_creates_the_password_once(release, plane, earlier):
+    def apply(image, *flags):
+        """Apply the chart, and run the command of its Job with the Job's account."""
+        text = release.helm("template", "actcd", CHART, f"--set=image={image},replicas=1").stdout
+        objects = [each for each in yaml.safe_load_all(text) if each]
+        assert of_kind("Secret", objects) == []
+        assert "PodSecurity" not in release.kubectl("apply", "-f", "-", *flags, input=text).stderr
+        pod = of_kind("Job", objects)[0]["spec"]["template"]["spec"]
+        (release.folder / "token").write_text(release.kubectl("create", "token", pod["serviceAccountName"]).stdout)
+        (release.folder / "ca.crt").write_text(plane.authority.pem.read_text())
+        account = ("--tmpfs", "/run", "--bind", release.folder, "/run/secrets/kubernetes.io/serviceaccount")
+        server = ("env", "KUBERNETES_SERVICE_HOST=127.0.0.1", f"KUBERNETES_SERVICE_PORT={PORT}")
+        run("bwrap", "--dev-bind", "/", "/", *account, *server, sys.executable, *pod["containers"][0]["command"][1:])
+        release.complete(1)
+        return release.password
+
+    if earlier:
+        metadata = {"name": "actcd-root", "labels": {"app.kubernetes.io/name": "actcd"}}
+        secret = {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": {"root-password": earlier}}
+        release.kubectl("apply", "-f", "-", input=json.dumps(secret))
+    first = apply("actcd:1")
+    pruning = ("--prune", "--prune-allowlist=core/v1/Secret", "--selector=app.kubernetes.io/name=actcd")
+    assert apply("actcd:2", *pruning) == first == (earlier or first)
+    assert release.execute("actcd", "put", "a", "b", f"--user=root:{first}").stdout == "OK\n"
+    assert "user name is empty" in release.execute("actcd", "put", "a", "b", check=False).stderr
 
 
 def test_compaction_can_be_turned_off():

@@ -1,7 +1,4 @@
-{{- if and .Values.auth.enabled (not .Values.auth.existingSecret) }}
-{{- if not (include "actcd.seesCluster" .) }}
-{{- fail "set auth.existingSecret to a Secret with the key root-password. Without access to the cluster, as with helm template and Argo CD, each rendering would overwrite root's password with a new one. For a preview, use --dry-run=server" }}
-{{- end }}
+{{- if and .Values.auth.enabled (not .Values.auth.existingSecret) (include "actcd.seesCluster" .) }}
 {{- $existing := lookup "v1" "Secret" .Release.Namespace (include "actcd.rootSecret" .) }}
 apiVersion: v1
 kind: Secret
