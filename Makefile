@@ -119,6 +119,16 @@ test-neighbours: compiled reference ## light clients beside a heavy one that cro
 test-deploy: compiled build/deploy/bin/helm ## the Helm chart, the Compose file, the systemd unit, the dashboard and the alerts
 	PATH="$(abspath build/deploy/bin):$$PATH:/usr/sbin" unshare --map-root-user --net --pid --fork --kill-child --mount-proc \
 		$(PYTEST) -p no:randomly -o faulthandler_timeout=0 --suite=deploy
+	$(if $(ONLY),,$(MAKE) --no-print-directory test-image)
+
+# Executes the Containerfile in a Debian root, which stays in build/image. That needs debootstrap, and root for the
+# owners of files. DOCKER_IMAGE=NAME runs an existing image with Docker instead.
+AS_ROOT = $(if $(filter 0,$(shell id -u)),,sudo) env PYTHONDONTWRITEBYTECODE=1 ACTCD_REFERENCE="$(ACTCD_REFERENCE)" \
+	PATH="$(abspath build/deploy/bin):$$PATH:/usr/sbin"
+test-image: $(VENV)/dev.stamp $(if $(DOCKER_IMAGE),,build/deploy/bin/helm) $(if $(ACTCD_REFERENCE),,reference/3.5/etcd) ## other projects' Compose files with the image; part of test-deploy
+	$(if $(DOCKER_IMAGE),,$(AS_ROOT) unshare --mount $(BIN)/python -m tests.image.build)
+	$(AS_ROOT) $(if $(DOCKER_IMAGE),ACTCD_TEST_IMAGE=$(DOCKER_IMAGE),unshare --net --pid --fork --kill-child --mount-proc) \
+		$(PYTEST) -p no:randomly -o cache_dir=build/image/pytest -o faulthandler_timeout=0 --suite=image
 
 # PYTHONS lists interpreters. Python 3.11 gets the oldest dependencies, and the others the newest.
 test-pythons: $(VENV)/dev.stamp ## fast and test-e2e with each installed Python

@@ -21,6 +21,10 @@ def main() -> NoReturn:
     """
     gc.disable()
     end_on(signal.SIGTERM)  # until a command has a handler of its own
+    if os.environ.get("ACTCD_IMAGE"):
+        from actcd.cli.image.programs import actcd_arguments
+
+        sys.argv[1:] = actcd_arguments(sys.argv)
     if is_for_client(sys.argv[1:]):
         # SIGINT and SIGPIPE end client commands silently, as with etcdctl.
         for number in (signal.SIGINT, signal.SIGPIPE):

@@ -12,6 +12,7 @@ from enum import Enum
 from pathlib import PurePath
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from actcd.config import bitnami
 from actcd.config.config_warnings import ConfigWarning
 from actcd.config.deprecated import RETIRED, RETIRED_FILE_KEYS, RETIRED_FLAGS
 from actcd.config.durations import format_duration
@@ -35,6 +36,7 @@ from actcd.config.validation import validate, warnings
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
+    from actcd.config.image import Container
     from actcd.config.setting import Setting
 
 WATCH_PROGRESS_INTERVAL_S_MIN = 0.1
@@ -57,6 +59,8 @@ class SystemInfo(NamedTuple):
     """Returns the name by which a member finds its entry in `members`."""
     last_seat: Callable[[str], str] = lambda _data_dir: ""
     """Returns the entry of `members` that the member in a data directory had last; empty without one."""
+    container: Container | None = None
+    """None outside actcd's image."""
 
 
 class Loaded(NamedTuple):
@@ -82,14 +86,26 @@ class SettingValue(NamedTuple):
     value: object
 
 
-def file_path(flags: FlagValues, environ: Mapping[str, str]) -> str:
+def file_path(flags: FlagValues, environ: Mapping[str, str], machine: SystemInfo) -> str:
     """Return the path of the configuration file; empty without one."""
-    return flags.by_name.get(CONFIG_FILE_FLAG) or environ.get(variable_of(CONFIG_FILE_FLAG), "")
+    container = machine.container
+    default = bitnami.CONFIG_FILE if container and container.exists(bitnami.CONFIG_FILE) else ""
+    return flags.by_name.get(CONFIG_FILE_FLAG) or environ.get(variable_of(CONFIG_FILE_FLAG)) or default
 
 
 def load(flags: FlagValues, environ: Mapping[str, str], machine: SystemInfo) -> Loaded:
     """Return the configuration; raise ConfigError with the faults of all sources."""
-    path = file_path(flags, environ)
+    path = file_path(flags, environ, machine)
+    if machine.container is None:
+        return _load(path, flags, environ, machine)
+    environ = bitnami.with_files_read(environ, machine.read_text)
+    loaded = _load(path, flags, bitnami.etcd_variables(environ, path), machine)
+    if not loaded.config.own.initial_root_password_file and (faults := tuple(bitnami.faults_without_password(environ))):
+        raise ConfigError(faults)
+    return loaded
+
+
+def _load(path: str, flags: FlagValues, environ: Mapping[str, str], machine: SystemInfo) -> Loaded:
     if path:
         # The members share one file, so several on one machine need their names from elsewhere.
         if name := flags.by_name.get("name") or environ.get(variable_of("name")):
@@ -109,6 +125,7 @@ def load(flags: FlagValues, environ: Mapping[str, str], machine: SystemInfo) -> 
     }
     given |= {name: SettingValue(SettingSource.FLAG, f"--{name}", text) for name, text in flags.by_name.items()}
     given = {name: each for name, each in given.items() if name not in {VERSION_FLAG, CONFIG_FILE_FLAG}}
+    given |= _image_defaults(given, machine, SettingSource.VARIABLE)
     return _finish(given, machine, flags.faults + variables.faults, variables.notes)
 
 
@@ -132,12 +149,23 @@ def _file_loaded(path: str, machine: SystemInfo, faults: tuple[Fault, ...]) -> L
         )
         for name, value in values.by_name.items()
     }
+    given |= _image_defaults(given, machine, SettingSource.FILE)
     try:
         config, notes = _finish(given, machine, faults + values.faults, values.notes)
     except ConfigError as error:
         raise ConfigError(with_lines(error.faults, text)) from None
     entries = tuple(entry._replace(folder=str(PurePath(path).parent)) for entry in config.own.extensions)
     return Loaded(config._replace(own=config.own._replace(extensions=entries)), notes)
+
+
+def _image_defaults(
+    given: Mapping[str, SettingValue], machine: SystemInfo, origin: SettingSource
+) -> dict[str, SettingValue]:
+    if machine.container is None:
+        return {}
+    values = {name: each.value for name, each in given.items()}
+    defaults = machine.container.defaults(values, in_file=origin is SettingSource.FILE)
+    return {name: SettingValue(origin, name, text) for name, text in defaults.items()}
 
 
 def _finish(

@@ -8,6 +8,7 @@ TESTS = Path(__file__).parent
 
 MARKS = {
     "deploy": "runs the files of deploy/ in namespaces",
+    "image": "runs Compose files with the container image, as root",
     "console": "drives a browser",
     "lives": "takes a cluster through several disasters",
     "neighbours": "runs light clients beside a heavy one",
@@ -25,7 +26,12 @@ FAST = "fast"
 DEFAULT = (FAST, "e2e")
 """The suites of `make test`, and of pytest without a selection."""
 
-FOLDERS = {"deploy": {"deploy"}, "console": {"console"}, "e2e": set(MARKS) - {"deploy", "console"}}
+FOLDERS = {
+    "deploy": {"deploy"},
+    "image": {"image"},
+    "console": {"console"},
+    "e2e": set(MARKS) - {"deploy", "image", "console"},
+}
 """The suites that a folder of tests may contain. Other suites do not import the folder, which saves seconds."""
 ELSEWHERE = {FAST, "extended", "archive"}
 

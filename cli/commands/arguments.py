@@ -121,7 +121,7 @@ def parse(arguments: Sequence[str], environ: Mapping[str, str], machine: SystemI
         return Refused(refused.exit_code, lines)
     if loaded.config.own.proxy != "off":
         return RunOldProxy(loaded.config, loaded.notes)
-    return RunServer(loaded.config, loaded.notes, file_path(flags, environ))
+    return RunServer(loaded.config, loaded.notes, file_path(flags, environ, machine))
 
 
 def _member_help() -> str:

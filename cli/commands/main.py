@@ -24,13 +24,16 @@ from actcd.cli.commands.arguments import (
     check_config,
     parse,
 )
+from actcd.config.errors import EXIT_REFUSED
 from actcd.core.version import CLUSTER_VERSION, SERVER_VERSION
+from actcd.daemon.process.system import THIS_MACHINE
 from actcd.release import COMMIT, VERSION
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from actcd.cli.commands.arguments import Command
+    from actcd.config.image import Container
 
 
 def main() -> NoReturn:
@@ -56,7 +59,9 @@ def action(command: Command) -> Callable[[], int]:
         case RunServer():
             from actcd.daemon.process.run import run as run_member  # import only what this command needs
 
-            return partial(run_member, command.config, command.notes, command.path)
+            run = partial(run_member, command.config, command.notes, command.path)
+            container = THIS_MACHINE.container
+            return run if container is None else partial(_run_in_image, run, command, container)
         case ShowHelp():
             return partial(_print, command.on_terminal if command.on_terminal and os.isatty(1) else command.text)
         case ShowVersion():
@@ -81,6 +86,18 @@ def action(command: Command) -> Callable[[], int]:
             return partial(run_old_proxy, command.config, command.notes)
         case Refused():
             return partial(_refuse, command)
+
+
+def _run_in_image(run: Callable[[], int], command: RunServer, container: Container) -> int:
+    from actcd.cli.image import health, volume
+    from actcd.daemon.bootstrap.datadir import DataDirectoryError
+
+    try:
+        volume.prepare(command.config, container)
+    except DataDirectoryError as error:
+        return _refuse(Refused(EXIT_REFUSED, (str(error),)))
+    health.record(command.config)
+    return run()
 
 
 def _print(text: str) -> int:

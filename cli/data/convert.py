@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import os
 import shutil
+import time
 from contextlib import closing
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -33,7 +34,7 @@ from actcd.core.raft.confchange import members as raft_members
 from actcd.core.raft.messages import ConfState, EntryType
 from actcd.core.version import CLUSTER_VERSION, STORAGE_VERSION
 from actcd.core.wire import tags
-from actcd.daemon.bootstrap.datadir import DIRECTORY_MODE
+from actcd.daemon.bootstrap.datadir import DIRECTORY_MODE, ETCD_ORIGINAL
 from actcd.files.datasync import sync_path
 from actcd.files.filesystem import PosixFileSystem
 from actcd.storage.bbolt.export import export
@@ -117,6 +118,30 @@ def to_actcd(
         bbolt.rename(member / KEPT_BBOLT)
 
     return _convert_in_place(data_dir, wal_dir, member / "db.part", fill, take_over)
+
+
+def copy_original(data_dir: Path, wal_dir: Path) -> Path:
+    """Copy a stopped etcd's data to a data directory inside *data_dir*, and return it.  Raises like to_actcd().
+
+    Its name is the time of etcd's last write, so a repeated attempt finds its copy, and never replaces an earlier one.
+    """
+    bbolt = data_dir / "member" / "snap" / "db"
+    copy = data_dir / ETCD_ORIGINAL / time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(bbolt.stat().st_mtime))
+    if not copy.exists():
+        _expect_log(wal_dir)
+        part = copy.with_name("part")
+        _remove(part)  # from an interrupted attempt
+        try:
+            _copy_log(data_dir, wal_dir, part)
+            shutil.copy2(bbolt, part / "member" / "snap")
+            give_to_owner(data_dir, copy.parent)
+            _sync_tree(part)
+            part.rename(copy)
+        finally:
+            _remove(part)
+    sync_path(copy.parent)
+    sync_path(data_dir)
+    return copy
 
 
 def to_etcd(store: Store, data_dir: Path, wal_dir: Path, output: Path | None) -> Converted:
@@ -237,13 +262,7 @@ def _convert(data_dir: Path, wal_dir: Path, output: Path, fill: Callable[[Path, 
         raise NotConvertible(f"{building} exists, from an interrupted attempt: remove it first")
     try:
         member = building / "member"
-        for path in (building, member, member / "snap", member / "wal"):
-            path.mkdir(mode=DIRECTORY_MODE, parents=path is building)
-        for path in sorted(wal_dir.glob("*.wal")):
-            shutil.copy2(path, member / "wal" / path.name)
-        for pattern in _SNAPSHOT_FILES:
-            for path in sorted((data_dir / "member" / "snap").glob(pattern)):
-                shutil.copy2(path, member / "snap" / path.name)
+        _copy_log(data_dir, wal_dir, building)
         converted = fill(member, read_log(member / "wal", member / "snap"))
         give_to_owner(data_dir, building)
         _sync_tree(building)
@@ -253,6 +272,18 @@ def _convert(data_dir: Path, wal_dir: Path, output: Path, fill: Callable[[Path, 
         shutil.rmtree(building, ignore_errors=True)
         raise
     return converted
+
+
+def _copy_log(data_dir: Path, wal_dir: Path, building: Path) -> None:
+    """Create the data directory *building* with the log and the snapshot files, but without a store."""
+    member = building / "member"
+    for path in (building, member, member / "snap", member / "wal"):
+        path.mkdir(mode=DIRECTORY_MODE, parents=path is building)
+    for path in sorted(wal_dir.glob("*.wal")):
+        shutil.copy2(path, member / "wal" / path.name)
+    for pattern in _SNAPSHOT_FILES:
+        for path in sorted((data_dir / "member" / "snap").glob(pattern)):
+            shutil.copy2(path, member / "snap" / path.name)
 
 
 def _settle_members(store: Store, log: MemberLog) -> None:

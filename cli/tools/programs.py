@@ -57,7 +57,7 @@ def program() -> Command:
 _TOOLS = (SNAPSHOT, HASHKV, DEFRAG, DUMP_LOG, DUMP_DB, MIGRATE, CLUSTER, DEV)
 TOOLS: dict[str, Command] = {tool.name: tool for tool in (*_TOOLS, completion_of(program))}
 
-_REFUSALS = (
+REFUSALS = (
     BoltError,
     DataDirectoryError,
     NotConvertible,
@@ -82,7 +82,7 @@ def run(tool: Command, arguments: Sequence[str]) -> int:
         sys.stdout.flush()
     except BadArguments as error:
         return _failed(error, EXIT_BAD_ARGUMENTS)
-    except _REFUSALS as error:
+    except REFUSALS as error:
         return _failed(error, EXIT_FAILED)
     except BrokenPipeError:
         return _left_alone()

@@ -27,6 +27,8 @@ FILE_MODE = 0o600
 
 ASIDE, RECOVERING, RECOVERED = "aside", "recovering", "recovered"
 """Folders of a seat (daemon/seats/folder.py)."""
+ETCD_ORIGINAL = "etcd-original"
+"""Folder with copies of etcd's data from before a conversion in the image."""
 
 
 class Log(Protocol):
@@ -110,7 +112,7 @@ def identify(path: str | Path, wal_dir: str | Path = "") -> Identified:
     except UnicodeEncodeError as error:
         text = f"the locale has no name for the data directory {root}: set LC_ALL=C.UTF-8"
         raise DataDirectoryError(text) from error
-    known = {"member", "proxy", "fixtures", ASIDE, RECOVERING, RECOVERED, *VOLUME_NAMES}
+    known = {"member", "proxy", "fixtures", ASIDE, RECOVERING, RECOVERED, ETCD_ORIGINAL, *VOLUME_NAMES}
     unknown = tuple(name for name in names if name not in known)
     if "member" in names and "proxy" in names:
         raise DataDirectoryError(f"invalid datadir; both member and proxy directories exist: {root}")

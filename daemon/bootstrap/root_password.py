@@ -6,6 +6,7 @@ import os
 from typing import TYPE_CHECKING, Final
 
 from actcd.config.auth import BCRYPT_COST_DEFAULT, is_bcrypt_cost
+from actcd.config.bitnami import PASSWORD, PASSWORD_IN_VARIABLE
 from actcd.core.secret import Secret, shown_path
 from actcd.daemon.bootstrap.storage import BootstrapError
 from actcd.daemon.process.system import decode_text
@@ -25,8 +26,7 @@ def read_root_password(config: Config) -> Secret:
     if not path:
         return Secret()
     try:
-        with open(path, "rb") as file:  # noqa: PTH123 - only its beginning is read
-            text = decode_text(file.read(_FILE_BYTES_MAX))
+        text = decode_text(_content(path))
     except OSError as error:
         path, fault = shown_path(path), f"cannot be read: {error.strerror}"
     except ValueError:
@@ -43,6 +43,13 @@ def root_password_hash(config: Config, logger: structlog.stdlib.BoundLogger) -> 
     password, cost = read_root_password(config), config.auth.bcrypt_cost
     passwords = Passwords(cost if is_bcrypt_cost(cost) else BCRYPT_COST_DEFAULT, 0, os.urandom, logger)
     return passwords.hash(password.reveal()) if password else ""
+
+
+def _content(path: str) -> bytes:
+    if path == PASSWORD_IN_VARIABLE:
+        return os.fsencode(os.environ.get(PASSWORD, ""))
+    with open(path, "rb") as file:  # noqa: PTH123 - only its beginning is read
+        return file.read(_FILE_BYTES_MAX)
 
 
 def _fault(password: str, characters_min: int) -> str:

@@ -10,6 +10,7 @@ from codecs import BOM_UTF16_BE, BOM_UTF16_LE
 from pathlib import Path
 from typing import Final
 
+from actcd.config.image import Container
 from actcd.config.load import SystemInfo
 
 _MCL_CURRENT, _MCL_FUTURE, _MCL_ONFAULT = 1, 2, 4
@@ -32,6 +33,15 @@ def _last_seat(data_dir: str) -> str:
         return Path(data_dir, "member", "seat").read_text("utf-8")
     except (OSError, ValueError):
         return ""
+
+
+def _container() -> Container | None:
+    if not os.environ.get("ACTCD_IMAGE"):
+        return None
+    # Path.is_mount() would miss a folder that is bound from the same file system.
+    mounts = Path("/proc/self/mounts").read_bytes().splitlines()
+    points = frozenset(os.fsdecode(line.split()[1]).replace(r"\040", " ") for line in mounts)
+    return Container(os.environ, points, os.path.exists, str(Path.cwd()))
 
 
 def _default_host() -> str | None:
@@ -63,7 +73,9 @@ def lock_memory() -> None:
         raise OSError(number, os.strerror(number))
 
 
-THIS_MACHINE = SystemInfo(read_text=_read_text, default_host=_default_host, last_seat=_last_seat)
+THIS_MACHINE = SystemInfo(
+    read_text=_read_text, default_host=_default_host, last_seat=_last_seat, container=_container()
+)
 
 
 class SystemClock:

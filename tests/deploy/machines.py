@@ -25,9 +25,10 @@ HOSTS_BYTES = 4096
 OWN_ADDRESS = "sysctl -q net.ipv4.conf.all.route_localnet=1; ip link set lo up; ip addr flush dev lo; "
 OWN_ADDRESS += "ip addr add 127.0.0.1/32 dev lo"
 CONTAINERFILE = (ROOT / "Containerfile").read_text()
-IMAGE_ENVIRONMENT = dict(re.findall(r"(ETCD_\w+)=(\S+)", CONTAINERFILE))
+IMAGE_ENVIRONMENT = dict(re.findall(r"(ACTCD_\w+)=(\S+)", CONTAINERFILE))
 IMAGE_USER = int(re.search(r"^USER (\d+)", CONTAINERFILE, re.MULTILINE)[1])
-IMAGE_ENTRYPOINT = json.loads(re.search(r"^ENTRYPOINT (.*)", CONTAINERFILE, re.MULTILINE)[1])
+IMAGE_ENTRYPOINT = ["actcd"]
+"""The program to which the image's entry point links. tests/image runs the image itself."""
 
 
 def run(*command, check=True, **options):

@@ -7,6 +7,7 @@ from random import Random
 
 import pytest
 
+from actcd.cli.image.health import CHECK
 from actcd.client.errors import EtcdError
 from actcd.config.durations import parse_duration_s
 from actcd.release import VERSION
@@ -45,12 +46,8 @@ def test_a_member_that_starts_with_an_expired_certificate_names_its_setting(tmp_
 
 
 def test_the_health_check_of_the_image_needs_a_quorum_but_no_login(tmp_path):
-    _, *command = json.loads(re.search(r"HEALTHCHECK .* CMD (.*)", (ROOT / "Containerfile").read_text())[1])
-
     def passes():
-        return (
-            run_command([*command, "--command-timeout=2s"], {"ETCDCTL_ENDPOINTS": seats["a"].endpoint}).returncode == 0
-        )
+        return run_command([*CHECK, "--command-timeout=2s"], {"ETCDCTL_ENDPOINTS": seats["a"].endpoint}).returncode == 0
 
     (tmp_path / "password").write_text("sesame")
     with closing(

@@ -1,0 +1,1 @@
+"""Builds the image without a container engine, and runs Compose files with it or with Docker."""

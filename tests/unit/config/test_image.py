@@ -1,0 +1,109 @@
+"""The defaults of the image, and Bitnami's variables."""
+
+import pytest
+
+from actcd.config.bitnami import CONFIG_FILE
+from actcd.config.errors import ConfigError
+from actcd.config.flags import read_flags
+from actcd.config.image import Container
+from actcd.config.load import SystemInfo, load, load_file
+from actcd.daemon.bootstrap.root_password import read_root_password
+
+
+def machine(environ, volumes=(), files=None, working_dir="/"):
+    files = files or {}
+
+    def read_text(path):
+        if path not in files:
+            raise FileNotFoundError(path)
+        return files[path]
+
+    container = Container(environ, frozenset({"/", "/var/lib/actcd", *volumes}), files.__contains__, working_dir)
+    return SystemInfo(read_text, lambda: None, container=container)
+
+
+def loaded(words="", **container):
+    """*words* are flags and variables."""
+    flags = [word for word in words.split() if word.startswith("-")]
+    environ = dict(word.split("=", 1) for word in words.split() if word not in flags)
+    return load(read_flags(flags), environ, machine(environ, **container))
+
+
+@pytest.mark.parametrize(
+    ("words", "container", "data_dir"),
+    [
+        ("", {}, "/var/lib/actcd"),
+        ("ETCD_DATA_DIR=", {"working_dir": "/app", "volumes": ["/app"]}, "/var/lib/actcd"),
+        ("--data-dir=/flag", {}, "/flag"),
+        ("ETCD_DATA_DIR=/variable", {}, "/variable"),
+        ("ETCD_CFG_DATA_DIR=/variable", {}, "/variable"),
+        ("", {"volumes": ["/bitnami"]}, "/bitnami/etcd/data"),
+        ("", {"volumes": ["/bitnami/etcd/data"]}, "/bitnami/etcd/data"),
+        ("", {"volumes": ["/bitnami/etcd"], "files": {"/var/lib/actcd/member": ""}}, "/var/lib/actcd"),
+        ("", {"volumes": ["/default.etcd"]}, "/default.etcd"),
+        ("ETCD_NAME_FILE=n", {"volumes": ["/var/lib/etcd"], "files": {"n": "a\r\n"}}, "/var/lib/etcd/a.etcd"),
+        ("", {"files": {CONFIG_FILE: "data-dir: /file"}}, "/file"),
+        ("--config-file=f", {"files": {"f": ""}}, "/var/lib/actcd"),
+        ("--config-file=f", {"files": {"f": ""}, "working_dir": "/app"}, "default.etcd"),
+    ],
+)
+def test_the_data_directory_follows_settings_then_data_then_volumes(words, container, data_dir):
+    assert loaded(words, **container).config.member.data_dir == data_dir
+
+
+@pytest.mark.parametrize(
+    ("words", "host"),
+    [("", "0.0.0.0"), ("--listen-client-urls=http://10.0.0.1:1", "10.0.0.1"), ("--config-file=f", "localhost")],
+)
+def test_it_listens_on_all_addresses_unless_a_flag_or_a_file_decides(words, host):
+    assert loaded(words, files={"f": ""}).config.member.listen_client_urls[0].host == host
+
+
+def test_the_password_counts_beside_a_file_and_a_reload_finds_no_change(monkeypatch):
+    monkeypatch.setenv("ETCD_ROOT_PASSWORD", "sesame\r")
+    files = {CONFIG_FILE: "name: a"}
+    found = loaded("ETCD_ROOT_PASSWORD=sesame ALLOW_NONE_AUTHENTICATION=yes", files=files)
+    assert read_root_password(found.config).reveal() == "sesame"
+    assert "sesame" not in repr(found)
+    assert load_file(CONFIG_FILE, machine({"ETCD_ROOT_PASSWORD": "sesame"}, files=files)).config == found.config
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        "ALLOW_NONE_AUTHENTICATION=no",
+        "ETCD_ROOT_PASSWORD=",
+        "ETCD_ROOT_PASSWD=sesame",
+        "ETCD_START_FROM_SNAPSHOT=YES",
+        "ETCD_DISASTER_RECOVERY=true",
+        "ETCD_ON_K8S=1",
+        "ETCD_CFG_CA_FILE=ca",
+        "ETCD_CFG_CLIENT_CERT_AUTH=true --config-file=f",
+        "ETCD_CLIENT_CERT_AUTH_FILE=missing",
+    ],
+)
+def test_a_variable_about_access_or_data_is_not_ignored(words):
+    with pytest.raises(ConfigError) as refused:
+        loaded(words, files={"f": ""})
+    (fault,) = refused.value.faults
+    assert str(fault).startswith(words.split("=")[0])
+    assert "sesame" not in str(fault)
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        'ALLOW_NONE_AUTHENTICATION="Yes" ETCD_ROOT_PASSWORD=',
+        "ALLOW_NONE_AUTHENTICATION=no ETCD_INITIAL_ROOT_PASSWORD_FILE=f",
+        "ETCD_START_FROM_SNAPSHOT=no ETCD_ON_K8S=false BITNAMI_DEBUG=true",
+        "MYSQL_ROOT_PASSWORD=a DB_ROOT_PASSWORD=b TIDB_ROOT_PASSWORD_FILE=c ROOT_PASSWORD=d",
+    ],
+)
+def test_harmless_variables_pass_silently(words):
+    assert loaded(words).notes == loaded().notes
+
+
+def test_outside_the_image_the_password_is_left_to_the_scripts_of_bitnami():
+    environ = {"ETCD_ROOT_PASSWORD": "sesame", "ETCD_ON_K8S": "yes"}
+    outside = machine(environ)._replace(container=None)
+    assert not load(read_flags([]), environ, outside).config.own.initial_root_password_file
