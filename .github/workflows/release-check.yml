@@ -1,0 +1,77 @@
+# Runs "make release-check" every night, and before release.yml publishes.
+name: release-check
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_call:
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  linux:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          fetch-depth: 0  # earlier releases come from the history
+      - uses: actions/setup-python@v6
+        with:
+          # The last one is the default.
+          python-version: |
+            3.14
+            3.13
+            3.12
+            3.11
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 24
+      - uses: mamba-org/setup-micromamba@v2
+      - name: Install the system's programs
+        run: |
+          sudo rm -rf /usr/local/lib/android /usr/share/dotnet  # the check needs their space
+          printf '#!/bin/sh\nexit 101\n' | sudo install /dev/stdin /usr/sbin/policy-rc.d  # start no services
+          sudo apt-get update
+          sudo apt-get install --yes btrfs-progs etcd-client etcd-discovery etcd-server haproxy nginx prometheus rsync strace
+          sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0  # Ubuntu forbids user namespaces by default
+          chmod o+x "$HOME"  # PostgreSQL runs as another user
+      - run: make .venv/dev.stamp reference/kubernetes/kube-apiserver
+      - name: Run the check as root, which may mount small disks
+        run: sudo env "PATH=$PATH" make release-check
+      - if: always()
+        run: make --silent release-table >> "$GITHUB_STEP_SUMMARY"
+      - if: always()
+        uses: actions/upload-artifact@v5
+        with:
+          name: logs-linux
+          path: |
+            build/release-check
+            build/fuzz/crash-*
+
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 90
+    env:
+      PARTS: check e2e upgrade
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          fetch-depth: 0
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.13"
+      - name: Install GNU Make 4, which has --output-sync
+        run: brew install make && echo "$(brew --prefix make)/libexec/gnubin" >> "$GITHUB_PATH"
+      - run: make release-check
+      - if: always()
+        run: make --silent release-table >> "$GITHUB_STEP_SUMMARY"
+      - if: always()
+        uses: actions/upload-artifact@v5
+        with:
+          name: logs-macos
+          path: build/release-check
