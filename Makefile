@@ -89,7 +89,7 @@ test-reference: compiled reference ## comparisons and mixed clusters with etcd 3
 	$(PYTEST) $(PARALLEL) 4 --suite=reference
 
 test-upgrade: compiled ## data, archives and programs of the previous release; rolling upgrades and rollbacks
-	$(PYTEST) $(PARALLEL) 2 --suite=upgrade
+	$(PYTEST) $(PARALLEL) 2 -o faulthandler_timeout=0 --suite=upgrade
 
 test-client: compiled reference ## the Python client with etcd, behind nginx and HAProxy, under gevent, and as a package
 	$(INSTALL) --target build/green eventlet gevent nest_asyncio

@@ -1,11 +1,13 @@
 """All packages have one version, and a checkout or installation knows its commit."""
 
+import re
 import tomllib
 
 import pytest
 import yaml
 
 from actcd.release import STAMP, VERSION, commit_of
+from tests.e2e.upgrades.released import COMMITS
 from tests.tidy.test_layers import ROOT
 
 SHA = "0123abcd" * 5
@@ -18,6 +20,11 @@ def test_every_place_has_the_same_version():
     chart = yaml.safe_load((ROOT / "deploy/chart/Chart.yaml").read_text())
     assert chart["version"] == chart["appVersion"] == VERSION
     assert (ROOT / "CHANGELOG.md").read_text().partition("\n## ")[2].startswith(VERSION)
+
+
+def test_the_tests_of_upgrades_know_each_earlier_release():
+    versions = re.findall(r"^## (\d+\.\d+\.\d+)", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)
+    assert versions == [VERSION, *reversed(COMMITS)]
 
 
 @pytest.mark.parametrize(

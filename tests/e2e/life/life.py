@@ -17,9 +17,7 @@ from actcd.archive import Archive, ArchiveError
 from actcd.client.errors import EtcdError
 from tests.e2e.harness import actcd, wait_for
 from tests.e2e.life.site import PATIENCE_S, Site, firing
-from tests.e2e.upgrades.test_upgrade import release
-
-RELEASED = "a3b54d15"
+from tests.e2e.upgrades.released import PREVIOUS, release
 
 
 class Moment(NamedTuple):
@@ -56,9 +54,10 @@ class Life(ExitStack):
         first = [self.upgrade] if self.chance.random() < 0.3 else []
         return first + self.chance.choices(events, k=event_count - len(first))
 
-    def run(self, events):
+    def run(self, events, earlier=PREVIOUS):
+        """A life with an upgrade begins with the release of the commit *earlier*."""
         if self.upgrade in events:
-            released = release(RELEASED, self.site.folder)
+            released = release(earlier)
             for name in "abc":
                 self.seats[name].program = released
         self.seats.found("abc")
@@ -156,10 +155,16 @@ class Life(ExitStack):
     # -- events ------------------------------------------------------------------------------------------------------
 
     def upgrade(self):
+        self._restart_each_as(actcd())
+
+    def roll_back(self):
+        self._restart_each_as(release(PREVIOUS))
+
+    def _restart_each_as(self, program):
         for seat in self.listed:
             self.site.cluster(seat, "wait", "--safe-to-stop", seat.name)
             seat.stop()
-            seat.program = actcd()
+            seat.program = program
             seat.launch()
 
     def lose_a_disk(self):

@@ -1,9 +1,4 @@
-"""A cluster with authentication is upgraded from the earlier releases of actcd, which come from git's history."""
-
-import io
-import subprocess
-import sys
-import tarfile
+"""A cluster with authentication is upgraded from the releases before 0.1.0."""
 
 import grpc
 import pytest
@@ -11,26 +6,12 @@ import pytest
 from actcd.proto import rpc_pb2 as pb
 from tests.e2e.client import CALL_TIMEOUT_S, connect
 from tests.e2e.cluster import Cluster
-from tests.e2e.harness import ROOT, Program, actcd, wait_for
+from tests.e2e.harness import actcd, wait_for
+from tests.e2e.upgrades.released import UNNUMBERED, release
 
 pytestmark = [pytest.mark.e2e, pytest.mark.upgrade, pytest.mark.long]
 
-EARLIER, PREVIOUS = "700c587", "b7bd5fc1"
 PATIENCE_S = 60.0
-
-
-def release(commit, folder):
-    try:
-        command = ["git", "archive", commit, "--", ".", ":!tests", ":!docs"]
-        archive = subprocess.run(command, cwd=ROOT, capture_output=True, check=True).stdout
-    except (OSError, subprocess.CalledProcessError):
-        pytest.skip(f"git has no commit {commit} here")
-    with tarfile.open(fileobj=io.BytesIO(archive)) as files:
-        files.extraction_filter = lambda member, _path: member
-        files.extractall(folder / commit)
-    return Program(
-        commit, ("env", f"PYTHONPATH={folder / commit}", "ACTCD_PURE=1", sys.executable, "-P", "-m", "actcd")
-    )
 
 
 def call(member, service, method, request, token=None):
@@ -59,7 +40,7 @@ def log_in(member):
 
 
 def test_tokens_and_data_survive_a_rolling_upgrade(tmp_path):
-    programs = [release(EARLIER, tmp_path), release(PREVIOUS, tmp_path), actcd()]
+    programs = [*map(release, UNNUMBERED), actcd()]
     cluster = Cluster(tmp_path, programs, {"bcrypt-cost": 4, "election-timeout": 1000}, proxied=False)
     try:
         cluster.found(3)

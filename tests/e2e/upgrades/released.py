@@ -1,0 +1,42 @@
+"""Earlier releases of actcd, from git's history. They run as plain Python, with today's dependencies."""
+
+import subprocess
+import sys
+from contextlib import suppress
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import pytest
+
+from tests.e2e.harness import ROOT, Program
+
+COMMITS = {"0.1.0": "a3b54d15", "0.2.0": "f3981de1"}
+"""The commit of each release, oldest first."""
+PREVIOUS_VERSION, PREVIOUS = list(COMMITS.items())[-1]
+UNNUMBERED = ("700c587", "b7bd5fc1")
+"""Releases from before 0.1.0 that can share a cluster with this one."""
+
+
+def folder_of(commit):
+    """Return a folder with the source of *commit*. It is kept, so that Python compiles its modules only once."""
+    folder = ROOT / "build" / "releases" / commit
+    if not folder.exists():
+        try:
+            archive = subprocess.check_output(["git", "archive", commit, "--", ".", ":!tests", ":!docs"], cwd=ROOT)
+        except (OSError, subprocess.CalledProcessError):
+            pytest.skip(f"git has no commit {commit} here")
+        folder.parent.mkdir(parents=True, exist_ok=True)
+        with TemporaryDirectory(dir=folder.parent) as unfinished:
+            subprocess.run(["tar", "-xf", "-"], input=archive, cwd=unfinished, check=True)
+            with suppress(OSError):  # another worker was faster
+                Path(unfinished).rename(folder)
+    return folder
+
+
+def python_of(commit):
+    """Return the command of a Python that imports actcd from *commit*."""
+    return "env", f"PYTHONPATH={folder_of(commit)}", "ACTCD_PURE=1", sys.executable, "-P"
+
+
+def release(commit):
+    return Program(commit, (*python_of(commit), "-m", "actcd"))
