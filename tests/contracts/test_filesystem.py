@@ -15,6 +15,7 @@ import pytest
 from actcd.files import datasync, filesystem, preallocation
 from actcd.files.errors import DISK_FULL_ERRNOS, FileLocked
 from actcd.files.filesystem import SECTOR_SIZE_BYTES, FileSystem, PosixFileSystem, UnsyncedFileSystem
+from tests.linux import needs_linux
 from tests.memory_filesystem import MemoryFileSystem
 
 
@@ -198,6 +199,7 @@ def test_posix_modes_are_private(tmp_path: Path) -> None:
     assert modes == [0o700, 0o700, 0o600]
 
 
+@needs_linux
 def test_posix_reports_a_full_disk() -> None:
     """The log recognizes a full disk by the operating system's errno."""
     file = PosixFileSystem().open(Path("/dev/full"))

@@ -17,6 +17,7 @@ from tests.e2e.auth_client import CHEAP, PASSWORD, AuthClient
 from tests.e2e.client import connect
 from tests.e2e.conftest import MakeServer
 from tests.e2e.harness import Server, actcd, real_etcd, running
+from tests.linux import needs_linux
 
 pytestmark = pytest.mark.e2e
 
@@ -260,6 +261,7 @@ def snapshot_in(texts: Iterator[bytes]) -> int:
     return size
 
 
+@needs_linux
 def test_a_slow_snapshot_is_complete_and_uses_little_memory(servers: tuple[Server, Server]) -> None:
     """A slow client gets a complete snapshot. What it has not read stays in the file, not in the server's memory."""
     subject, _ = servers

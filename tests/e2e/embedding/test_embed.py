@@ -27,6 +27,7 @@ from actcd.daemon.embed import Cluster, ConfigError, ManagedServer, Node, NodeEr
 from actcd.proto import rpc_pb2
 from tests.e2e.client import CALL_TIMEOUT_S, connect
 from tests.e2e.harness import USES_THREADS, wait_for
+from tests.linux import needs_linux
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -97,6 +98,7 @@ def test_a_node_does_not_change_the_program(monkeypatch: pytest.MonkeyPatch) -> 
     )
 
 
+@needs_linux
 def test_a_closed_node_leaves_no_file_open() -> None:
     """A closed node leaves no file open.
 

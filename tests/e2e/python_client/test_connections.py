@@ -17,6 +17,7 @@ import pytest
 from actcd.client import Client, OutcomeUnknown, TimedOut, Unavailable
 from actcd.extensions.console.fetch import Fetcher
 from tests.e2e.harness import Server, actcd, real_etcd, reserve_port, running, wait_for
+from tests.linux import needs_linux
 from tests.pki import Authority, replace
 
 pytestmark = pytest.mark.e2e
@@ -105,6 +106,7 @@ def test_a_silent_member_is_skipped(make_client: Callable[..., Any], own_member:
         wait_for_error(make_client(endpoint), "the server accepts the connection, but does not answer")
 
 
+@needs_linux
 def test_calls_to_a_paused_member_time_out(make_client: Callable[..., Any], own_member: Server) -> None:
     """At a paused member, a read times out, and the outcome of a write is unknown."""
     client, writer = make_client(own_member.endpoint), make_client(own_member.endpoint)

@@ -58,6 +58,7 @@ from tests.e2e.harness import (
     run_etcdctl,
     running,
 )
+from tests.linux import needs_linux
 from tests.samples import sampled
 
 if TYPE_CHECKING:
@@ -138,14 +139,6 @@ def state(client: Stubs) -> dict[str, Any]:
         "roles of rita": list(client.auth.UserGet(AuthUserGetRequest(name="rita")).roles),
         "permissions of reader": list(client.auth.RoleGet(AuthRoleGetRequest(role="reader")).perm),
     }
-
-
-def own_memory_bytes(server: Server) -> int:
-    """Memory of the process without mapped files, which the kernel can drop."""
-    for line in Path(f"/proc/{server.pid}/status").read_text().splitlines():
-        if line.startswith("RssAnon:"):
-            return int(line.split()[1]) * 1024
-    raise AssertionError(f"process {server.pid} has no RssAnon line")
 
 
 def saved(server: Server, path: Path) -> Path:
@@ -314,6 +307,7 @@ def test_a_whole_cluster_is_restored(origin: Server, tmp_path: Path, programs: t
 
 
 @pytest.mark.parametrize("engine", sampled(["native", "grpcio"], "native"))
+@needs_linux
 def test_a_slow_snapshot_is_consistent(tmp_path: Path, engine: str) -> None:
     """A slow client gets a consistent snapshot in spite of writes, and costs the server little memory."""
     value = os.urandom(1 << 16)
@@ -327,7 +321,7 @@ def test_a_slow_snapshot_is_consistent(tmp_path: Path, engine: str) -> None:
             for put in [client.kv.Put.future(request) for request in requests]:
                 put.result()
         revision = client.kv.Range(RangeRequest(key=b"k1")).header.revision
-        memory_bytes = own_memory_bytes(server)
+        memory_bytes = server.memory_bytes("RssAnon")
         options = (*CHANNEL_OPTIONS, ("grpc.http2.lookahead_bytes", 1 << 16))
         with grpc.insecure_channel(server.endpoint, options=options) as channel:
             chunks = stubs(channel).maintenance.Snapshot(SnapshotRequest(), timeout=60.0)
@@ -335,7 +329,7 @@ def test_a_slow_snapshot_is_consistent(tmp_path: Path, engine: str) -> None:
             assert first.remaining_bytes > 60 << 20
             for number in range(200):
                 client.kv.Put(PutRequest(key=b"k%d" % number, value=b"later"))
-            assert own_memory_bytes(server) - memory_bytes < SLOW_CLIENT_MEMORY_BYTES_MAX
+            assert server.memory_bytes("RssAnon") - memory_bytes < SLOW_CLIENT_MEMORY_BYTES_MAX
             content = first.blob + b"".join(chunk.blob for chunk in chunks)
     path = tmp_path / "backup.db"
     path.write_bytes(content)

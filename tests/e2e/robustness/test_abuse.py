@@ -26,6 +26,7 @@ from actcd.proto import rpc_pb2
 from tests.e2e.client import CALL_TIMEOUT_S, CHANNEL_OPTIONS, Stubs, connect
 from tests.e2e.differential import Failure, outcome
 from tests.e2e.harness import ROOT, Server, real_etcd, wait_for
+from tests.linux import needs_linux
 
 pytestmark = pytest.mark.e2e
 
@@ -169,6 +170,7 @@ def test_arbitrary_bytes_get_an_answer_or_an_error(server: Server, method: Metho
     assert_serves(server)
 
 
+@needs_linux
 def test_an_oversized_request_is_rejected_and_not_kept_in_memory(server: Server) -> None:
     """A request of 64 MiB is rejected for its size, and the server's memory does not grow by it."""
     before = server.memory_bytes()
@@ -205,6 +207,7 @@ def put_latencies(client: Stubs, count: int, value: bytes) -> list[float]:
     return latencies
 
 
+@needs_linux
 def test_watchers_that_read_nothing_use_little_memory(server: Server) -> None:
     """A client with a thousand watchers reads no events: memory stays bounded, and other clients' writes stay fast."""
     create = rpc_pb2.WatchRequest(
@@ -274,6 +277,7 @@ def open_files(server: Server) -> int:
     return len(list(Path(f"/proc/{server.pid}/fd").iterdir()))
 
 
+@needs_linux
 def test_connections_of_a_killed_client_are_removed(server: Server) -> None:
     """The watchers and connections of a client killed in mid-stream are removed soon, not at the next keep-alive."""
     watchers_before = server.metric("etcd_debugging_mvcc_watcher_total")
@@ -297,6 +301,7 @@ def test_connections_of_a_killed_client_are_removed(server: Server) -> None:
     assert_serves(server)
 
 
+@needs_linux
 def test_connections_that_send_garbage_are_closed(server: Server) -> None:
     """Connections that send raw bytes, truncated prefaces or endless headers do no harm, and are closed."""
     files_before = open_files(server)

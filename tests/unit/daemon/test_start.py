@@ -11,6 +11,7 @@ import structlog
 
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.daemon.bootstrap.storage import defragment
+from tests.linux import needs_linux
 
 MEGABYTE = 1 << 20
 
@@ -62,6 +63,7 @@ else:
 """
 
 
+@needs_linux
 def test_memory_is_locked_or_the_error_is_reported() -> None:
     """A swapped-out page would delay elections. The test uses a separate process, because locking cannot be undone."""
     done = subprocess.run([sys.executable, "-c", LOCKS], capture_output=True, text=True, timeout=60, check=True)

@@ -13,8 +13,10 @@ from actcd.core.mvcc.store import Store
 from actcd.storage import plyvel
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.schema import LAYOUT_VERSION, StorageError
+from tests.linux import needs_linux
 
 
+@needs_linux
 def test_a_sync_covers_every_log_and_the_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """LevelDB syncs only its current log. The raft log is cut up to the index that this sync covers."""
     backend = open_leveldb(tmp_path / "db")

@@ -39,6 +39,7 @@ from actcd.storage.received_snapshot import SnapshotFile
 from tests.actors.dispatcher import TestDispatcher
 from tests.entries import Log, make_applier
 from tests.fakes import FakeMailbox
+from tests.linux import needs_linux
 from tests.moments import Moments
 
 if TYPE_CHECKING:
@@ -300,6 +301,7 @@ def force_new_cluster_once(member: Path, _scratch: Path) -> Case:
         force_new_cluster_once,
     ],
 )
+@needs_linux
 def test_the_state_is_either_old_or_new(
     case: Callable[[Path, Path], Case], member: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from actcd.daemon.bootstrap.datadir import Content, DataDirectory, DataDirectoryError, identify, take
+from tests.linux import needs_linux
 
 ROOT = Path(__file__).resolve().parents[4]
 
@@ -141,6 +142,7 @@ def test_directories_are_private(tmp_path: Path) -> None:
     directory.close()
 
 
+@needs_linux
 def test_the_names_of_directories_are_durable(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A synced log is lost if the name of a directory above it is.
 

@@ -19,6 +19,7 @@ from actcd.net.rafthttp.client import PeerClient, PeerUnreachable, dial
 from actcd.net.rafthttp.headers import Identity
 from actcd.net.rafthttp.transport import RaftTransport, TransportEnv
 from actcd.net.tls.context import ClientTls, TlsFiles
+from tests.linux import needs_linux
 from tests.pki import Authority
 
 if TYPE_CHECKING:
@@ -84,6 +85,7 @@ def test_a_request_that_times_out_on_a_reused_connection_is_not_repeated() -> No
     asyncio.run(ask_twice())
 
 
+@needs_linux
 def test_connections_come_from_the_configured_address() -> None:
     """Firewalls and certificates may know only one of a machine's addresses."""
     seen: list[str] = []
