@@ -1,5 +1,6 @@
 # Builds wheels for every supported Python and platform and a source package, tests each in a separate environment, and
 # publishes them and actcd-client on PyPI with each release that passes the release check.
+# The tested image goes to the container registry of this repository.
 name: release
 on:
   release:
@@ -12,6 +13,9 @@ permissions:
 jobs:
   check:
     uses: ./.github/workflows/release-check.yml
+
+  image:
+    uses: ./.github/workflows/image.yml
 
   wheels:
     strategy:
@@ -51,7 +55,7 @@ jobs:
           path: dist
 
   publish:
-    needs: [check, wheels, source]
+    needs: [check, image, wheels, source]
     if: github.event_name == 'release'
     runs-on: ubuntu-24.04
     permissions:
@@ -63,3 +67,31 @@ jobs:
           pattern: dist-*
           merge-multiple: true
       - uses: pypa/gh-action-pypi-publish@release/v1
+
+  publish-image:
+    needs: [check, image, wheels, source]
+    if: github.event_name == 'release'
+    runs-on: ubuntu-24.04
+    permissions:
+      packages: write
+    env:
+      TOKEN: ${{ github.token }}
+      IS_PRERELEASE: ${{ github.event.release.prerelease }}
+    steps:
+      - uses: actions/download-artifact@v6
+        with:
+          pattern: image-*
+          merge-multiple: true
+      - run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
+      - name: Push both architectures under one name
+        run: |
+          name="ghcr.io/${GITHUB_REPOSITORY,,}"
+          image="$name:${GITHUB_REF_NAME#v}"
+          for architecture in amd64 arm64; do
+            docker load --input "$architecture.tar"
+            docker tag "actcd:$architecture" "$image-$architecture"
+            docker push "$image-$architecture"
+          done
+          tags=(--tag "$image")
+          [ "$IS_PRERELEASE" = true ] || tags+=(--tag "$name:latest")
+          docker buildx imagetools create "${tags[@]}" "$image-amd64" "$image-arm64"
