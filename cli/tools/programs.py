@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
 EXIT_FAILED = 1
 EXIT_BAD_ARGUMENTS = 128
-"""Both are those of etcdctl."""
+"""These exit codes are etcdctl's."""
 
 
 def program() -> Command:

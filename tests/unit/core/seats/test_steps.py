@@ -163,7 +163,7 @@ def test_a_learner_votes_after_it_has_kept_up_without_a_gap_and_has_the_same_has
     scene.hashes(a=1, b=1, c=2)
     assert isinstance(scene.lead(), Wait)
     scene.hashes(a=2, b=1, c=2)
-    assert "a person" in scene.lead().reason, "a copy of the leader is no second witness"
+    assert "a person" in scene.lead().reason, "a copy of the leader does not confirm its hash"
     scene.hashes(a=1, b=1, c=1)
     assert scene.lead() == Promote(member("c", is_learner=True))
 
