@@ -18,7 +18,7 @@ import grpc
 from actcd.proto import rpc_pb2
 from actcd.testing.proxy import Proxy
 from tests.e2e.client import CALL_TIMEOUT_S, connect
-from tests.e2e.harness import Program, Server, actcd, wait_for
+from tests.e2e.harness import Program, Server, actcd, initial_cluster, wait_for
 
 HEARTBEAT_MS: Final = 50
 ELECTION_MS: Final = 500
@@ -42,15 +42,9 @@ class MemberProcess(Server):
     """0 before the member's first answer."""
 
     @property
-    def peer_port(self) -> int:
-        """Port on which the member listens for its peers, behind the proxy."""
-        return int(self.peer_reservation.getsockname()[1])
-
-    @property
     def peer_url(self) -> str:
         """URL at which the other members reach this one."""
-        port = self.proxy.port if self.proxy is not None else self.peer_port
-        return f"http://127.0.0.1:{port}"
+        return super().peer_url if self.proxy is None else f"http://127.0.0.1:{self.proxy.port}"
 
 
 @dataclass
@@ -114,14 +108,12 @@ class Cluster:
         return member
 
     def _configure(self, state: str, members: Sequence[MemberProcess]) -> None:
-        initial = ",".join(f"{member.name}={member.peer_url}" for member in self.members)
         for member in members:
             member.settings = {
                 **TIMING,
                 **self.settings,
-                "initial-cluster": initial,
+                "initial-cluster": initial_cluster(self.members),
                 "initial-cluster-state": state,
-                "initial-advertise-peer-urls": member.peer_url,
                 "log-level": "info",
             }
 

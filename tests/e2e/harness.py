@@ -3,6 +3,9 @@
 The harness owns the config file, the data directory, the log and the pid of each server. It supports two programs,
 actcd and the real etcd, and does not depend on the tests. With ACTCD_E2E_SUBJECT=etcd the real etcd plays both roles.
 This checks the tests themselves: all of them must pass.
+
+Each kind of cluster consists of these servers: cluster.py founds them with etcd's settings, seats.py with the list
+`members`, and tests/illness/member.py puts each on a machine of its own.
 """
 
 import importlib.util
@@ -14,7 +17,7 @@ import socket
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from http import HTTPStatus
@@ -110,7 +113,7 @@ def wait_for(condition: Callable[[], bool], timeout_s: float, what: str) -> None
         time.sleep(POLL_INTERVAL_S)
 
 
-@dataclass
+@dataclass(eq=False)
 class Server:
     """A single-node server with its own directory. A restart after kill or stop keeps its ports and data."""
 
@@ -124,16 +127,33 @@ class Server:
     peer_reservation: socket.socket = field(default_factory=reserve_port)
     process: Process | None = None
     metrics_path: ClassVar = "/metrics"
+    has_own_session: ClassVar = False
+    address = "127.0.0.1"
+    peer_scheme = "http"
 
     @property
     def endpoint(self) -> str:
         """``host:port`` of the client listener."""
-        return f"127.0.0.1:{self.client_port}"
+        return f"{self.address}:{self.client_port}"
 
     @property
     def client_port(self) -> int:
         """Port for clients; restarts keep it."""
         return int(self.client_reservation.getsockname()[1])
+
+    @property
+    def peer_port(self) -> int:
+        """Port on which the server listens for its peers."""
+        return int(self.peer_reservation.getsockname()[1])
+
+    @property
+    def peer_url(self) -> str:
+        """URL at which the other members reach this one."""
+        return f"{self.peer_scheme}://{self.address}:{self.peer_port}"
+
+    @property
+    def file(self) -> Path:
+        return self.directory / CONFIG_FILE_NAME
 
     @property
     def data_dir(self) -> Path:
@@ -152,15 +172,15 @@ class Server:
 
     def config(self) -> dict[str, object]:
         """All settings of the config file."""
-        client_url, peer_url = f"http://{self.endpoint}", f"http://127.0.0.1:{self.peer_reservation.getsockname()[1]}"
+        client_url = f"http://{self.endpoint}"
         return {
             "name": self.name,
             "data-dir": str(self.data_dir),
             "listen-client-urls": client_url,
             "advertise-client-urls": client_url,
-            "listen-peer-urls": peer_url,
-            "initial-advertise-peer-urls": peer_url,
-            "initial-cluster": f"{self.name}={peer_url}",
+            "listen-peer-urls": f"{self.peer_scheme}://{self.address}:{self.peer_port}",
+            "initial-advertise-peer-urls": self.peer_url,
+            "initial-cluster": initial_cluster([self]),
             "log-level": "warn",
             **dict(self.program.settings),
             **self.settings,
@@ -170,10 +190,13 @@ class Server:
         """Start the process without waiting until it is ready."""
         assert self.process is None or self.process.poll() is not None, "still running"
         self.directory.mkdir(parents=True, exist_ok=True)
-        config_path = self.directory / CONFIG_FILE_NAME
-        config_path.write_text(json.dumps(self.config(), indent=1))  # JSON is YAML
-        self.process = self._run("--config-file", str(config_path))
+        self.process = self._run(*self.arguments())
         return self.process
+
+    def arguments(self) -> list[str]:
+        """Write the config file, and return the arguments that select it."""
+        self.file.write_text(json.dumps(self.config(), indent=1))  # JSON is YAML
+        return ["--config-file", str(self.file)]
 
     def _run(self, *arguments: str) -> Process:
         renew_channels(self.endpoint)
@@ -190,6 +213,7 @@ class Server:
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
+                start_new_session=self.has_own_session,
             )
 
     def start(self, timeout_s: float = START_TIMEOUT_S) -> None:
@@ -263,7 +287,7 @@ class Server:
 
     def page(self, path: str, method: str = "GET", timeout_s: float = 10.0) -> tuple[int, bytes]:
         """Return the status and body of a page; status 0 without an answer."""
-        connection = HTTPConnection("127.0.0.1", self.client_port, timeout=timeout_s)
+        connection = HTTPConnection(self.address, self.client_port, timeout=timeout_s)
         try:
             connection.request(method, path)
             answer = connection.getresponse()
@@ -294,6 +318,10 @@ class Server:
             if line.startswith(f"{kind}:"):
                 return int(line.split()[1]) * 1024
         raise AssertionError(f"process {self.pid} has no {kind} line")
+
+
+def initial_cluster(members: Iterable[Server]) -> str:
+    return ",".join(f"{member.name}={member.peer_url}" for member in members)
 
 
 @contextmanager

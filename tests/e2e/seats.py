@@ -15,7 +15,7 @@ from actcd.client.errors import EtcdError
 from actcd.config.load import load_file
 from actcd.daemon.process.system import THIS_MACHINE
 from tests.e2e.forked import run_command
-from tests.e2e.harness import CONFIG_FILE_NAME, Server, actcd, wait_for
+from tests.e2e.harness import Server, actcd, wait_for
 
 PATIENCE_S = 120.0
 """Several processes start at once, on a machine that may be busy."""
@@ -25,15 +25,7 @@ PATIENCE_S = 120.0
 class Seat(Server):
     """A server whose file has the list, and none of the settings that the list replaces."""
 
-    scheme: str = "http"
-
-    @property
-    def peer_url(self):
-        return f"{self.scheme}://127.0.0.1:{self.peer_reservation.getsockname()[1]}"
-
-    @property
-    def file(self):
-        return self.directory / CONFIG_FILE_NAME
+    peer_scheme: str = "http"
 
     def config(self):
         own = {"name": self.name, "data-dir": str(self.data_dir), "listen-client-urls": f"http://{self.endpoint}"}
@@ -67,7 +59,9 @@ class Seats:
     def __getitem__(self, name):
         if name not in self.by_name:
             (self.directory / name).mkdir()
-            self.by_name[name] = Seat(actcd(), self.directory / name, dict(self.settings), name, scheme=self.scheme)
+            self.by_name[name] = Seat(
+                actcd(), self.directory / name, dict(self.settings), name, peer_scheme=self.scheme
+            )
         return self.by_name[name]
 
     def write_list(self, names, to=None):

@@ -56,7 +56,7 @@ def clean_up(cluster, name, folder):
             subprocess.run(["umount", member.disk.path], check=False)
         if keep := os.environ.get("KEEP_LOGS"):
             Path(keep).mkdir(parents=True, exist_ok=True)
-            shutil.copy(member.folder / "log", f"{keep}/{name}-m{member.number}.log")
+            shutil.copy(member.log_path, f"{keep}/{name}-m{member.number}.log")
     run("umount", "--lazy", folder)
     folder.rmdir()
 

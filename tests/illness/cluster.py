@@ -13,7 +13,6 @@ import random
 import shlex
 import signal
 import statistics
-import subprocess
 import time
 from asyncio import sleep, to_thread
 from collections import Counter, namedtuple
@@ -21,8 +20,10 @@ from contextlib import suppress
 
 from actcd.proto import rpc_pb2 as pb
 from actcd.proto import rpc_pb2_grpc as stubs
+from tests.e2e.harness import initial_cluster
 from tests.illness.channel import Channel, RpcError
-from tests.illness.machines import Disk, Links, machine
+from tests.illness.machines import Disk, Links
+from tests.illness.member import MachineMember, peer_tls
 from tests.pki import Authority
 
 PEER_SCHEME = "https" if os.environ.get("PEER_TLS") else "http"
@@ -31,26 +32,17 @@ Call = namedtuple("Call", "kind member began ended error")  # noqa: PYI024
 now = time.monotonic
 
 
-class Member:
+class Member(MachineMember):
+    has_own_session = True
+
     def __init__(self, number, command, folder):
-        self.number, self.command, self.folder, self.data = number, command, folder, folder / "data"
-        self.address, self.inside = machine(number)
-        self.disk, self.process, self.sick, self.events, self.watch_ends = None, None, (0, 0), [], []
-        folder.mkdir()
-        channel = Channel(self.address, 2379)
+        super().__init__(number, command, folder, PEER_SCHEME)
+        self.disk, self.sick, self.events, self.watch_ends = None, (0, 0), [], []
+        channel = Channel(self.address, self.client_port)
         self.kv, self.lease = stubs.KVStub(channel), stubs.LeaseStub(channel)
         self.watch, self.maintenance = stubs.WatchStub(channel), stubs.MaintenanceStub(channel)
 
-    def start(self):
-        flags = [f"--name=m{self.number}", f"--data-dir={self.data}"]
-        flags += [f"--{name}-client-urls=http://{self.address}:2379" for name in ("listen", "advertise")]
-        flags += [f"--{name}-peer-urls={PEER_SCHEME}://{self.address}:2380" for name in ("listen", "initial-advertise")]
-        with (self.folder / "log").open("ab") as log:
-            self.process = subprocess.Popen(
-                [*self.inside, *self.command, *flags], stdout=log, stderr=log, start_new_session=True
-            )
-
-    async def stop(self, how):
+    async def end(self, how):
         process, self.process = self.process, None
         process.send_signal(how)
         await to_thread(process.wait)
@@ -59,7 +51,7 @@ class Member:
         end = now() + limit_s
         while now() < end:
             if self.process.poll() is not None:
-                raise RuntimeError("a member has ended: " + (self.folder / "log").read_text()[-1500:])
+                raise RuntimeError("a member has ended: " + self.log_tail())
             with suppress(RpcError):
                 self.id = (await self.kv.Range(pb.RangeRequest(key=b"probe"), timeout=1)).header.member_id
                 return
@@ -68,7 +60,7 @@ class Member:
 
     async def probe(self, path):
         async with asyncio.timeout(PATIENCE_S):
-            reader, writer = await asyncio.open_connection(self.address, 2379)
+            reader, writer = await asyncio.open_connection(self.address, self.client_port)
             try:
                 writer.write(f"GET {path} HTTP/1.1\r\nHost: {self.address}\r\nConnection: close\r\n\r\n".encode())
                 if (status := (await reader.read())[9:12]) != b"200":
@@ -82,21 +74,20 @@ class Member:
 
 class Cluster:
     def __init__(self, commands, act, folder):
-        self.members = [Member(n, shlex.split(commands[n % len(commands)]), folder / f"m{n}") for n in range(3)]
+        words = [[*shlex.split(command), *act.flags] for command in commands]
+        self.members = [Member(n, words[n % len(words)], folder) for n in range(3)]
         self.leader, self.follower, self.links = self.members[0], self.members[1], Links()
         named = {"leader": [self.leader], "follower": [self.follower], "all": self.members, "": []}
-        peers = ",".join(f"m{m.number}={PEER_SCHEME}://{m.address}:2380" for m in self.members)
-        tls = []
+        settings = {"initial-cluster": initial_cluster(self.members), "log-level": "info"}
         if PEER_SCHEME == "https":
             authority = Authority(folder)
             issued = authority.issue("peer", addresses=tuple(m.address for m in self.members))
-            tls = [f"--peer-cert-file={issued.pem}", f"--peer-key-file={issued.key}"]
-            tls += [f"--peer-trusted-ca-file={authority.pem}", "--peer-client-cert-auth"]
+            settings |= peer_tls(authority, issued)
         for member in self.members:
-            member.command += [f"--initial-cluster={peers}", *tls, *act.flags]
+            member.settings = dict(settings)
         for member in named[act.disks]:
-            member.disk = Disk(member.folder, act.volume)
-            member.data = member.disk.path / "data"
+            member.disk = Disk(member.directory, act.volume)
+            member.settings["data-dir"] = member.disk.path / "data"
         self.sick = named[act.sick]
         for member in self.sick:
             member.sick = (0, float("inf"))
@@ -126,9 +117,9 @@ class Cluster:
 
     async def restart(self, member):
         began = now()
-        await member.stop(signal.SIGTERM)
+        await member.end(signal.SIGTERM)
         stopped = now()
-        member.start()
+        member.launch()
         await member.serves()
         self.figures.setdefault("stop_and_start_s", []).append([round(stopped - began, 1), round(now() - stopped, 1)])
 
@@ -237,7 +228,7 @@ class Cluster:
 
     async def play(self, act):
         for member in self.members:
-            member.start()
+            member.launch()
         for member in self.members:
             await member.serves()
         await self.lead(self.leader)

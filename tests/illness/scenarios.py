@@ -127,7 +127,7 @@ async def fill_60_mb(c):
 @scenario(disks="leader", volume=True, prepare=fill_60_mb)
 async def leader_cold_cache(c):
     """The leader's 60 MB leave the page cache; its volume has 100 (or IOPS) IOPS; a client lists all keys."""
-    await to_thread(evict, c.leader.process.pid, c.leader.data)
+    await to_thread(evict, c.leader.process.pid, c.leader.data_dir)
     await asyncio.gather(c.ill_disks(iops=int(os.environ.get("IOPS", "100"))), c.list_all(c.leader))
     c.figures["read_mb"] = c.leader.disk.counts()["read_bytes"] / 1e6
 
@@ -135,11 +135,11 @@ async def leader_cold_cache(c):
 @scenario(sick="follower", disks="follower", volume=True, prepare=fill_60_mb)
 async def follower_rebooted(c):
     """A follower starts with a cold cache on such a volume.  As soon as it serves, a client lists all keys there."""
-    await c.follower.stop(signal.SIGKILL)
-    await to_thread(evict, None, c.follower.data)
+    await c.follower.end(signal.SIGKILL)
+    await to_thread(evict, None, c.follower.data_dir)
     c.follower.disk.set(iops=100)
     began = now()
-    c.follower.start()
+    c.follower.launch()
     await c.follower.serves()
     c.figures["start_s"], c.follower.sick = now() - began, (now(), float("inf"))
     await c.list_all(c.follower)
@@ -219,7 +219,7 @@ async def all_paused(c):
 @scenario()
 async def leader_killed(c):
     """Kill -9: the kernel closes the leader's connections."""
-    await c.leader.stop(signal.SIGKILL)
+    await c.leader.end(signal.SIGKILL)
     await sleep(6)
 
 
@@ -335,7 +335,7 @@ async def leader_loses_packets(c):
 
 
 async def miss_8_mb(c):
-    await c.follower.stop(signal.SIGKILL)
+    await c.follower.end(signal.SIGKILL)
     await c.fill(250 * int(os.environ.get("MISSED_MB", "8")))
 
 
@@ -343,7 +343,7 @@ async def miss_8_mb(c):
 async def thin_link_catch_up(c):
     """A follower has missed 8 MB (or MISSED_MB), and returns behind 10 Mbit/s and 50 ms."""
     c.links.set(c.pairs(c.follower), delay_s=0.025, bytes_per_s=1.25e6)
-    c.follower.start()
+    c.follower.launch()
     began, c.figures["caught_up_s"] = now(), "not in time"
     with suppress(TimeoutError):
         await c.follower.serves(float(os.environ.get("CATCH_UP_S", "25")))

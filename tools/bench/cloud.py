@@ -20,8 +20,9 @@ from google.protobuf.message import Message
 
 from actcd.proto import rpc_pb2
 from tests.e2e.client import connect
-from tests.e2e.harness import ROOT
+from tests.e2e.harness import ROOT, initial_cluster
 from tests.illness import machines
+from tests.illness.member import MachineMember, peer_tls
 from tests.pki import Authority
 from tools.bench import h2load, load
 from tools.bench.members import MEMBERS_COUNT, processor_s
@@ -31,7 +32,7 @@ SYNCS_MS: Final = (2, 10)
 ROUND_TRIP_S: Final = 0.001
 CROWD: Final = (h2load.Clients(34, 10), h2load.Clients(33, 10), h2load.Clients(33, 10))
 PROBES_COUNT: Final = 40
-TLS_PORT, PEER_PORT, CONTROL_PORT, HTTP_PORT = range(2379, 2383)
+CONTROL_PORT, HTTP_PORT = 2381, 2382
 
 FLOOR: Final = "3 members, syncs of {} ms, one sync and one round trip"
 LONE_PUT: Final = "3 members, syncs of {} ms, lone put at the leader"
@@ -69,42 +70,27 @@ def row() -> Row:
     return Row("cloud", UNITS, measure)
 
 
-class Member:
-    def __init__(self, number: int, folder: Path) -> None:
-        self.number, self.name = number, f"m{number}"
-        self.folder = folder / self.name
-        self.folder.mkdir()
-        self.address, self.inside = machines.machine(number)
-        self.disk = machines.Disk(self.folder)
-        self.peer_url = f"https://{self.address}:{PEER_PORT}"
+class Member(MachineMember):
+    def __init__(self, number: int, command: Sequence[str], folder: Path) -> None:
+        super().__init__(number, command, folder, "https")
+        self.disk = machines.Disk(self.directory)
         self.control = f"{self.address}:{CONTROL_PORT}"
         """An endpoint without TLS, which gets no load."""
 
-    def start(self, command: Sequence[str], members: Sequence["Member"], authority: Authority) -> None:
-        issued, url = (
-            authority.issue(self.name, dns=(), addresses=(self.address,)),
-            f"https://{self.address}:{TLS_PORT}",
-        )
-        settings = {
-            "name": self.name,
+    def found(self, members: Sequence["Member"], authority: Authority) -> None:
+        issued, url = authority.issue(self.name, dns=(), addresses=(self.address,)), f"https://{self.endpoint}"
+        self.settings = {
             "data-dir": self.disk.path / "data",
             "listen-client-urls": f"{url},http://{self.control}",
             "advertise-client-urls": url,
             "listen-client-http-urls": f"http://{self.address}:{HTTP_PORT}",  # or etcd serves gRPC by a slower path
-            "listen-peer-urls": self.peer_url,
-            "initial-advertise-peer-urls": self.peer_url,
-            "initial-cluster": ",".join(f"{each.name}={each.peer_url}" for each in members),
+            "initial-cluster": initial_cluster(members),
             "cert-file": issued.pem,
             "key-file": issued.key,
-            "peer-cert-file": issued.pem,
-            "peer-key-file": issued.key,
-            "peer-trusted-ca-file": authority.pem,
-            "peer-client-cert-auth": "true",
+            **peer_tls(authority, issued),
             "log-level": "fatal",  # etcd would log each request of a crowd as slow
         }
-        flags = [f"--{name}={value}" for name, value in settings.items()]
-        with (self.folder / "log").open("wb") as log:
-            self.process = subprocess.Popen([*self.inside, *command, *flags], stdout=log, stderr=log)
+        self.launch()
 
     def leads(self) -> bool:
         with connect(self.control) as client:
@@ -113,7 +99,7 @@ class Member:
         return bool(status.leader == status.header.member_id)
 
     def drive(self, method: str, request: Message, clients: h2load.Clients, seconds: float) -> h2load.Run:
-        return h2load.run(f"{self.address}:{TLS_PORT}", method, request, clients, seconds, self.folder, scheme="https")
+        return h2load.run(self.endpoint, method, request, clients, seconds, self.directory, scheme="https")
 
 
 def _floor_ms(member: Member, other: Member) -> float:
@@ -135,7 +121,7 @@ def _crowd_per_s(members: Sequence[Member], method: str, request: Message, secon
 
 
 def _used_s(members: Sequence[Member]) -> float:
-    return sum(processor_s(member.process.pid) for member in members)
+    return sum(processor_s(member.pid) for member in members)
 
 
 def _figures(members: Sequence[Member], seconds: float) -> Iterator[float]:
@@ -148,13 +134,13 @@ def _figures(members: Sequence[Member], seconds: float) -> Iterator[float]:
         revision, used_s = load.revision(leader.control), _used_s(members)
         yield leader.drive("KV/Put", PUT, h2load.CLIENTS[1], seconds).latency_ms_median
         yield (_used_s(members) - used_s) / (load.revision(leader.control) - revision) * 1e6
-        revision, used_s = load.revision(leader.control), processor_s(leader.process.pid)
+        revision, used_s = load.revision(leader.control), processor_s(leader.pid)
         per_s = _crowd_per_s(members, "KV/Put", PUT, seconds)
         written_count = load.revision(leader.control) - revision
         if written_count < per_s * seconds:
             raise SystemExit(f"cloud: {per_s * seconds:.0f} answers, but {written_count} new revisions")
         yield per_s
-        yield (processor_s(leader.process.pid) - used_s) / written_count * 1e6
+        yield (processor_s(leader.pid) - used_s) / written_count * 1e6
     yield _crowd_per_s(members, "KV/Range", rpc_pb2.RangeRequest(key=PUT.key), seconds)
 
 
@@ -162,20 +148,18 @@ def main(folder: Path, seconds: float, command: Sequence[str]) -> None:
     """Print the figures as JSON. All processes and mounts end with this program's namespaces."""
     machines.enter_namespaces()
     machines.run("mount", "-t", "tmpfs", "-o", "size=8G", "cloud", folder)
-    members, authority = [Member(number, folder) for number in range(MEMBERS_COUNT)], Authority(folder)
+    members, authority = [Member(number, command, folder) for number in range(MEMBERS_COUNT)], Authority(folder)
     links = machines.Links()
     links.set(list(permutations(members, 2)), delay_s=ROUND_TRIP_S / 2)
     for member in members:
-        member.start(command, members, authority)
+        member.found(members, authority)
     try:
         print(json.dumps(list(_figures(members, seconds))))
     finally:
         for member in members:
-            if member.process.poll() is not None:
-                print((member.folder / "log").read_text(), file=sys.stderr)
-            member.process.kill()
-        for member in members:
-            member.process.wait()
+            if member.process and member.process.poll() is not None:
+                print(member.log_tail(), file=sys.stderr)
+            member.kill()
             machines.run("umount", "--lazy", member.disk.path)
 
 

@@ -172,9 +172,7 @@ def test_members_find_each_other_through_dns(tmp_path: Path) -> None:
             servers = [Server(program, tmp_path / f"m{number}", name=f"m{number}") for number in range(2)]
             for server in servers:
                 server.settings = {**settings, "initial-cluster": ""}
-                records["_etcd-server-test._tcp.example.org"].append(
-                    f"0 0 {server.peer_reservation.getsockname()[1]} 127.0.0.1."
-                )
+                records["_etcd-server-test._tcp.example.org"].append(f"0 0 {server.peer_port} 127.0.0.1.")
                 stack.callback(server.close)
             for server in servers:
                 server.launch()

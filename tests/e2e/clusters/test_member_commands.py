@@ -41,7 +41,7 @@ _ID = re.compile(r" *\b[0-9a-f]{12,16}\b")
 
 def told(server: Server) -> list[tuple[str, int, list[str], str]]:
     """The output of each command, without the values that differ between servers."""
-    peer_url = f"http://127.0.0.1:{server.peer_reservation.getsockname()[1]}"
+    peer_url = f"http://127.0.0.1:{server.peer_port}"
     ids = {PEER_URL: peer_url, MINE: "", LEARNER: ""}
     found = []
     for command in COMMANDS:

@@ -336,7 +336,7 @@ def test_all_addresses_change_at_once_under_tls(seats, tmp_path):
     before = seats.found("abc")
     values = fill(seats)
     context = ssl.create_default_context(cafile=authority.pem)
-    port = seats["a"].peer_reservation.getsockname()[1]
+    port = seats["a"].peer_port
     assert get(HTTPSConnection("127.0.0.1", port, context=context), "/actcd/seat")[0] == 0
     context.load_cert_chain(issued.pem, issued.key)
     assert get(HTTPSConnection("127.0.0.1", port, context=context), "/actcd/seat")[0] == 200

@@ -24,7 +24,7 @@ def test_generated_requests_leave_no_stack_in_the_log(mode, tmp_path):
 
 def test_text_that_is_not_unicode_gets_etcds_status(make_server):
     server = make_server(settings={"host-whitelist": "127.0.0.1", "log-level": "debug", "enable-grpc-gateway": True})
-    port, peer_port = server.client_port, server.peer_reservation.getsockname()[1]
+    port, peer_port = server.client_port, server.peer_port
     for padding in (0, 70_000):
         assert wire.http(port, "/v3/kv/range", b'{"key":"\\ud83d"}' + b" " * padding, timeout_s=30)[0] == 400
     assert wire.http(port, "/v3/kv/range", {}, {"grpc-timeout": b"5\xb5"}, 30)[0] == 400
@@ -70,5 +70,5 @@ def propose_as_a_peer(server, entry):
     own, cluster = int(status["header"]["member_id"]), int(status["header"]["cluster_id"])
     proposal = raft_pb2.Message(type=raft_pb2.MsgProp, to=own, entries=[entry], **{"from": own})
     headers = {"x-etcd-cluster-id": f"{cluster:x}", "x-server-version": status["version"]}
-    wire.http(server.peer_reservation.getsockname()[1], "/raft", proposal.SerializeToString(), headers)
+    wire.http(server.peer_port, "/raft", proposal.SerializeToString(), headers)
     return int(status["raftIndex"])

@@ -36,7 +36,7 @@ def test_a_member_survives_more_connections_than_files(tmp_path: Path) -> None:
         with ExitStack() as stack:
             served = next(count for count in range(2 * LIMIT) if not _is_served(stack, server.client_port))
             assert served >= LIMIT // 3 + 20, "the listeners do not divide the descriptors among them"
-            assert _is_served(stack, server.peer_reservation.getsockname()[1]), "peers still connect"
+            assert _is_served(stack, server.peer_port), "peers still connect"
         with ExitStack() as stack:
             clients = [stack.enter_context(socket.create_connection(("127.0.0.1", server.client_port)))]
             for _ in range(2 * LIMIT):

@@ -91,7 +91,7 @@ def run(mode, seed, count, folder):
         member = front = Member(actcd(), folder / "member", settings(mode, seed, folder) | urls)
         member.http_port = http if mode == "grpcio" else member.client_port
         stack.enter_context(running(member))
-        kinds, ports = KINDS, [member.http_port, member.peer_reservation.getsockname()[1]] * 2 + [metrics]
+        kinds, ports = KINDS, [member.http_port, member.peer_port] * 2 + [metrics]
         if mode in PROXY_FLAGS:
             front = stack.enter_context(proxying(actcd_proxy(), folder / "proxy", [member], PROXY_FLAGS[mode]))
             kinds, ports = ["grpc"] * 9 + ["page"], [front.client_port]
