@@ -21,7 +21,7 @@ from actcd.daemon.process.system import THIS_MACHINE
 from tests.deploy.control_plane import PORT, control_plane
 from tests.deploy.kubelet import Kubelet
 from tests.deploy.machines import PATIENCE_S, run
-from tests.deploy.writer import Writer
+from tests.e2e.client_writer import ClientWriter
 from tests.e2e.extensions.helpers import receiving
 from tests.e2e.harness import ROOT, wait_for
 from tests.pki import Authority
@@ -187,7 +187,7 @@ def test_install_lose_a_volume_resize_and_upgrade_under_writes(release):
     release.issue_certificates()
     release.has_tls = True
     release.claim_archive()
-    with Writer(release.endpoints, release.connect) as writer:
+    with ClientWriter(release.endpoints, release.connect) as writer:
         notes = release.upgrade({"image": "actcd:1", "tls": {"enabled": True}, **ARCHIVE}).stdout
         founders = release.complete(3)
         release.follow_notes(notes)
@@ -271,7 +271,7 @@ def test_an_earlier_moment_is_restored_in_running_pods(release):
 
 
 def test_one_member_grows_gets_tls_and_outlasts_its_release(release):
-    with Writer(release.endpoints, release.connect) as writer:
+    with ClientWriter(release.endpoints, release.connect) as writer:
         notes = release.upgrade({"image": "actcd:1", "replicas": 1}).stdout
         release.complete(1)
         release.follow_notes(notes)

@@ -9,7 +9,7 @@ import pytest
 
 from actcd import Client
 from tests.deploy.machines import IMAGE_ENTRYPOINT, IMAGE_ENVIRONMENT, PATIENCE_S, Machine, run
-from tests.deploy.writer import Writer
+from tests.e2e.client_writer import ClientWriter
 from tests.e2e.harness import ROOT, wait_for
 
 pytestmark = pytest.mark.deploy
@@ -50,7 +50,7 @@ def test_the_services_found_a_cluster_and_replace_a_lost_volume(network, tmp_pat
         assert machines["a"].execute("actcd", "put", "greeting", "hello").stdout == "OK\n"
 
         endpoints = [f"{machines[name].address}:{services[name]['ports'][0]['target']}" for name in services]
-        with Writer(lambda: endpoints, lambda some: Client(some, timeout=30.0)) as writer:
+        with ClientWriter(lambda: endpoints, lambda some: Client(some, timeout=30.0)) as writer:
             writer.assert_nothing_is_lost()
             machines["b"].signal(signal.SIGKILL)
             machines["b"].process.wait()

@@ -3,7 +3,6 @@
 import json
 import shutil
 import signal
-import threading
 import time
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -11,9 +10,9 @@ from dataclasses import dataclass, field
 from actcd import Client
 from actcd.cli.cluster.asking import ask_cluster
 from actcd.cli.cluster.showing import status_json
-from actcd.client.errors import EtcdError
 from actcd.config.load import load_file
 from actcd.daemon.process.system import THIS_MACHINE
+from tests.e2e.client_writer import ClientWriter
 from tests.e2e.forked import run_command
 from tests.e2e.harness import Server, actcd, wait_for
 
@@ -123,26 +122,8 @@ class Seats:
     @contextmanager
     def writing(self, names):
         """Write through *names* meanwhile. The context has the acknowledged keys and the errors."""
-        acknowledged, errors, done = [], [], threading.Event()
-
-        def write():
-            with self.client(names) as client:
-                while not done.wait(0.02):
-                    key = f"w{len(acknowledged) + len(errors)}"
-                    try:
-                        client.put(key, "x")
-                    except EtcdError as error:
-                        errors.append(error)
-                    else:
-                        acknowledged.append(key)
-
-        thread = threading.Thread(target=write)
-        thread.start()
-        try:
-            yield acknowledged, errors
-        finally:
-            done.set()
-            thread.join()
+        with ClientWriter(lambda: names, self.client) as writer:
+            yield writer.acknowledged, writer.errors
 
     def close(self):
         for seat in self.by_name.values():

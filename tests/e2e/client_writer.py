@@ -1,14 +1,15 @@
-"""A client that writes while the members change."""
+"""Writes with actcd's client, which retries. The Writer of cluster.py sends plain calls, and sees each failure."""
 
 import threading
 from itertools import count
 
 from actcd.client.errors import EtcdError
-from tests.deploy.machines import PATIENCE_S
 from tests.e2e.harness import wait_for
 
+PATIENCE_S = 240.0
 
-class Writer(threading.Thread):
+
+class ClientWriter(threading.Thread):
     """Puts a new key twenty times a second. Like the client of a service, it connects again if its members change."""
 
     def __init__(self, endpoints, connect):
