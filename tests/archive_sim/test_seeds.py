@@ -1,4 +1,4 @@
-"""A few seeds for each run of the tests. `make test-archive` runs many."""
+"""A few seeds for each run of the tests. `make sim-archive` runs many."""
 
 import pytest
 

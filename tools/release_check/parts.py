@@ -32,7 +32,8 @@ THREADS: Final = "ACTCD_TEST_DISPATCHER=threads"
 PARTS: Final = (
     Part("check", "check", 2),
     Part("e2e", "test-e2e", 2),
-    Part("deploy", "test-deploy", 1, needs=ETCD + KUBERNETES),
+    Part("deploy", "test-deploy NO_IMAGE=1", 1, needs=KUBERNETES),
+    Part("image", "test-image", 1, needs=ETCD + KUBERNETES),
     Part("upgrade", "test-upgrade", 1),
     Part("sim", "sim", 1, ("MINUTES", 3)),
     Part("sim-service", "sim-service", 1, ("MINUTES", 3)),

@@ -1,6 +1,6 @@
 """`dispatcher: threads`: what only threads can get wrong. The comparisons with etcd have a sample of this mode, too.
 
-`make test-threads` runs the other tests with processes, the simulation and the nemesis in this mode.
+`make test-threads` runs the suite e2e in this mode, and the release check also the simulation and the nemesis.
 """
 
 import signal
