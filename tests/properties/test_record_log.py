@@ -213,7 +213,7 @@ def files_bytes(folder):
     return sum(len(path.read_bytes().rstrip(b"\0")) for path in (folder / "records").iterdir())
 
 
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", sampled(range(8), 0, 1))
 def test_files_hold_at_most_twice_the_live_bytes_for_any_sizes_and_lifetimes(seed, tmp_path, monkeypatch):
     """Sizes and lifetimes are skewed, and related: either the large values die young, or the small ones."""
     file_bytes, random = 40_000, Random(seed)

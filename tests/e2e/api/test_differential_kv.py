@@ -146,6 +146,7 @@ def test_random_requests_get_etcds_answers(pair: tuple[Server, Server], seed: in
         conversation.compare_everything()
 
 
+@pytest.mark.extended
 def test_random_requests_get_etcds_answers_from_actors_on_threads(make_server: MakeServer) -> None:
     servers = [make_server(program, settings=SHORT_TIMEOUTS) for program in (on_threads(), real_etcd())]
     with twins_of(servers[0], servers[1], "threads") as twins:
@@ -156,6 +157,7 @@ def test_random_requests_get_etcds_answers_from_actors_on_threads(make_server: M
 
 @pytest.mark.seeded
 @pytest.mark.parametrize("seed", seeds((11,)))
+@pytest.mark.extended
 def test_the_store_equals_etcds_after_a_kill(pair: tuple[Server, Server], seed: int) -> None:
     """A killed actcd recovers the same history, hashes, leases with keys, and compaction as a restarted etcd."""
     with ExitStack() as stack:

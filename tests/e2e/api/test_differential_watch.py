@@ -21,6 +21,7 @@ from tests.e2e.client import CALL_TIMEOUT_S, Stubs, connect
 from tests.e2e.conftest import MakeServer
 from tests.e2e.differential import Twins, seeds, without_ids
 from tests.e2e.harness import SHORT_TIMEOUTS, Server, actcd, real_etcd, wait_for
+from tests.samples import sampled
 
 pytestmark = pytest.mark.e2e
 
@@ -370,7 +371,7 @@ class Story:
 
 
 @pytest.mark.seeded
-@pytest.mark.parametrize("seed", seeds((1, 2)))
+@pytest.mark.parametrize("seed", sampled(seeds((1, 2)), 1))
 def test_watchers_receive_the_same_events_as_from_etcd(make_server: MakeServer, seed: int) -> None:
     """Random watchers receive the same events in the same order from both servers, and the same reasons if rejected."""
     servers = make_server(settings=SHORT_TIMEOUTS), make_server(real_etcd(), settings=SHORT_TIMEOUTS)

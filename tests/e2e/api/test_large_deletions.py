@@ -46,6 +46,7 @@ def metrics(server):
         return page.read()
 
 
+@pytest.mark.extended
 def test_a_large_deletion_reaches_watchers_and_survives_a_kill(tmp_path):
     """The first watchers get its events from memory, and the last from the history."""
     options = [("grpc.max_receive_message_length", -1)]

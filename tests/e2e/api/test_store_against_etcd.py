@@ -211,6 +211,7 @@ class Comparison:
 
 @pytest.mark.seeded
 @pytest.mark.parametrize("seed", seeds((21,)))
+@pytest.mark.extended
 def test_the_store_gives_etcds_answers(make_server: MakeServer, tmp_path: Path, seed: int) -> None:
     """Any mix of requests gets etcd's answers, with staged or flushed changes and partial compactions and counts."""
     reference = make_server(real_etcd(), settings=SHORT_TIMEOUTS)

@@ -9,14 +9,14 @@ import pytest
 
 from tests.nemesis.__main__ import PROGRAMS
 from tests.nemesis.agreement import run
-from tests.samples import sampled
 
 pytestmark = pytest.mark.e2e
 
 
 @pytest.mark.long
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("seed", sampled([1, 2], 2))
+@pytest.mark.parametrize("seed", [1, 2])
+@pytest.mark.extended
 def test_members_agree_with_etcd_3_5(tmp_path: Path, seed: int) -> None:
     """A short run beside the oldest etcd."""
     run(tmp_path, programs=[PROGRAMS[name]() for name in ("actcd", "actcd", "etcd")], seed=seed, rounds=6, say=print)

@@ -108,6 +108,7 @@ def test_a_minority_serves_no_stale_reads(cluster: Cluster) -> None:
     cluster.wait_until_equal()
 
 
+@pytest.mark.extended
 def test_no_write_is_lost_when_minorities_are_killed(cluster: Cluster) -> None:
     """Random minorities are killed under load: the others go on, and killed members return with all their writes."""
     random = Random(7)
@@ -140,6 +141,7 @@ def test_no_write_is_lost_when_all_members_are_killed(cluster: Cluster) -> None:
     expect_all(cluster.members[0], writer.acknowledged)
 
 
+@pytest.mark.extended
 def test_no_request_fails_during_a_rolling_restart(cluster: Cluster) -> None:
     """During a rolling restart, no request fails for a client that tries other members."""
     writer = Writer([member.endpoint for member in cluster.members])
@@ -302,6 +304,7 @@ def test_five_members_survive_the_loss_of_two(tmp_path: Path) -> None:
             expect_all(member, writer.acknowledged)
 
 
+@pytest.mark.extended
 def test_no_write_is_lost_when_leadership_moves(cluster: Cluster) -> None:
     """While the leadership moves around, no write is lost, no event is missed, and the lease stays alive."""
     with connect(cluster.members[0].endpoint) as client:

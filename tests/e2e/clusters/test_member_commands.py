@@ -61,6 +61,7 @@ def told(server: Server) -> list[tuple[str, int, list[str], str]]:
     return found
 
 
+@pytest.mark.extended
 def test_every_error_equals_etcds(tmp_path: Path) -> None:
     """Every error and every success message equals etcd's. Operators and their scripts rely on these texts."""
     with running(Server(real_etcd(), tmp_path / "etcd")) as reference:

@@ -36,6 +36,7 @@ from tests.e2e.harness import (
     wait_for,
 )
 from tests.pki import Authority
+from tests.samples import sampled
 
 pytestmark = pytest.mark.e2e
 
@@ -163,7 +164,7 @@ SCRIPTS = {
 }
 
 
-@pytest.mark.parametrize("name", SCRIPTS)
+@pytest.mark.parametrize("name", sampled(SCRIPTS, "admin", "member"))
 def test_same_output(sessions: Sessions, name: str) -> None:
     """Every command prints the same as etcdctl, so that its users and existing scripts can switch."""
     ours, theirs, program, is_newest = sessions

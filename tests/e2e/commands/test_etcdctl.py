@@ -34,6 +34,7 @@ from tests.e2e.harness import (
     running_together,
     wait_for,
 )
+from tests.samples import sampled
 
 pytestmark = pytest.mark.e2e
 
@@ -400,7 +401,7 @@ def is_newest(tool: str) -> bool:
     return tool.startswith(str(releases.FOLDER))
 
 
-@pytest.mark.parametrize("name", [*SCRIPTS, "member"])
+@pytest.mark.parametrize("name", sampled([*SCRIPTS, "member"], "key-value", "member"))
 def test_same_output(pair: Pair, tool: str, name: str) -> None:
     """Every command of the script has the same output and exit code on both servers."""
     pair.compare(MEMBER if name == "member" else SCRIPTS[name], tool)

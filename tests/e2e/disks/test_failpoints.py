@@ -73,6 +73,7 @@ def test_a_panic_at_any_write_loses_no_acknowledged_write(tmp_path: Path, addres
             expect_all(server, dict(writer.acknowledged))
 
 
+@pytest.mark.extended
 def test_a_panic_during_the_installation_of_a_snapshot_is_recovered(tmp_path: Path) -> None:
     """A member that panics at each write of a snapshot's installation has the complete store in the end.
 

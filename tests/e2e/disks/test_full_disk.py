@@ -164,6 +164,7 @@ def make_room(client: Stubs, lease: int) -> None:
     client.maintenance.Defragment(rpc_pb2.DefragmentRequest(), timeout=CALL_TIMEOUT_S)
 
 
+@pytest.mark.extended
 def test_a_server_starts_on_a_full_disk(tmp_path: Path) -> None:
     """A server starts on a full disk, however often it is killed there.
 
@@ -278,6 +279,7 @@ def test_batches_leave_the_space_that_a_start_needs(tmp_path):
             assert number >= 5
 
 
+@pytest.mark.extended
 def test_an_expiry_without_space_for_its_tombstones_waits(tmp_path: Path) -> None:
     """The end of a lease cannot be rejected, nor a deletion by another member. The member runs, also after a kill."""
     with small_disk(tmp_path / "disk") as disk:
@@ -351,6 +353,7 @@ def test_a_deletion_without_space_for_its_tombstones_is_rejected(tmp_path: Path)
             assert client.kv.DeleteRange(part, timeout=CALL_TIMEOUT_S).deleted
 
 
+@pytest.mark.extended
 def test_a_member_with_a_full_disk_does_not_delay_the_cluster(tmp_path: Path) -> None:
     """A member with a full disk stays in the cluster, also after a restart, rejects growth, and catches up later.
 

@@ -88,6 +88,7 @@ def kind_of_moment(folder):
 
 @pytest.mark.long
 @pytest.mark.parametrize("seed", range(SEEDS_COUNT))
+@pytest.mark.extended
 def test_every_image_of_a_power_loss_opens_without_a_gap(tmp_path, seed):
     if not can_record():
         pytest.skip("strace is missing, or may not trace here")

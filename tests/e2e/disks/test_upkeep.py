@@ -209,6 +209,7 @@ def stalled_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> StalledDisk
     return stall
 
 
+@pytest.mark.extended
 def test_a_leader_with_a_stalled_disk_is_replaced(tmp_path: Path, stalled_disk: StalledDisk) -> None:
     """When the leader's disk stalls, another member leads and writes go on.
 

@@ -17,7 +17,6 @@ from tests.e2e.auth_client import CHEAP, AuthClient
 from tests.e2e.auth_table import OK, TABLE
 from tests.e2e.client import CALL_TIMEOUT_S, connect
 from tests.e2e.harness import reserve_port, wait_for
-from tests.samples import sampled
 
 pytestmark = pytest.mark.e2e
 
@@ -30,7 +29,8 @@ def no_collector() -> Iterator[None]:
 
 
 @pytest.mark.usefixtures("no_collector")
-@pytest.mark.parametrize("engine", sampled(["native", "grpcio"], "native"))
+@pytest.mark.parametrize("engine", ["native", "grpcio"])
+@pytest.mark.extended
 def test_requests_leave_no_view_open(engine: str) -> None:
     """Successful and rejected calls and streams, without a token, as a user and as root, leave no view open."""
     with ExitStack() as stack:

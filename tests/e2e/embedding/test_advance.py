@@ -68,6 +68,7 @@ def test_leases_of_clients_can_be_kept(node: Node) -> None:
     assert node.dump() == {}
 
 
+@pytest.mark.extended
 def test_old_history_is_compacted() -> None:
     """Auto-compaction removes history that is older than the retention, and nothing else."""
     with Node(settings={"auto-compaction-retention": "1h"}) as node:
@@ -90,6 +91,7 @@ def test_watches_survive_when_time_advances(node: Node) -> None:
         assert next(watch).is_delete
 
 
+@pytest.mark.extended
 def test_a_cluster_elects_a_leader_when_time_advances() -> None:
     """When time advances, a cluster without a leader elects one, and leases expire under the new leader."""
     with Cluster() as cluster:

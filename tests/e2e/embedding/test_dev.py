@@ -169,6 +169,7 @@ def test_a_program_gets_the_cluster_in_its_environment() -> None:
     assert (ran.stdout, ran.returncode) == ("1 200\n", 3), ran.stderr
 
 
+@pytest.mark.extended
 def test_invalid_arguments_are_rejected(tmp_path: Path) -> None:
     """Invalid arguments are rejected with an error of one sentence."""
     numbers = tmp_path / "numbers.yaml"

@@ -258,6 +258,7 @@ def test_fails(late, etcd):
 """
 
 
+@pytest.mark.extended
 def test_the_report_of_a_failure_shows_the_store(tmp_path: Path) -> None:
     """The report of a failed test has the state of the store, also from a worker of xdist."""
     (tmp_path / "test_it.py").write_text(FAILS)
@@ -285,6 +286,7 @@ def test_it_is_where_it_always_was(etcd):
 """
 
 
+@pytest.mark.extended
 def test_an_existing_suite_keeps_its_fixture_and_address(tmp_path: Path) -> None:
     """An existing suite can keep its own fixture named etcd, and the address that is written into its tests."""
     with reserve_port() as reservation:

@@ -60,6 +60,7 @@ def test_the_tutorial_of_extensions_works(tmp_path: Path, monkeypatch: pytest.Mo
         wait_for(lambda: "a counter has changed" in server.log_path.read_text(), 20.0, "the change is announced")
 
 
+@pytest.mark.extended
 def test_the_fixture_for_test_suites_works(tmp_path: Path) -> None:
     (tmp_path / "test_store.py").write_text(named("embedding.md", "test_store.py"))
     (tmp_path / "short.py").write_text(blocks("embedding.md", "python")[0])
@@ -82,7 +83,7 @@ def test_the_fixture_for_test_suites_works(tmp_path: Path) -> None:
     ("document", "name", "options", "outcome"),
     [
         ("../README.md", "test_orders.py", [], "2 passed"),
-        ("testing.md", "test_shop.py", [], "7 passed"),
+        pytest.param("testing.md", "test_shop.py", [], "7 passed", marks=pytest.mark.extended),
         pytest.param(
             "testing.md",
             "test_shop.py",
@@ -90,11 +91,12 @@ def test_the_fixture_for_test_suites_works(tmp_path: Path) -> None:
             "5 passed, 2 skipped",
             marks=pytest.mark.extended,
         ),
-        (
+        pytest.param(
             "testing.md",
             "test_stock.py",
             [],
             "AssertionError: the slow shop and the quick shop held the lock /locks/tea at",
+            marks=pytest.mark.extended,
         ),
     ],
 )

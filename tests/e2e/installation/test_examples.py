@@ -10,6 +10,7 @@ from tests.e2e.harness import ROOT
 pytestmark = pytest.mark.e2e
 
 
+@pytest.mark.extended
 def test_the_examples_pass() -> None:
     """Python examples only; `make examples` runs those in other languages."""
     suites = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", "examples"]

@@ -62,7 +62,7 @@ def outcome(step: Step, session: Session) -> tuple[int, str, str]:
     return normalized(session.run(step, 1))
 
 
-@pytest.mark.parametrize("name", sampled(SCRIPTS, "key-value", "auth"))
+@pytest.mark.parametrize("name", sampled(SCRIPTS, "auth"))
 def test_etcdctl_prints_the_same_as_through_etcds_proxy(tmp_path: Path, name: str) -> None:
     """Every group of commands prints the same through actcd's proxy as through etcd's.
 
@@ -279,6 +279,7 @@ def test_keep_alives_of_many_clients_are_combined(tmp_path: Path, server: Server
         assert 1 <= renewed <= 20, "twenty were asked for"
 
 
+@pytest.mark.extended
 def test_a_lost_member_is_replaced(tmp_path: Path) -> None:
     """When a member is lost, calls, watchers and keep-alives continue at another one.
 

@@ -27,7 +27,7 @@ from tests.e2e.harness import Server, actcd, real_etcd, running, wait_for
 from tests.samples import sampled
 
 pytestmark = pytest.mark.e2e
-both = pytest.mark.parametrize("program", [actcd(), real_etcd()], ids=lambda program: program.name)
+both = pytest.mark.parametrize("program", sampled([actcd(), real_etcd()], actcd()), ids=lambda program: program.name)
 
 
 @pytest.fixture(scope="module", params=sampled(["actcd", "etcd"], "actcd"))
@@ -123,6 +123,7 @@ def test_events_and_writes_survive_a_paused_leader(cluster, make_client, monkeyp
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("make_client", sampled(["blocking", "asyncio"], "blocking"), indirect=True)
 def test_events_and_writes_survive_a_partition(cluster, make_client):
     """A member without a leader still accepts connections, so clients have to choose another one."""
     member = cluster.followers()[0]
@@ -137,6 +138,7 @@ def test_events_and_writes_survive_a_partition(cluster, make_client):
 
 
 @pytest.mark.long
+@pytest.mark.extended
 def test_a_lock_has_one_holder_while_members_are_killed(cluster, make_client):
     """Later holders have higher revisions, and no other client writes while one holds the lock."""
     endpoints = [member.endpoint for member in cluster.members]

@@ -98,6 +98,7 @@ def test_the_member_with_the_only_copy_names_the_younger_ones_and_can_be_forced(
     expect_all(a, acknowledged)
 
 
+@pytest.mark.extended
 def test_a_majority_outlives_a_member_that_was_forced_while_it_was_down(cluster):
     a, b, c = cluster.members
     for member in cluster.members:
@@ -112,6 +113,7 @@ def test_a_majority_outlives_a_member_that_was_forced_while_it_was_down(cluster)
     assert all("was removed from the cluster and stops" not in member.log_path.read_text() for member in (b, c))
 
 
+@pytest.mark.extended
 def test_a_dead_learner_is_not_promoted_and_stops_if_its_disk_is_put_back(tmp_path):
     """Only the leader that got the acknowledgements can notice their loss. A sole voter stays the leader."""
     cluster = Cluster(tmp_path, proxied=False)

@@ -169,7 +169,7 @@ def restored(
     return server, done
 
 
-@pytest.fixture(scope="module", params=MAKERS)
+@pytest.fixture(scope="module", params=sampled(MAKERS, "actcd"))
 def origin(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
     """A server of each program with data, and a snapshot saved by etcdctl."""
     directory = tmp_path_factory.mktemp(f"origin-{request.param}")
@@ -272,7 +272,9 @@ def test_a_watch_from_a_later_revision_ends_after_a_restore(origin: Server, tmp_
         ] == bumped
 
 
-@pytest.mark.parametrize("programs", [("actcd", "actcd", "actcd"), ("etcd", "etcd", "actcd")])
+@pytest.mark.parametrize(
+    "programs", [pytest.param(("actcd", "actcd", "actcd"), marks=pytest.mark.extended), ("etcd", "etcd", "actcd")]
+)
 def test_a_whole_cluster_is_restored(origin: Server, tmp_path: Path, programs: tuple[str, ...]) -> None:
     """After the loss of a cluster, each member is restored separately from one file, and they form one cluster."""
     servers = [

@@ -17,7 +17,7 @@ from tests.samples import sampled
 pytestmark = pytest.mark.e2e
 
 
-@pytest.mark.parametrize("mode", sampled(MODES, "auth", "grpcio"))
+@pytest.mark.parametrize("mode", sampled(MODES, "auth"))
 def test_generated_requests_leave_no_stack_in_the_log(mode, tmp_path):
     assert run(mode, MODES.index(mode), 250, tmp_path)["grpc"] > 2
 

@@ -17,7 +17,6 @@ from tests.e2e.auth_client import CHEAP, AuthClient
 from tests.e2e.auth_table import DENIED, EMPTY, ENDED, OK, TABLE, Row
 from tests.e2e.client import connect
 from tests.e2e.harness import Server, actcd, real_etcd, running
-from tests.samples import sampled
 
 pytestmark = pytest.mark.e2e
 
@@ -109,7 +108,8 @@ def ends(client: AuthClient, row: Row, alarm: int, callers: tuple[str, ...], *, 
 ALARMS: Final[Mapping[str, int]] = {"NOSPACE": pb.NOSPACE, "CORRUPT": pb.CORRUPT}
 
 
-@pytest.mark.parametrize("name", sampled(ALARMS, "NOSPACE"))
+@pytest.mark.parametrize("name", ALARMS)
+@pytest.mark.extended
 def test_alarms_do_not_change_permissions(twins: tuple[AuthClient, AuthClient], name: str) -> None:
     """Callers without permission get the same error under an alarm.
 

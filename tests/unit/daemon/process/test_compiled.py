@@ -115,6 +115,7 @@ def test_interpreted_code_passes_the_probes(probe):
 
 @pytest.mark.long
 @pytest.mark.skipif(bool(missing_requirement()), reason=missing_requirement())
+@pytest.mark.extended
 def test_compiled_objects_expose_no_freed_memory(tree: Path) -> None:
     assert build(tree) == 0
     hazards.probe(library_path(tree / "actcd"))
