@@ -21,6 +21,8 @@ from actcd.config.load import SystemInfo
 from tests.e2e.config_table import FILES, FLAGS
 from tests.e2e.releases import missing, tool
 
+pytestmark = pytest.mark.e2e
+
 OWN_NETWORK = ("unshare", "--map-root-user", "--net", "sh", "-c", 'ip link set lo up && exec "$0" "$@"')
 COMPARED = (
     "name",
@@ -100,7 +102,6 @@ def test_a_flag_has_the_value_that_etcd_reads(flag: str) -> None:
     assert changes(read_by_us([flag]), DEFAULTS) == FLAGS[flag]
 
 
-@pytest.mark.e2e
 @pytest.mark.reference
 @pytest.mark.skipif(bool(missing("3.7")), reason=missing("3.7"))
 @pytest.mark.skipif(not has_own_network(), reason="cannot create a network namespace")
