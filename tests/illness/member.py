@@ -9,7 +9,7 @@ class MachineMember(Server):
 
     client_port, peer_port = 2379, 2380
 
-    def __init__(self, number, command, folder, peer_scheme):
+    def __init__(self, number, command, folder, peer_scheme) -> None:
         self.number, self.peer_scheme = number, peer_scheme
         self.address, self.inside = machine(number)
         super().__init__(Program(command[0], (*self.inside, *command)), folder / f"m{number}", name=f"m{number}")
