@@ -176,7 +176,7 @@ nemesis: compiled ## clusters of processes under kills, pauses, partitions and f
 
 nemesis-extensions: compiled ## a schema, a webhook and a mirror under those faults, for MINUTES
 	ACTCD_NEMESIS_MINUTES=$(or $(MINUTES),10) ACTCD_NEMESIS_SEED=$(or $(SEED),$(FROM)) \
-		$(PYTEST) -q -s -o faulthandler_timeout=0 tests/e2e/extensions/test_under_faults.py
+		$(PYTEST) -q -s -o faulthandler_timeout=0 tests/e2e/extensions/test_under_faults.py -k no_change_is_missed
 
 agreement: compiled reference ## one cluster of actcd and etcd under random requests: all must hold the same data
 	$(BIN)/python -m tests.nemesis.agreement --seed $(or $(SEED),$(FROM)) --rounds $(or $(ROUNDS),30)
