@@ -140,6 +140,7 @@ def test_kubernetes(tmp_path: Path, port: int) -> None:
             listed = [each["metadata"]["name"] for each in ask(objects, headers=headers)[1]["items"]]
             since = before["metadata"]["resourceVersion"]
             _, events = ask(f"{objects}?watch=1&timeoutSeconds=2&resourceVersion={since}", headers=headers)
+            assert isinstance(events, str), f"one object instead of a stream of events: {events}"
             watched = [json.loads(line)["object"]["metadata"]["name"] for line in events.splitlines()]
     assert set(listed) >= set(names)
     assert [name for name in watched if name in names] == names
