@@ -118,13 +118,12 @@ class HandshakeConnection(SharedBufferProtocol):
             transport.abort()
             return
         server.register(self)
-        self._bucket = server.deadlines.add(self, server.now() + server.limits.header_timeout_s)
-        self._tracker.add(self)
+        self._wait_for_client()
 
     def data_received(self, data: bytes) -> None:
         """Buffer the client's first bytes.  Called by asyncio."""
         self._hello += data
-        self._tracker.remove(self)  # it waits for us now, so newer connections must not displace it
+        self._stop_waiting()  # the client waits for us now, so it neither times out nor is displaced
         self._server.handle_input(self, self._server.now())
         if len(self._hello) > HELLO_BYTES and self._transport is not None:
             self._transport.pause_reading()
@@ -140,7 +139,7 @@ class HandshakeConnection(SharedBufferProtocol):
         transport.resume_reading()
         data, self._hello = self._hello, b""
         if data[0] == TLS_HANDSHAKE:
-            self._tracker.add(self)
+            self._wait_for_client()
             self._shake_hands(transport, data)
         elif self._tracker.security.plain_too:
             self.hand_over(transport).data_received(data)
@@ -232,6 +231,14 @@ class HandshakeConnection(SharedBufferProtocol):
 
     def _forget(self) -> None:
         self._server.unregister(self)
+        self._stop_waiting()
+
+    def _wait_for_client(self) -> None:
+        server = self._server
+        self._bucket = server.deadlines.add(self, server.now() + server.limits.header_timeout_s)
+        self._tracker.add(self)
+
+    def _stop_waiting(self) -> None:
         self._tracker.remove(self)
         if self._bucket is not None:
             self._bucket.pop(self, None)
