@@ -77,6 +77,11 @@ def etcd_variables(environ: Mapping[str, str], config_file: str) -> dict[str, st
 
 def faults_without_password(environ: Mapping[str, str]) -> Iterator[Fault]:
     """Yield a fault for each variable that asks for a password, given that the member has none."""
+    for name, text in environ.items():
+        if text.strip() and (meant := name.strip("\ufeff \t\"'")) in {PASSWORD, _PASSWORD_FILE}:
+            rule = f"{meant} is written as {name!a}, so anybody could write: remove the characters around the name"
+            yield Fault(meant, None, rule)
+            return
     if not is_yes(environ.get(_ALLOW_NONE, "")):
         for name in environ:
             is_for_etcd = name.upper().startswith("ETCD")  # services often share one file of variables

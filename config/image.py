@@ -52,5 +52,6 @@ class Container(NamedTuple):
     def _data_dir(self, name: str) -> str:
         """Prefer a directory with data, and then a foreign volume: the engine creates ours without being asked."""
         foreign = self.foreign_data_dirs(name)
-        used = [path for path in (OWN_DATA_DIR, *foreign) if self.exists(f"{path}/member")]
+        in_working_dir = str(PurePath(self.working_dir, f"{name}.etcd"))  # etcd's default
+        used = [path for path in (OWN_DATA_DIR, *foreign, in_working_dir) if self.exists(f"{path}/member")]
         return (used or foreign or [OWN_DATA_DIR])[0]

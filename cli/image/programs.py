@@ -46,7 +46,7 @@ def _tool_arguments(name: str, arguments: list[str]) -> list[str]:
     if arguments in ([], ["-h"], ["--help"]):
         return ["help"]
     at = next((at for at, word in enumerate(arguments) if word in _COMMANDS), 0)
-    if arguments[at:] == ["version"]:
+    if arguments[0] == "version" or arguments[at:] == ["version"]:
         sys.stdout.write(f"{name} version: {SERVER_VERSION}\nAPI version: {CLUSTER_VERSION.rpartition('.')[0]}\n")
         sys.exit(0)
     if name == "etcdctl" and is_for_client(arguments):

@@ -29,3 +29,10 @@ def test_a_command_line_is_translated(given, meant):
 def test_a_wrong_command_of_a_tool_neither_starts_nor_calls_a_member(given):
     with pytest.raises(SystemExit, match="Error: "):
         actcd_arguments(given.split())
+
+
+@pytest.mark.parametrize("given", ["etcdctl version --endpoints a:1", "etcdctl --endpoints a:1 version"])
+def test_version_accepts_flags_on_either_side(given, capsys):
+    with pytest.raises(SystemExit, match=r"^0$"):
+        actcd_arguments(given.split())
+    assert capsys.readouterr().out.startswith("etcdctl version: ")

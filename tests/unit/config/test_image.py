@@ -34,6 +34,7 @@ def loaded(words="", **container):
     [
         ("", {}, "/var/lib/actcd"),
         ("ETCD_DATA_DIR=", {"working_dir": "/app", "volumes": ["/app"]}, "/var/lib/actcd"),
+        ("--name=a", {"working_dir": "/app", "volumes": ["/app"], "files": {"/app/a.etcd/member": ""}}, "/app/a.etcd"),
         ("--data-dir=/flag", {}, "/flag"),
         ("ETCD_DATA_DIR=/variable", {}, "/variable"),
         ("ETCD_CFG_DATA_DIR=/variable", {}, "/variable"),
@@ -101,6 +102,15 @@ def test_a_variable_about_access_or_data_is_not_ignored(words):
 )
 def test_harmless_variables_pass_silently(words):
     assert loaded(words).notes == loaded().notes
+
+
+@pytest.mark.parametrize("others", [{}, {"ALLOW_NONE_AUTHENTICATION": "yes"}])
+@pytest.mark.parametrize("name", ["\ufeffETCD_ROOT_PASSWORD", "ETCD_ROOT_PASSWORD ", '"ETCD_ROOT_PASSWORD_FILE'])
+def test_stray_characters_around_the_name_do_not_leave_the_member_open(name, others):
+    environ = {name: "sesame", **others}
+    with pytest.raises(ConfigError, match="remove the characters around the name") as refused:
+        load(read_flags([]), environ, machine(environ))
+    assert "sesame" not in str(refused.value)
 
 
 def test_outside_the_image_the_password_is_left_to_the_scripts_of_bitnami():
