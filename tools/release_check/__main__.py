@@ -31,6 +31,8 @@ def main(words: Sequence[str], root: Path = ROOT, parts: Sequence[Part] = PARTS)
     if not (root / ".git").exists():
         parser.error("the check needs a clone with git's history, which has the previous release")
     chosen = [by_name[name] for name in dict.fromkeys(options.parts)]
+    for part in parts:
+        results.load(root / FOLDER, part)  # report a damaged file now, not after hours
     if not options.table:
         try:
             run_parts(chosen, root, options.scale, options.processors)
@@ -39,7 +41,8 @@ def main(words: Sequence[str], root: Path = ROOT, parts: Sequence[Part] = PARTS)
     source, history = read_source(root), {part: results.load(root / FOLDER, part) for part in parts}
     passed = {part for part in parts if results.verdict(part, history[part], source, options.scale) == results.PASSED}
     print(results.table({part: history[part] for part in chosen}, source, options.scale))
-    print(f"\n{len(passed)} of all {len(parts)} parts have passed on the source of {source.commit}.")
+    scaled = "" if options.scale == 1 else f", at scale {options.scale:g}"
+    print(f"\n{len(passed)} of all {len(parts)} parts have passed on the source of {source.commit}{scaled}.")
     return int(not passed.issuperset(chosen))
 
 

@@ -31,8 +31,11 @@ class Run(NamedTuple):
 def load(folder: Path, part: Part) -> list[Run]:
     """Return the finished runs of *part*, oldest first."""
     path = folder / f"{part.name}.json"
-    runs = json.loads(path.read_text()) if path.exists() else []
-    return [Run(**{**fields, "source": Source(*fields["source"])}) for fields in runs]
+    try:
+        runs = json.loads(path.read_text()) if path.exists() else []
+        return [Run(**{**fields, "source": Source(*fields["source"])}) for fields in runs]
+    except (ValueError, TypeError, KeyError) as error:
+        raise SystemExit(f"{path} is damaged. Look for failed seeds in the logs beside it, then delete it.") from error
 
 
 def save(folder: Path, part: Part, runs: Sequence[Run]) -> None:

@@ -1,52 +1,50 @@
 """Runs parts side by side. Locks on files let several runners share a checkout."""
 
 import fcntl
-import os
 import random
 import shutil
-import subprocess
 import tempfile
 import time
 from collections.abc import Iterator, Sequence
-from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
+from concurrent.futures import FIRST_COMPLETED, CancelledError, Future, ThreadPoolExecutor, wait
 from contextlib import contextmanager
 from pathlib import Path
+from threading import Event
 from typing import Final
 
 from tools.release_check import results
 from tools.release_check.parts import Part
-from tools.release_check.source import read_source
+from tools.release_check.processes import POLL_S, execute
+from tools.release_check.source import modification_times, read_source
 
 FOLDER: Final = "build/release-check"
-NOT_INHERITED: Final = ("MAKE", "MFLAGS", "ONLY", "SEED", "PROGRAMS", "PYTEST_", "INTEROP_", "ACTCD_")
-"""Prefixes of the variables with which a part would test less, or another program."""
+TIMEOUT_S: Final = 90 * 60
+"""A part that takes longer hangs. A scale above 1 multiplies this time."""
 
 
 @contextmanager
-def _locked(path: Path) -> Iterator[None]:
+def _locked(path: Path, cancelled: Event) -> Iterator[None]:
     with path.open("w") as file:
-        fcntl.flock(file, fcntl.LOCK_EX)
-        yield
+        while not cancelled.is_set():
+            try:
+                fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError:
+                cancelled.wait(POLL_S)
+            else:
+                yield
+                return
+        raise CancelledError
 
 
 def _say(text: str) -> None:
     print(f"{time.strftime('%X')} {text}\n", end="", flush=True)
 
 
-def _execute(command: Sequence[str], root: Path, log: Path) -> int:
-    environment = {
-        name: value
-        for name, value in os.environ.items()
-        if name == "ACTCD_REFERENCE" or not name.startswith(NOT_INHERITED)
-    }
-    with log.open("ab") as out:
-        return subprocess.call(command, cwd=root, env=environment, stdin=subprocess.DEVNULL, stdout=out, stderr=out)
-
-
-def run_part(part: Part, root: Path, scale: float) -> None:
+def run_part(part: Part, root: Path, scale: float, cancelled: Event) -> None:
     """Run *part* unless it has passed. After a failure, it gets the same seeds again, and at least the same budget."""
     folder = root / FOLDER
-    with _locked(folder / f"{part.name}.lock"):
+    with _locked(folder / f"{part.name}.lock", cancelled):
+        times = modification_times(root, with_documents=part.reads_documents)
         runs, source = results.load(folder, part), read_source(root)
         if results.verdict(part, runs, source, scale) == results.PASSED:
             return
@@ -56,18 +54,28 @@ def run_part(part: Part, root: Path, scale: float) -> None:
         command, log = part.command(scale, seed), folder / f"{part.name}-{len(runs) + 1}.log"
         log.write_text(" ".join(command) + "\n")
         _say(f"{part.name} starts: {' '.join(command)}")
-        with _locked(folder / "prerequisites.lock"):
-            code = _execute(["make", "compiled", "MUST_COMPILE=1", *part.needs], root, log)
         scratch = tempfile.mkdtemp(prefix="actcd-")  # runs of pytest delete each other's default folders
+        command.append(f"PYTEST_OPTIONS=--strict-skips --basetemp={scratch}")
         began_s = time.monotonic()
-        code = code or _execute([*command, f"PYTEST_OPTIONS=--strict-skips --basetemp={scratch}"], root, log)
-        if code <= 0:
-            shutil.rmtree(scratch, ignore_errors=True)
-        if code >= 0:  # a run that a signal has interrupted proves nothing
+        try:
+            with _locked(folder / "prerequisites.lock", cancelled):
+                built = execute(["make", "compiled", "MUST_COMPILE=1", *part.needs], root, log, TIMEOUT_S, cancelled)
+            began_s = time.monotonic()
+            passed = built and execute(command, root, log, TIMEOUT_S * max(1, scale), cancelled)
             summary = results.summary_of(log.read_text(errors="replace"))
-            run = results.Run(source, scale, seed, code == 0, time.monotonic() - began_s, summary)
-            results.save(folder, part, [*runs, run])
-            _say(f"{part.name} passed" if run.passed else f"{part.name} FAILED: see {log.relative_to(root)}")
+        except TimeoutError:
+            passed, summary = False, "timed out"
+        except CancelledError:
+            shutil.rmtree(scratch, ignore_errors=True)
+            raise
+        if passed:
+            shutil.rmtree(scratch, ignore_errors=True)
+        if edited := dict(times.items() - modification_times(root, with_documents=True).items()):
+            _say(f"{part.name} has to run again: {min(edited)} was edited meanwhile")
+            source = source._replace(code="edited during the run")
+        run = results.Run(source, scale, seed, passed, time.monotonic() - began_s, summary)
+        results.save(folder, part, [*runs, run])
+        _say(f"{part.name} passed" if passed else f"{part.name} FAILED: see {log.relative_to(root)}")
 
 
 def run_parts(parts: Sequence[Part], root: Path, scale: float, processors: float) -> None:
@@ -75,12 +83,16 @@ def run_parts(parts: Sequence[Part], root: Path, scale: float, processors: float
     (root / FOLDER).mkdir(parents=True, exist_ok=True)
     waiting = list(parts)
     running: dict[Future[None], float] = {}
-    with ThreadPoolExecutor(len(parts)) as pool:
+    pool, cancelled = ThreadPoolExecutor(len(parts)), Event()
+    try:
         while waiting or running:
             for part in waiting.copy():
                 if not running or sum(running.values()) + part.processors <= processors:
                     waiting.remove(part)
-                    running[pool.submit(run_part, part, root, scale)] = part.processors
+                    running[pool.submit(run_part, part, root, scale, cancelled)] = part.processors
             for ended in wait(running, return_when=FIRST_COMPLETED).done:
                 del running[ended]
                 ended.result()
+    finally:
+        cancelled.set()
+        pool.shutdown()

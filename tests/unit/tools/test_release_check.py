@@ -1,21 +1,31 @@
 """The release check, on a small repository whose targets record their calls."""
 
+import os
 import re
+import signal
 import subprocess
+import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from tests.suites import MARKS
+from tools.release_check import runner
 from tools.release_check.__main__ import ROOT, main
 from tools.release_check.parts import PARTS, Part
 from tools.release_check.results import summary_of
 
 MAKEFILE = """
+hang:
+	exec > build/pipe; echo began; exec sleep 600
+edit:
+	cp $(FILE) build/kept; echo >> $(FILE); cp build/kept $(FILE)
+killed:
+	kill -KILL $$PPID
 compiled:
 \ttest ! -e build/$@-fails
 suite sim docs:
-\techo $@ $(ONLY) $(MINUTES) $(FROM) >> build/calls
+\techo $@ $(ONLY) $(PYTHONS) $(DOCKER_IMAGE) $(MINUTES) $(FROM) >> build/calls
 \ttest ! -e build/$@-fails
 """
 SMALL = Part("suite", "suite", 2), Part("sim", "sim", 2, ("MINUTES", 4)), Part("docs", "docs", 2, reads_documents=True)
@@ -55,8 +65,9 @@ def test_a_result_counts_until_its_source_changes(checkout):
     assert checkout.check() == (0, ["suite", "sim", "docs"])
 
 
-def test_a_short_run_does_not_count_as_a_long_one(checkout):
+def test_a_short_run_does_not_count_as_a_long_one(checkout, capsys):
     checkout.check("--scale=0.1")
+    assert "at scale 0.1" in capsys.readouterr().out
     _, minutes, seed = checkout.calls()[1]
     assert minutes == "0.4"
     assert checkout.check() == (0, ["sim"])
@@ -79,10 +90,58 @@ def test_nothing_passes_if_the_hot_path_does_not_compile(checkout):
 
 
 def test_the_callers_variables_cannot_narrow_a_suite(checkout, monkeypatch):
-    monkeypatch.setenv("ONLY", "one")
-    monkeypatch.setenv("MAKEFLAGS", "-- ONLY=one")
+    for name in ("ONLY", "PYTHONS", "DOCKER_IMAGE", "MAKEFLAGS", "GNUMAKEFLAGS"):
+        monkeypatch.setenv(name, "ONLY=one")
     checkout.check("suite")
     assert checkout.calls() == [["suite"]]
+
+
+@pytest.mark.parametrize(("name", "code"), [("code.py", 1), ("README.md", 0)])
+def test_a_run_does_not_count_if_its_source_was_edited_and_put_back(checkout, name, code):
+    (checkout.root / name).touch()
+    os.utime(checkout.root / name, (0, 0))
+    assert main([], checkout.root, [Part("edit", f"edit FILE={name}", 1)]) == code
+
+
+@pytest.mark.parametrize("content", [b"", b"\xff", b"null", b"[{}]"])
+def test_a_damaged_result_is_named_before_anything_runs(checkout, content):
+    (checkout.root / runner.FOLDER).mkdir()
+    (checkout.root / runner.FOLDER / "sim.json").write_bytes(content)
+    with pytest.raises(SystemExit, match=r"sim\.json is damaged"):
+        checkout.check()
+    assert checkout.calls() == []
+
+
+def test_a_part_that_is_killed_has_failed(checkout, capsys):
+    assert main([], checkout.root, [Part("killed", "killed", 1)]) == 1
+    assert "| FAILED" in capsys.readouterr().out
+
+
+def test_a_part_that_hangs_has_failed(checkout, capsys, monkeypatch):
+    monkeypatch.setattr(runner, "TIMEOUT_S", 0.3)
+    assert main([], checkout.root, [Part("hang", "hang", 1)]) == 1
+    assert re.search(r"\| FAILED .* timed out", capsys.readouterr().out)
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
+def test_parts_end_with_the_check_and_leave_no_result(checkout, number, monkeypatch):
+    """One part hangs in its prerequisite, and the other waits for its turn to build that."""
+    monkeypatch.setenv("TMPDIR", str(checkout.root / "build"))
+    os.mkfifo(checkout.root / "build/pipe")
+    program = f"""
+import signal
+from tools.release_check.__main__ import Part, Path, main
+signal.signal(signal.SIGINT, signal.default_int_handler)
+main([], Path({str(checkout.root)!r}), [Part(name, "suite", 0, needs=("hang",)) for name in "ab"])
+"""
+    with (
+        subprocess.Popen([sys.executable, "-c", program], cwd=ROOT) as check,
+        (checkout.root / "build/pipe").open() as pipe,
+    ):
+        assert pipe.readline() == "began\n"
+        check.send_signal(number)
+        assert pipe.read() == ""
+    assert list((checkout.root / runner.FOLDER).glob("*.json")) == []
 
 
 def test_two_checks_at_once_run_each_part_once(checkout):
