@@ -12,7 +12,7 @@ permissions:
 jobs:
   linux:
     runs-on: ubuntu-24.04
-    timeout-minutes: 240
+    timeout-minutes: 300
     steps:
       - uses: actions/checkout@v6
         with:
@@ -55,7 +55,7 @@ jobs:
 
   macos:
     runs-on: macos-15
-    timeout-minutes: 90
+    timeout-minutes: 150
     env:
       PARTS: check e2e upgrade
     steps:

@@ -44,6 +44,9 @@ jobs:
           python-version: "3.13"
       - run: pip install build==1.3.0
       - run: python -m build --sdist
+      - name: Check that the tag, which names the image, is the version of the packages
+        if: github.event_name == 'release'
+        run: ls "dist/actcd-${GITHUB_REF_NAME#v}.tar.gz"
       - run: ACTCD_PURE=1 pip install dist/*.tar.gz && actcd --version
       - name: Build actcd-client from the source package
         run: |
@@ -67,6 +70,8 @@ jobs:
           pattern: dist-*
           merge-multiple: true
       - uses: pypa/gh-action-pypi-publish@release/v1
+        with:
+          skip-existing: true  # so that the job can be repeated after a partial upload
 
   publish-image:
     needs: [check, image, wheels, source]
