@@ -13,7 +13,7 @@ import os
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from actcd.core.alarms.witness import COPY_MARK
+from actcd.core.alarms.copy_mark import COPY_MARK
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX, Bucket
 from actcd.core.mvcc.upkeep.revived_rows import CHECK_MARK
 from actcd.files.filesystem import DISK

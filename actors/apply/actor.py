@@ -40,7 +40,7 @@ from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
 from actcd.actors.runtime.scheduler import APPLYING
 from actcd.core.alarms.alarm_store import ALARM_NAMES
-from actcd.core.alarms.witness import COPY_MARK
+from actcd.core.alarms.copy_mark import COPY_MARK
 from actcd.core.apply.entry_failed import EntryFailed
 from actcd.core.apply.metrics import ApplyMetrics
 from actcd.core.auth.tokens import TokensDropped

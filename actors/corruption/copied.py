@@ -1,4 +1,4 @@
-"""The check after a snapshot from the leader, which lets this member's hash count again (core/alarms/witness.py)."""
+"""The check after a snapshot from the leader, which lets this member's hash count again (core/alarms/copy_mark.py)."""
 
 from __future__ import annotations
 

@@ -10,8 +10,8 @@ import google_crc32c
 from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse
 from actcd.actors.messages.state_questions import PinnedView
 from actcd.actors.runtime.scheduler import UPKEEP
+from actcd.core.alarms.copy_mark import COPY_MARK
 from actcd.core.alarms.corruption import PeerHash, PeerHashError
-from actcd.core.alarms.witness import COPY_MARK
 from actcd.core.mvcc.upkeep.hashing import HashKv, hash_kv_steps
 from actcd.services.http.peer_requests import HASH_PATH, decode_hash_response, encode_hash_request
 

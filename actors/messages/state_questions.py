@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.core.alarms.witness import COPY_MARK
+from actcd.core.alarms.copy_mark import COPY_MARK
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

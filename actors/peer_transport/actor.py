@@ -41,7 +41,7 @@ from actcd.actors.runtime.call_jobs import supervised_steps
 from actcd.actors.runtime.scheduler import READING, UPKEEP
 from actcd.actors.runtime.tasks import Tasks
 from actcd.actors.seat.wire import ask_seat, serve_report
-from actcd.core.alarms.witness import peer_hash
+from actcd.core.alarms.copy_mark import peer_hash
 from actcd.core.errors import Canceled, EtcdError, NotLeader
 from actcd.core.membership.force_new_cluster import is_removal_credible
 from actcd.core.metrics import SYNC_BOUNDS_S, TRANSFER_BOUNDS_S, Histogram, Sample, exponential

@@ -25,8 +25,10 @@ HELD_BYTES_MAX = 64 << 20
 """Maximum total size of these proposals: each may be as large as the largest request."""
 
 DOUBT_TIMEOUTS: Final = 2
-"""Election timeouts for which proposals wait after the connection to the leader broke. By then they are committed, or a
-new term has begun and decides their outcome."""
+"""How long proposals wait after the connection to the leader broke, in election timeouts.
+
+By then, either they are committed, or a new term has begun and decides their outcome.
+"""
 
 
 class Proposals:

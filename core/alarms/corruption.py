@@ -27,7 +27,7 @@ class PeerHash(NamedTuple):
     current: int
     """The latest revision of its store."""
     is_copy: bool = False
-    """Whether its store has the COPY_MARK (witness.py)."""
+    """Whether its store has the COPY_MARK (copy_mark.py)."""
 
 
 class PeerHashError(NamedTuple):

@@ -60,9 +60,10 @@ LeaderStep = Add | Promote | Remove | Move | Transfer | CompareHashes | Wait
 def leader_step(
     own: Report, survey: Survey, memory: Memory, connected: Collection[MemberId], policy: Policy
 ) -> LeaderStep | None:
-    """Return the next step of the leader *own*; None if the members are as listed, and all are healthy.
+    """Return the leader's next step, or None if the members are as listed and all are healthy.
 
-    *memory* has seen *survey*. *connected* are the members to which raft has a connection.
+    *own* is the leader's report. The caller has already recorded *survey* in *memory*. *connected* are the members to
+    which raft has a connection.
     """
     return _Leader(own, survey, memory, connected, policy).step()
 

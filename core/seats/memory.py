@@ -35,7 +35,7 @@ class Memory:
         self.hashes: Mapping[MemberId, int] | None = None
         """Hashes of the members at one revision, if they were compared recently, and the members are the same."""
         self._copies: Collection[MemberId] = ()
-        """The members among them whose hashes do not count (core/alarms/witness.py)."""
+        """The members among them whose hashes do not count (core/alarms/copy_mark.py)."""
         self.members: tuple[Member, ...] = ()
         """The members according to others. Through them, a seat that is no member finds a leader that is not listed."""
         self._latest: Survey | None = None

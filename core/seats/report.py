@@ -95,7 +95,7 @@ class Report(NamedTuple):
     shares_restore: bool = False
     """Whether it is starting with data that was restored once for each member, and has not run since."""
     is_copy: bool = False
-    """Whether its store is an unconfirmed copy of a leader's (core/alarms/witness.py)."""
+    """Whether its store is an unconfirmed copy of a leader's (core/alarms/copy_mark.py)."""
     vote: str = ""
     """With `shares_restore`: the seat that it has chosen to start the cluster."""
     free_bytes: int = 0

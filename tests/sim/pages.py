@@ -15,7 +15,7 @@ from actcd.actors.peer_transport.actor import hash_at_revision
 from actcd.actors.read_index import ReadIndexQueue
 from actcd.actors.runtime.address import Delivery
 from actcd.actors.runtime.scheduler import READING, UPKEEP
-from actcd.core.alarms.witness import peer_hash
+from actcd.core.alarms.copy_mark import peer_hash
 from actcd.core.errors import EtcdError, NotLeader
 from actcd.net.rpc import HttpRequest
 from actcd.services.http.peer import PeerHandler

@@ -1,7 +1,7 @@
 """A member says with its hash whether its store is a copy of the leader's."""
 
+from actcd.core.alarms.copy_mark import COPY_MARK, peer_hash
 from actcd.core.alarms.corruption import PeerHash
-from actcd.core.alarms.witness import COPY_MARK, peer_hash
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.hashing import HashKv
