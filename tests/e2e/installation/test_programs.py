@@ -17,6 +17,7 @@ from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from functools import partial
+from itertools import islice
 from pathlib import Path
 from typing import Any, Final
 
@@ -114,8 +115,17 @@ def test_kubernetes(tmp_path: Path, port: int) -> None:
     subprocess.run(["openssl", "genrsa", "-out", "key.pem", "2048"], cwd=tmp_path, capture_output=True, check=True)
 
     def created(name: str) -> bool:
-        body = {"metadata": {"name": name}, "data": {"text": "x" * 500}}
+        body = {"metadata": {"name": name, "labels": {"watched": "yes"}}, "data": {"text": "x" * 500}}
         return ask(objects, "POST", body, headers)[0] == 201
+
+    def watch(since: str) -> list[str]:
+        request = urllib.request.Request(
+            f"{objects}?watch=1&labelSelector=watched&resourceVersion={since}", None, headers
+        )
+        with urllib.request.urlopen(request, context=ssl._create_unverified_context()) as stream:
+            events = [json.loads(line) for line in islice(stream, len(names))]
+        assert all(event["type"] == "ADDED" for event in events), events[-1]
+        return [event["object"]["metadata"]["name"] for event in events]
 
     with cluster_of(3, tmp_path / "members") as cluster:
         endpoints = ",".join(f"http://{member.endpoint}" for member in cluster.members)
@@ -126,9 +136,10 @@ def test_kubernetes(tmp_path: Path, port: int) -> None:
             *("--service-account-issuer=https://issuer", "--service-account-key-file=key.pem"),
             *("--service-account-signing-key-file=key.pem", "--disable-admission-plugins=ServiceAccount"),
         )
-        with program_running(tmp_path / "log", *command, cwd=tmp_path):
+        with ThreadPoolExecutor(1) as pool, program_running(tmp_path / "log", *command, cwd=tmp_path):
             wait_for_status(200, f"{url}/api/v1/namespaces/default", "GET", None, headers)
-            _, before = ask(objects, headers=headers)
+            # The watch stays open throughout, because the API server keeps past events for only 75 s.
+            watching = pool.submit(watch, ask(objects, headers=headers)[1]["metadata"]["resourceVersion"])
             for name in names[:100]:
                 assert created(name), name
             with connect(cluster.followers()[0].endpoint) as client:
@@ -138,12 +149,9 @@ def test_kubernetes(tmp_path: Path, port: int) -> None:
             for name in names[100:]:
                 assert created(name), name
             listed = [each["metadata"]["name"] for each in ask(objects, headers=headers)[1]["items"]]
-            since = before["metadata"]["resourceVersion"]
-            _, events = ask(f"{objects}?watch=1&timeoutSeconds=2&resourceVersion={since}", headers=headers)
-            assert isinstance(events, str), f"one object instead of a stream of events: {events}"
-            watched = [json.loads(line)["object"]["metadata"]["name"] for line in events.splitlines()]
+            watched = watching.result(READY_TIMEOUT_S)
     assert set(listed) >= set(names)
-    assert [name for name in watched if name in names] == names
+    assert watched == names
 
 
 def update_during_restarts(cluster, objects, headers):
