@@ -190,7 +190,7 @@ def test_unsafe_no_fsync_syncs_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     """With unsafe-no-fsync, no file and no directory is synced. A start alone has a dozen syncs otherwise."""
     synced: list[int] = []
     for name in ("fsync", "fdatasync"):
-        monkeypatch.setattr(os, name, synced.append)
+        monkeypatch.setattr(os, name, synced.append, raising=False)
     with Node(settings={"unsafe-no-fsync": True}) as node:
         put(node.endpoint, b"k")
     assert synced == []

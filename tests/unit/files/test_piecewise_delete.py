@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from actcd.files.piecewise_delete import PIECE_BYTES, delete_in_pieces
+from tests.linux import needs_linux
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -32,6 +33,7 @@ def steps(monkeypatch: pytest.MonkeyPatch) -> list[tuple[str, int]]:
     return done
 
 
+@needs_linux
 def test_each_piece_is_committed_before_the_next(tmp_path: Path, steps: list[tuple[str, int]]) -> None:
     """Chunks that the file system commits together would block it as long as the whole file."""
     file = tmp_path / "large"
@@ -46,6 +48,7 @@ def test_each_piece_is_committed_before_the_next(tmp_path: Path, steps: list[tup
     assert not file.exists()
 
 
+@needs_linux
 def test_a_small_file_is_removed_at_once(tmp_path: Path, steps: list[tuple[str, int]]) -> None:
     """A single chunk needs no sync."""
     file = tmp_path / "small"
@@ -92,6 +95,7 @@ def test_the_target_of_a_symbolic_link_stays(tmp_path: Path) -> None:
     assert file.stat().st_size == 2 * PIECE_BYTES
 
 
+@needs_linux
 def test_a_failing_disk_is_not_an_error(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The file is removed. Its blocks are then the file system's responsibility."""
 

@@ -901,7 +901,7 @@ def test_a_sync_with_further_work_is_not_left_to_the_kernel(tmp_path: Path) -> N
         log.append([entry(index, size=200)], None)
         given_away.append(log.descriptor >= 0)
         if given_away[-1]:
-            os.fdatasync(log.descriptor)
+            os.fsync(log.descriptor)
             log.synced(None)
         else:
             log.sync()
