@@ -292,8 +292,8 @@
 #enable-grpc-reflection: false
 # Whether connections to peers and discovery-endpoints follow HTTP_PROXY, HTTPS_PROXY and NO_PROXY, as in etcd.
 #peer-proxy-from-environment: false
-# Whether automatic compaction skips a cluster of the list that began without it, and any older store that was never
-# compacted.
+# Whether existing data keeps its history when automatic compaction is turned on. That applies to a cluster with the
+# list members that began without automatic compaction, and to any older store that was never compacted.
 #auto-compaction-spares-old-data: false
 # File with a password for the user root. The member serves clients only once authentication is on, and turns it on
 # itself. An existing root keeps its password.

@@ -850,8 +850,8 @@ class ActcdOptions(NamedTuple):
         "auto-compaction-spares-old-data",
         SWITCH,
         False,
-        "Whether automatic compaction skips a cluster of the list that began without it, and any older store that was"
-        " never compacted.",
+        "Whether existing data keeps its history when automatic compaction is turned on. That applies to a cluster with"
+        " the list members that began without automatic compaction, and to any older store that was never compacted.",
     )
     initial_root_password_file: str = setting(
         "initial-root-password-file",
