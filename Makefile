@@ -131,7 +131,7 @@ test-image: $(VENV)/dev.stamp $(if $(DOCKER_IMAGE),,build/deploy/bin/helm) $(if 
 	$(AS_ROOT) $(if $(DOCKER_IMAGE),ACTCD_TEST_IMAGE=$(DOCKER_IMAGE),unshare --net --pid --fork --kill-child --mount-proc) \
 		$(PYTEST) -p no:randomly -o cache_dir=build/image/pytest -o faulthandler_timeout=0 --suite=image
 
-# PYTHONS lists interpreters. Python 3.11 gets the oldest dependencies, and the others the newest.
+# PYTHONS lists versions or interpreters. Python 3.11 gets the oldest dependencies, and the others the newest.
 test-pythons: $(VENV)/dev.stamp ## fast and test-e2e with each installed Python
 	$(BIN)/python -m tools.pythons $(PYTHONS) -- $(PYTEST_OPTIONS) $(if $(ONLY),-k '$(ONLY)')
 
@@ -140,8 +140,11 @@ test-pythons: $(VENV)/dev.stamp ## fast and test-e2e with each installed Python
 INTEROP_SERVER ?= $(abspath $(BIN)/actcd)
 STORAGE := k8s.io/apiserver/pkg/storage
 interop: compiled ## Kubernetes' tests of its storage and API server, and the recipes of etcd's client
+	@mkdir -p build
 	INTEROP_SERVER=$(INTEROP_SERVER) go -C tests/interop tool gotestsum --format pkgname --hide-summary skipped --rerun-fails \
+		--jsonfile $(abspath build/interop.json) \
 		--packages './... $(STORAGE)/etcd3 $(STORAGE)/cacher $(STORAGE)/storagebackend/factory' -- -count=1 -vet=off
+	$(BIN)/python -m tests.go_skips build/interop.json
 
 examples: $(VENV)/dev.stamp ## the example suites in Go and JavaScript
 	cd examples/go && $(abspath $(BIN))/actcd dev -- go test -count=1 -v ./...
@@ -258,17 +261,12 @@ clean: ## remove the virtual environment, and the data of "make run" and "make c
 # Files that the commands need.
 
 # ACTCD_PURE skips compiling during the installation; "make run" and "make test" compile later (tools/compiled.py).
-$(VENV)/run.stamp: pyproject.toml constraints.txt
+$(VENV)/run.stamp: EXTRA := compile
+$(VENV)/dev.stamp: EXTRA := dev
+$(VENV)/run.stamp $(VENV)/dev.stamp: pyproject.toml constraints.txt
 	@echo "installing actcd into $(VENV), once"
 	@$(PYTHON) -m venv $(VENV)
-	@ACTCD_PURE=1 $(BIN)/python tools/install.py --editable '.[compile]'
-	@$(REMOVE_OLD)
-	@touch $@
-
-$(VENV)/dev.stamp: pyproject.toml constraints.txt
-	@echo "installing actcd into $(VENV), once"
-	@$(PYTHON) -m venv $(VENV)
-	@ACTCD_PURE=1 $(BIN)/python tools/install.py --editable '.[dev]'
+	@ACTCD_PURE=1 $(BIN)/python tools/install.py --editable '.[$(EXTRA)]'
 	@$(REMOVE_OLD)
 	@touch $@
 

@@ -1,6 +1,6 @@
 """Compile the hot path, restart a killed member, and run the tests of `make test`, on each installed version of Python.
 
-    python -m tools.pythons [PYTHON...] [-- OPTION...]    on these interpreters instead, with options for pytest
+    python -m tools.pythons [PYTHON...] [-- OPTION...]    on these versions or interpreters, with options for pytest
 
 The oldest Python gets the oldest dependencies that pyproject.toml allows; the others get the newest, whatever
 constraints.txt says.  The environments are kept in build/pythons/ for the next run.
@@ -50,6 +50,13 @@ def one_of_each(pythons: Iterable[Path]) -> dict[str, Path]:
     return {name: found[name] for minor in MINORS if (name := f"3.{minor}") in found}
 
 
+def interpreter(name: str) -> Path:
+    """Return the interpreter that *name* means: a version, such as 3.13, or a program."""
+    if found := one_of_each(candidates()).get(name) or shutil.which(name):
+        return Path(found)
+    raise SystemExit(f"Python {name} is not installed: it is neither on the path, nor a version of pyenv")
+
+
 def install(version: str, python: Path, *, oldest: bool) -> str:
     """Create the environment of a *version*, with the *oldest* or newest dependencies; return its interpreter."""
     folder = FOLDER / version
@@ -85,7 +92,7 @@ def main(arguments: Sequence[str]) -> int:
     end = [*arguments, "--"].index("--")
     named, options = arguments[:end], arguments[end + 1 :]
     steps = [*STEPS, *((*PYTEST, *suite, *options) for suite in SUITES)]
-    pythons = one_of_each(map(Path, named) if named else candidates())
+    pythons = one_of_each(map(interpreter, named) if named else candidates())
     failed = []
     for version, python in pythons.items():
         oldest = version == f"3.{MINORS[0]}"

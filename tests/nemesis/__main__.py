@@ -13,11 +13,11 @@ import shutil
 import sys
 import tempfile
 import time
+import traceback
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from actcd.testing.history.revisions import Failure
 from tests.e2e.harness import Program, actcd, real_etcd
 from tests.e2e.releases import RELEASES, etcd
 from tests.nemesis.run import run
@@ -57,8 +57,9 @@ def main() -> int:
         programs = [PROGRAMS[name]() for name in named]
         try:
             print(run(directory, programs=programs, seed=seed, seconds=seconds, say=say), flush=True)
-        except (Failure, BaseExceptionGroup) as failure:
-            print(f"seed {seed} failed: {failure!r}", flush=True)
+        except Exception:  # noqa: BLE001 - reported
+            print(f"seed {seed} failed: {traceback.format_exc()}")
+            print(f"replay: make nemesis SEED={seed} PROGRAMS={','.join(named)}", flush=True)
             return 1
         shutil.rmtree(directory)
         if options.seed is not None or time.monotonic() > end_s:

@@ -1,9 +1,11 @@
 """Marks alone decide where a test runs, and no test is left out silently."""
 
+import json
 import re
 import subprocess
 import sys
 
+from tests.go_skips import unexpected_skips
 from tests.suites import FAST, TESTS, suite_of
 
 SKIPPING = """
@@ -35,3 +37,14 @@ def test_unlisted_skips_fail_a_strict_run(tmp_path):
     assert done.returncode == 1
     assert set(re.findall(r"\nunexpected skip: (.*)", done.stdout)) == {"no curl", "no root", "no module"}
     assert "1 skipped" in done.stdout
+
+
+def test_unlisted_skips_of_go_are_found():
+    cacher = "k8s.io/apiserver/pkg/storage/cacher"
+    events = [
+        {"Action": "skip", "Package": "without/tests"},
+        {"Action": "pass", "Package": cacher, "Test": "TestWatch"},
+        {"Action": "skip", "Package": cacher, "Test": "TestLists/Snapshot=true/List/old"},
+        {"Action": "skip", "Package": cacher, "Test": "TestLists"},
+    ]
+    assert unexpected_skips(map(json.dumps, events)) == [f"{cacher} TestLists"]

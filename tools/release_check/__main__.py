@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from tools.release_check import results
-from tools.release_check.parts import PARTS, Part
+from tools.release_check.parts import GROUPS, PARTS, Part
 from tools.release_check.runner import FOLDER, run_parts
 from tools.release_check.source import read_source
 
@@ -24,13 +24,14 @@ def main(words: Sequence[str], root: Path = ROOT, parts: Sequence[Part] = PARTS)
     parser.add_argument("--processors", type=float, default=os.cpu_count() or 1, help="how many to keep busy")
     parser.add_argument("--table", action="store_true", help="run nothing")
     options = parser.parse_args(words)
-    if unknown := [name for name in options.parts if name not in by_name]:
+    names = [name for word in options.parts for name in GROUPS.get(word, [word])]
+    if unknown := [name for name in names if name not in by_name]:
         parser.error(f"there is no part {unknown[0]!r}; the parts are: {' '.join(by_name)}")
     if not 0 < options.scale < math.inf:
         parser.error("the scale must be a positive number")
     if not (root / ".git").exists():
         parser.error("the check needs a clone with git's history, which has the previous release")
-    chosen = [by_name[name] for name in dict.fromkeys(options.parts)]
+    chosen = [by_name[name] for name in dict.fromkeys(names)]
     for part in parts:
         results.load(root / FOLDER, part)  # report a damaged file now, not after hours
     if not options.table:

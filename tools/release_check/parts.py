@@ -3,6 +3,8 @@
 from math import ceil
 from typing import Final, NamedTuple
 
+from tools.pythons import MINORS
+
 
 class Part(NamedTuple):
     name: str
@@ -30,8 +32,8 @@ KUBERNETES: Final = ("build/deploy/bin/helm",)
 THREADS: Final = "ACTCD_TEST_DISPATCHER=threads"
 
 PARTS: Final = (
-    Part("check", "check", 2),
-    Part("e2e", "test-e2e", 2),
+    Part("check", "check", 2, reads_documents=True),
+    Part("e2e", "test-e2e", 2, reads_documents=True),
     Part("deploy", "test-deploy NO_IMAGE=1", 1, needs=KUBERNETES),
     Part("image", "test-image", 1, needs=ETCD + KUBERNETES),
     Part("upgrade", "test-upgrade", 1),
@@ -61,6 +63,8 @@ PARTS: Final = (
     Part("archive", "test-archive", 2, needs=ETCD),
     Part("neighbours", "test-neighbours", 2, needs=ETCD),
     Part("lives", "test-lives", 2, ("SEEDS", 6)),
-    Part("pythons", "test-pythons", 2),
+    *(Part(f"python-3.{minor}", f"test-pythons PYTHONS=3.{minor}", 2) for minor in MINORS),
 )
 """In the order in which they start."""
+GROUPS: Final = {"pythons": [f"python-3.{minor}" for minor in MINORS]}
+"""Names that select several parts."""

@@ -26,6 +26,7 @@ class Run(NamedTuple):
     passed: bool
     seconds: float
     summary: str
+    failed_seed: int | None = None
 
 
 def load(folder: Path, part: Part) -> list[Run]:
@@ -48,6 +49,11 @@ def summary_of(log: str) -> str:
     """Return the counts that the last program in *log* has reported."""
     found = SUMMARY.findall(log)
     return re.sub(r", \d+ deselected", "", "".join(found[-1])) if found else ""
+
+
+def failed_seed_of(log: str) -> int | None:
+    """Return the first seed for which *log* has a command to replay it."""
+    return min(map(int, re.findall(r"^replay: .* (?:--seed |SEED=)(\d+)", log, re.MULTILINE)), default=None)
 
 
 def _is_current(part: Part, run: Run, source: Source) -> bool:

@@ -41,7 +41,7 @@ def _say(text: str) -> None:
 
 
 def run_part(part: Part, root: Path, scale: float, cancelled: Event) -> None:
-    """Run *part* unless it has passed. After a failure, it gets the same seeds again, and at least the same budget."""
+    """Run *part* unless it has passed. After a failure, it begins with the failed seed, and no smaller budget."""
     folder = root / FOLDER
     with _locked(folder / f"{part.name}.lock", cancelled):
         times = modification_times(root, with_documents=part.reads_documents)
@@ -50,7 +50,7 @@ def run_part(part: Part, root: Path, scale: float, cancelled: Event) -> None:
             return
         seed = random.randrange(1, 10**9)
         if runs and not runs[-1].passed:
-            seed, scale = runs[-1].seed, max(scale, runs[-1].scale)
+            seed, scale = runs[-1].failed_seed or runs[-1].seed, max(scale, runs[-1].scale)
         command, log = part.command(scale, seed), folder / f"{part.name}-{len(runs) + 1}.log"
         log.write_text(" ".join(command) + "\n")
         _say(f"{part.name} starts: {' '.join(command)}")
@@ -73,7 +73,8 @@ def run_part(part: Part, root: Path, scale: float, cancelled: Event) -> None:
         if edited := dict(times.items() - modification_times(root, with_documents=True).items()):
             _say(f"{part.name} has to run again: {min(edited)} was edited meanwhile")
             source = source._replace(code="edited during the run")
-        run = results.Run(source, scale, seed, passed, time.monotonic() - began_s, summary)
+        failed_seed = results.failed_seed_of(log.read_text(errors="replace"))
+        run = results.Run(source, scale, seed, passed, time.monotonic() - began_s, summary, failed_seed)
         results.save(folder, part, [*runs, run])
         _say(f"{part.name} passed" if passed else f"{part.name} FAILED: see {log.relative_to(root)}")
 

@@ -16,5 +16,10 @@ if __name__ == "__main__":
         mode = MODES[seed % len(MODES)]
         print(f"seed {seed}, {mode}: ", end="", flush=True)
         with TemporaryDirectory() as folder:
-            print(f"ok; of {REQUESTS} requests, these succeeded: {dict(run(mode, seed, REQUESTS, Path(folder)))}")
+            try:
+                succeeded = run(mode, seed, REQUESTS, Path(folder))
+            except Exception:
+                print(f"failed\nreplay: make fuzz-odd SEED={seed} MINUTES=0.01", flush=True)
+                raise
+        print(f"ok; of {REQUESTS} requests, these succeeded: {dict(succeeded)}")
         seed += 1

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from tools.pythons import one_of_each
+import pytest
+
+from tools.pythons import interpreter, main, one_of_each
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -24,3 +26,12 @@ def test_one_of_each_version_is_taken(tmp_path: Path) -> None:
     pythons = [fake_python(tmp_path, name, says) for name, says in versions.items()]
     found = one_of_each(pythons)
     assert list(found.items()) == [("3.12", tmp_path / "first"), ("3.14", tmp_path / "newest")]
+
+
+def test_a_version_that_is_not_installed_fails_before_any_test(tmp_path, monkeypatch):
+    fake_python(tmp_path, "python3.12", "3.12")
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setenv("PYENV_ROOT", str(tmp_path))
+    assert interpreter("3.12") == interpreter(str(tmp_path / "python3.12")) == tmp_path / "python3.12"
+    with pytest.raises(SystemExit, match=r"3\.14 is not installed"):
+        main(["3.12", "3.14"])

@@ -26,6 +26,7 @@ compiled:
 \ttest ! -e build/$@-fails
 suite sim docs:
 \techo $@ $(ONLY) $(PYTHONS) $(DOCKER_IMAGE) $(MINUTES) $(FROM) >> build/calls
+\t-cat build/$@-fails
 \ttest ! -e build/$@-fails
 """
 SMALL = Part("suite", "suite", 2), Part("sim", "sim", 2, ("MINUTES", 4)), Part("docs", "docs", 2, reads_documents=True)
@@ -82,6 +83,14 @@ def test_a_failed_part_repeats_its_seeds_and_its_failure_stays_visible(checkout,
     assert checkout.check("--scale=0.1") == (0, ["sim"])
     assert checkout.calls() == [failed]
     assert "earlier failures on this source: 1" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("replay", ["python -m tests.seeds seats --seed 77", "make nemesis SEED=77 PROGRAMS=etcd-3.7"])
+def test_a_failed_seed_runs_first_so_that_a_slower_run_reaches_it(checkout, replay):
+    (checkout.root / "build/sim-fails").write_text(f"seed 76: ok\nreplay: {replay}\nreplay: make sim SEED=79\n")
+    checkout.check("sim")
+    checkout.check("sim")
+    assert checkout.calls() == [["sim", "4", "77"]]
 
 
 def test_nothing_passes_if_the_hot_path_does_not_compile(checkout):
