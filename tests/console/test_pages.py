@@ -237,7 +237,7 @@ def test_the_load_page_shows_written_keys_and_watchers(server: Server, open_page
             return bool(page.get_by_role("cell", name="/hot/<b>").count())
 
         wait_for(is_shown, 60, "the written key")
-        expect(page.get_by_role("cell", name="orders/")).to_be_visible()
+        expect(page.get_by_role("cell", name="orders/").filter(has_text="127.0.0.1")).to_be_visible()
         ended.set()
 
 

@@ -333,7 +333,9 @@ class Pair:
         self.differ = False
         servers = [Server(program, folder / program.name, CHEAP) for program in (actcd(), reference)]
         self._stack.enter_context(running_together(*servers))
-        wait_for(lambda: b"unknown" not in servers[1].page("/version")[1], 60, "etcd has set its storage version")
+        # A new etcd 3.7 reports "unknown", and then 3.5, for up to four seconds.
+        version = servers[1].versions()["etcdcluster"]
+        wait_for(lambda: servers[1].versions().get("storage", version) == version, 60, "etcd has a storage version")
         self.subject, self.reference = (Session(server) for server in servers)
 
     def compare(self, script: Sequence[Step], tool: str) -> None:

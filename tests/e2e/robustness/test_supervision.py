@@ -75,9 +75,16 @@ class Saboteur:
         self.tried = set()
         self.spared = []
         """The owners of the bystander's streams."""
+        self._collecting_thread = None
+
+    def note_collection(self, phase, _info):
+        """The garbage collector closes generators of earlier members, in the middle of any call."""
+        self._collecting_thread = threading.get_ident() if phase == "start" else None
 
     def trace(self, frame, _event, _argument):
         if not self.is_armed or frame.f_code in self.tried or frame.f_code.co_name in {"done", "peer", "<genexpr>"}:
+            return
+        if threading.get_ident() == self._collecting_thread:
             return
         name = f"{frame.f_globals.get('__name__')}.{frame.f_code.co_qualname}"
         if not name.startswith(BROKEN) or "SnapshotHandle" in name or supervision.owner() in self.spared:
@@ -176,6 +183,8 @@ def test_each_function_of_each_route_fails_only_its_call(mode, tmp_path, monkeyp
         }
         audit = {"actor": "actcd.extensions.audit:AuditActor", "options": {"path": str(tmp_path / "audit")}}
         others, views_before = set(pykka.ActorRegistry.get_all()), open_views()
+        gc.callbacks.append(saboteur.note_collection)
+        stack.callback(gc.callbacks.remove, saboteur.note_collection)
         stack.callback(threading.settrace, threading.gettrace())
         threading.settrace(saboteur.trace)
         node = stack.enter_context(Node(settings=settings, extensions=[audit]))
