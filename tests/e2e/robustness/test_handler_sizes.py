@@ -13,11 +13,11 @@ import pykka
 import pytest
 
 from actcd import Client, Node
-from actcd.actors.serve.actor import ServeActor
 from actcd.net.http2 import frames
 from actcd.proto import rpc_pb2 as pb
 from tests.e2e.client import connect
 from tests.e2e.harness import wait_for
+from tests.e2e.robustness.listeners import listeners_except
 
 pytestmark = [
     pytest.mark.e2e,
@@ -72,8 +72,8 @@ def test_no_ordinary_message_walks_through_all_watchers_leases_users_or_connecti
     lines, others = Lines(), set(pykka.ActorRegistry.get_all())
     with Node(settings={"bcrypt-cost": 4, "unsafe-no-fsync": True}) as node, ExitStack() as stack:
         populate(stack, node)
-        [listener] = set(pykka.ActorRegistry.get_by_class(ServeActor)) - others
-        loop = listener._actor_weakref()._loop
+        [listener] = listeners_except(others)
+        loop = listener._loop
         loop.call_soon_threadsafe(sys.settrace, lines.trace)
         with (
             Client(node.endpoint, user="root", password="secret") as client,

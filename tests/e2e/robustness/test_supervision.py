@@ -21,11 +21,11 @@ from google.protobuf.message_factory import GetMessageClass
 
 from actcd import Client, Node
 from actcd.actors.runtime.scheduler import READING
-from actcd.actors.serve.actor import ServeActor
 from actcd.core.mvcc.open_snapshots import SnapshotHandle
 from actcd.net import supervision
 from actcd.net.rpc import CRASHED
 from tests.e2e.harness import reserve_port, wait_for
+from tests.e2e.robustness.listeners import listeners_except
 from tests.fuzz.odd import wire
 from tests.fuzz.odd.surface import JSON_PATHS, METHODS, PAGES
 from tests.samples import sampled
@@ -189,9 +189,7 @@ def test_each_function_of_each_route_fails_only_its_call(mode, tmp_path, monkeyp
         threading.settrace(saboteur.trace)
         node = stack.enter_context(Node(settings=settings, extensions=[audit]))
         threading.settrace(None)
-        listeners = [
-            each._actor_weakref() for each in pykka.ActorRegistry.get_by_class(ServeActor) if each not in others
-        ]
+        listeners = listeners_except(others)
         login = {
             "authorization": json.loads(
                 wire.http(http_port, "/v3/auth/authenticate", REQUESTS["Authenticate"][1], {}, 60)[1]
