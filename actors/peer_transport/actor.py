@@ -1,7 +1,7 @@
 """PeerTransportActor: the connections to the other members.
 
 Connections follow the applied membership, not proposed changes. In addition to raft's messages, they carry requests
-between members. The actor also serves the pages of the peer listeners.
+between members. page_node.py answers those that arrive.
 """
 
 from __future__ import annotations
@@ -10,12 +10,9 @@ from functools import partial
 from http import HTTPStatus
 from typing import TYPE_CHECKING, ClassVar, assert_never, final
 
-import google_crc32c
-
-from actcd.actors.messages.apply import ObserveCluster, ReportApplied
+from actcd.actors.messages.apply import ObserveCluster
 from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply, Tick
-from actcd.actors.messages.lease import AppliedIndex, KeepAlive, TimeToLive
-from actcd.actors.messages.membership import PromoteMember
+from actcd.actors.messages.lease import AppliedIndex
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.peer_transport import (
     ObserveActivity,
@@ -30,31 +27,24 @@ from actcd.actors.messages.peer_transport import (
 from actcd.actors.messages.raft import PeerGone, SetTransport, Step, Unreachable
 from actcd.actors.messages.seat import AskSeat, Describe, FollowSeats
 from actcd.actors.messages.serve import Drain, KeepAliveResults, ReadIndexResult, StartServing
-from actcd.actors.messages.state_questions import CurrentCluster, HashSource, LeaseKeys
 from actcd.actors.peer_transport.incoming_snapshots import IncomingSnapshots, Receiving
 from actcd.actors.peer_transport.outgoing_snapshots import OutgoingSnapshots
+from actcd.actors.peer_transport.page_node import PageNode
 from actcd.actors.pending_replies import PendingReplies
-from actcd.actors.read_index import ReadIndexQueue
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
-from actcd.actors.runtime.call_jobs import supervised_steps
-from actcd.actors.runtime.scheduler import READING, UPKEEP
 from actcd.actors.runtime.tasks import Tasks
 from actcd.actors.seat.wire import ask_seat, serve_report
-from actcd.core.alarms.copy_mark import peer_hash
-from actcd.core.errors import Canceled, EtcdError, NotLeader
 from actcd.core.membership.force_new_cluster import is_removal_credible
 from actcd.core.metrics import SYNC_BOUNDS_S, TRANSFER_BOUNDS_S, Histogram, Sample, exponential
-from actcd.core.mvcc.upkeep.hashing import hash_at_zero, hash_kv_steps
 from actcd.core.seats.report import REPORT_PATH
 from actcd.core.seats.survey import dialled
 from actcd.core.snapshot_metrics import SnapshotMetrics
 from actcd.core.tuples import make_tuple
-from actcd.net import supervision
 from actcd.net.rafthttp.client import PeerUnreachable
 from actcd.net.rafthttp.transport import RaftTransport, TransportEnv, TransportHandler
 from actcd.override import override
-from actcd.services.http.peer import PeerHandler, PeerNode
+from actcd.services.http.peer import PeerHandler
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping, Sequence
@@ -67,16 +57,11 @@ if TYPE_CHECKING:
     from actcd.actors.messages.raft import RaftMessage
     from actcd.actors.messages.worker import Work
     from actcd.actors.runtime.address import Address
-    from actcd.core.alarms.corruption import PeerHash
     from actcd.core.clock import Clock
-    from actcd.core.lease.ticket import Ticket
-    from actcd.core.mvcc.index.sorted_keys import SortedKeys
-    from actcd.core.mvcc.upkeep.hashing import HashKv
     from actcd.core.mvcc.view import View
     from actcd.core.raft.messages import Message
     from actcd.core.seats.listed import Seat
-    from actcd.core.steps import Steps, T
-    from actcd.core.types import LeaseId, MemberId
+    from actcd.core.types import MemberId
     from actcd.files.filesystem import FileSystem
     from actcd.net.rafthttp.client import Answer, PeerClient
     from actcd.net.rafthttp.headers import Identity
@@ -84,20 +69,18 @@ if TYPE_CHECKING:
     from actcd.net.rafthttp.snapshot_handler import Sink, SnapshotHandler
     from actcd.net.rpc import Engine, HttpHandler, HttpRequest, HttpResponder
     from actcd.net.server_state import TakeOver
-    from actcd.services.server import Export, LeaseTimes
+    from actcd.services.server import Export
 
     MakePeerEngine = Callable[[HttpHandler, TakeOver], Engine]
 
 ROUND_TRIP_BOUNDS_S = exponential(0.0001, 2, 16)
-READS_MAX = 64
-"""Requests of peers that wait for a leader. Older ones get no response."""
 UNTAKEN_BATCHES_MAX = 64
 """Reading from peers pauses while RaftActor has more than this many unacknowledged batches of messages."""
 BATCHES_PER_ACK = 16
 
 
 @final
-class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], TransportHandler, PeerNode):
+class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], TransportHandler):
     """Carries messages between members, and serves the peer listeners. Runs on a loop.
 
     Owns: the connections, the peer listeners' engine, pending requests for pages. Tells: RaftActor, ApplyActor
@@ -151,9 +134,9 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
         self._logger = logger
         self._links: RaftTransport
         self._engine: Engine
+        self._page_node: PageNode
         self._pages: PeerHandler
         self._cluster = MembershipUpdate((), (), "")
-        self._membership: Address[PromoteMember] | None = None
         self._observers: list[Address[PeerActivityUpdate]] = []
         self._round_trips: dict[MemberId, Histogram] = {}
         self._outgoing: OutgoingSnapshots
@@ -163,8 +146,6 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
         self._untaken = 0
         self._paused = False
         self._replies = PendingReplies(self.actor_ref, apply)
-        query: Delivery[ReportApplied] = Delivery(apply, ReportApplied(self.actor_ref))
-        self._reads: ReadIndexQueue[Callable[[], None]] = ReadIndexQueue(raft, self.actor_ref, query)
         self._incoming = IncomingSnapshots(self._replies, raft, worker, snap_folder, fs)
         self._tasks = Tasks(partial(dispatcher.fatal, type(self).__name__))
 
@@ -185,7 +166,17 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
             self._logger,
         )
         self._engine = self._make_engine(self._handle_http, self._links.take_over)
-        self._pages = PeerHandler(self)
+        self._page_node = PageNode(
+            self.actor_ref,
+            self._replies,
+            identity=self._identity,
+            apply=self._apply,
+            raft=self._raft,
+            lease=self._lease,
+            scheduler=self._dispatcher.scheduler,
+            clock=self._clock,
+        )
+        self._pages = PeerHandler(self._page_node)
         self._raft.tell(SetTransport(self.actor_ref))
         self._lease.tell(SetPeerClient(self.actor_ref, self._timeout_s))
         self._apply.tell(ObserveCluster(self.actor_ref))
@@ -213,18 +204,8 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
                 message.observer.tell(self._activity())
             case Reply():
                 self._replies.take(message.token, message.outcome)
-            case Tick():
-                self._reads.tick(message.now_s)
-            case ReadIndexResult():
-                self._reads.confirm(message, self._clock.monotonic_s())
-            case AppliedIndex():
-                for then in self._reads.take_applied(message.index):
-                    then()
-            case KeepAliveResults():
-                for token, ttl_s in message.answers:
-                    self._replies.take(token, ttl_s)
-            case SetPromotionHandler():
-                self._membership = message.handler
+            case Tick() | ReadIndexResult() | AppliedIndex() | KeepAliveResults() | SetPromotionHandler():
+                self._page_node.handle(message)
             case Collect():
                 message.reply_to.tell(Collected(message.round, self._samples()))
             case StartServing():
@@ -341,93 +322,6 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
 
         self._incoming.end(message, sink.file, with_verdict)
 
-    # -- requests of pages -------------------------------------------------------------------------------------------
-
-    @property
-    @override
-    def cluster_id(self) -> int:
-        return self._identity.cluster_id
-
-    @property
-    @override
-    def server_version(self) -> str:
-        return self._identity.server_version
-
-    @property
-    @override
-    def storage_version(self) -> str:
-        return self._cluster.storage_version
-
-    @property
-    @override
-    def cluster_version(self) -> str:
-        return self._cluster.version
-
-    @property
-    @override
-    def is_downgrading(self) -> bool:
-        return self._cluster.downgrade.enabled
-
-    @override
-    def members_json(self, then: Callable[[bytes], None]) -> None:
-        self._replies.query(CurrentCluster(), lambda cluster: then(cluster.to_json()))
-
-    @override
-    def catch_up(self, then: Callable[[], None]) -> None:
-        del self._reads.next[:-READS_MAX]
-        self._reads.add(supervision.bound(then), self._clock.monotonic_s())
-
-    @override
-    def promote(self, member: MemberId, then: Callable[[EtcdError | None], None]) -> None:
-        if self._membership is None:
-            then(NotLeader())
-            return
-        token = self._replies.expect(lambda outcome: then(outcome if isinstance(outcome, EtcdError) else None))
-        self._membership.tell(PromoteMember(token, member, self.actor_ref, may_forward=False))
-
-    @override
-    def renew(self, lease: LeaseId, ticket: Ticket | None, then: Callable[[int | Ticket | EtcdError], None]) -> None:
-        self._lease.tell(
-            KeepAlive(((self._replies.expect(then), lease),), self.actor_ref, may_forward=False, ticket=ticket)
-        )
-
-    @override
-    def lease_times(
-        self, lease: LeaseId, ticket: Ticket | None, then: Callable[[LeaseTimes | Ticket | EtcdError], None]
-    ) -> None:
-        self._lease.tell(
-            TimeToLive(self._replies.expect(then), lease, self.actor_ref, may_forward=False, ticket=ticket)
-        )
-
-    @override
-    def lease_keys(self, lease: LeaseId, then: Callable[[SortedKeys], None]) -> None:
-        self._replies.query(LeaseKeys(lease), then)
-
-    @override
-    def run(self, steps: Steps[bytes], then: Callable[[bytes], None]) -> None:
-        self._run_for_page(steps, then, READING)
-
-    def _run_for_page(self, steps: Steps[T], then: Callable[[T], None], priority: int) -> None:
-        owner = supervision.owner()
-
-        def end(outcome: T) -> None:
-            if not isinstance(outcome, Canceled):  # else the page has failed already
-                supervision.run(owner, then, outcome)
-
-        self._dispatcher.scheduler.run(supervised_steps(owner, steps), end, priority)
-
-    @override
-    def hash_kv(self, revision: int, then: Callable[[PeerHash | EtcdError], None]) -> None:
-
-        def with_view(found: tuple[View, HashKv | None]) -> None:
-            view, made = found
-            if made is not None:
-                then(peer_hash(made, view))
-            else:
-                self._run_for_page(hash_at_revision(view, revision), then, UPKEEP)
-
-        self._replies.query(HashSource(revision), with_view)
-
     # -- messages, snapshots and requests to members -----------------------------------------------------------------
 
     def _send(self, messages: Sequence[Message]) -> None:
@@ -440,7 +334,7 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
         self._links.send(plain)
 
     def _follow(self, cluster: MembershipUpdate) -> None:
-        self._cluster = cluster
+        self._cluster = self._page_node.cluster = cluster
         members = {member.id: dialled(member, self._listed) for member in cluster.members}
         if self._identity.member_id in members:
             # The store now contains this member, so it is more up to date than the list from the start.
@@ -505,15 +399,3 @@ async def _ask_alone(peer: Peer, asked: PeerRequest, headers: Sequence[tuple[str
 def _reply(asked: PeerRequest, answer: Answer | None) -> None:
     response = answer and PeerResponse(answer.status, answer.body, answer.headers.get("x-etcd-cluster-id", ""))
     asked.reply_to.tell(Reply(asked.token, response))
-
-
-def hash_at_revision(view: View, revision: int) -> Steps[PeerHash]:
-    """Return the hash of *view* at *revision* for another member.
-
-    Members request the latest hash by its revision number. A request for 0 comes from a leader running etcd that still
-    has the hash of a compaction at revision 0. It compares that hash with the response, and would mistake the latest
-    hash for corruption.
-    """
-    crc32c = google_crc32c.extend
-    made = (yield from hash_kv_steps(view, revision, crc32c)) if revision else hash_at_zero(crc32c)
-    return peer_hash(made, view)

@@ -355,7 +355,7 @@ def test_an_invalid_member_id_is_not_found(transport: Transport, member: str) ->
 def test_renewals_are_answered_by_token(transport: Transport) -> None:
     """Other members forward their clients' renewals to this one."""
     answers: list[object] = []
-    transport.actor.renew(5, None, answers.append)
+    transport.actor._page_node.renew(5, None, answers.append)
     renew = transport.lease.last(KeepAlive)
     transport.tell(KeepAliveResults([(token, 10) for token, _ in renew.asks]))
     assert answers == [10]

@@ -223,7 +223,7 @@ class SimPeers:
                 self._observers.append(message.observer)
                 message.observer.tell(PeerActivityUpdate(self._active_since_s))
             case SetPromotionHandler():
-                self.pages.judge = message.handler
+                self.pages.tell(message)
             case _:
                 pass
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import google_crc32c
 
-from actcd.actors.peer_transport.actor import hash_at_revision
+from actcd.actors.peer_transport.page_node import hash_at_revision
 from actcd.cli.data.restore import raise_revision
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.key_encoding import history_key, record_key
