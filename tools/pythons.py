@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Iterable, Mapping, Sequence
 
 ROOT: Final = Path(__file__).resolve().parents[1]
 FOLDER: Final = ROOT / "build" / "pythons"
@@ -50,9 +50,9 @@ def one_of_each(pythons: Iterable[Path]) -> dict[str, Path]:
     return {name: found[name] for minor in MINORS if (name := f"3.{minor}") in found}
 
 
-def interpreter(name: str) -> Path:
-    """Return the interpreter that *name* means: a version, such as 3.13, or a program."""
-    if found := one_of_each(candidates()).get(name) or shutil.which(name):
+def interpreter(name: str, installed: Mapping[str, Path]) -> Path:
+    """Return the interpreter that *name* means: an *installed* version, such as 3.13, or a program."""
+    if found := installed.get(name) or shutil.which(name):
         return Path(found)
     raise SystemExit(f"Python {name} is not installed: it is neither on the path, nor a version of pyenv")
 
@@ -92,7 +92,8 @@ def main(arguments: Sequence[str]) -> int:
     end = [*arguments, "--"].index("--")
     named, options = arguments[:end], arguments[end + 1 :]
     steps = [*STEPS, *((*PYTEST, *suite, *options) for suite in SUITES)]
-    pythons = one_of_each(map(interpreter, named) if named else candidates())
+    installed = one_of_each(candidates())
+    pythons = one_of_each([interpreter(name, installed) for name in named]) if named else installed
     failed = []
     for version, python in pythons.items():
         oldest = version == f"3.{MINORS[0]}"

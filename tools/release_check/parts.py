@@ -30,6 +30,7 @@ class Part(NamedTuple):
 ETCD: Final = ("reference",)
 KUBERNETES: Final = ("build/deploy/bin/helm",)
 THREADS: Final = "ACTCD_TEST_DISPATCHER=threads"
+PYTHONS: Final = [Part(f"python-3.{minor}", f"test-pythons PYTHONS=3.{minor}", 2) for minor in MINORS]
 
 PARTS: Final = (
     Part("check", "check", 2, reads_documents=True),
@@ -63,8 +64,8 @@ PARTS: Final = (
     Part("archive", "test-archive", 2, needs=ETCD),
     Part("neighbours", "test-neighbours", 2, needs=ETCD),
     Part("lives", "test-lives", 2, ("SEEDS", 6)),
-    *(Part(f"python-3.{minor}", f"test-pythons PYTHONS=3.{minor}", 2) for minor in MINORS),
+    *PYTHONS,
 )
 """In the order in which they start."""
-GROUPS: Final = {"pythons": [f"python-3.{minor}" for minor in MINORS]}
+GROUPS: Final = {"pythons": [part.name for part in PYTHONS]}
 """Names that select several parts."""

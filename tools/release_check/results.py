@@ -52,7 +52,7 @@ def summary_of(log: str) -> str:
 
 
 def failed_seed_of(log: str) -> int | None:
-    """Return the first seed for which *log* has a command to replay it."""
+    """Return the lowest failed seed. Runners print a line "replay: ..." into *log* for each one."""
     return min(map(int, re.findall(r"^replay: .* (?:--seed |SEED=)(\d+)", log, re.MULTILINE)), default=None)
 
 

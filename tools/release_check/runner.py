@@ -10,7 +10,7 @@ from concurrent.futures import FIRST_COMPLETED, CancelledError, Future, ThreadPo
 from contextlib import contextmanager
 from pathlib import Path
 from threading import Event
-from typing import Final
+from typing import Final, NamedTuple
 
 from tools.release_check import results
 from tools.release_check.parts import Part
@@ -40,6 +40,33 @@ def _say(text: str) -> None:
     print(f"{time.strftime('%X')} {text}\n", end="", flush=True)
 
 
+class Outcome(NamedTuple):
+    passed: bool
+    seconds: float
+    timed_out: bool
+
+
+def _make(part: Part, command: list[str], root: Path, log: Path, scale: float, cancelled: Event) -> Outcome:
+    """Build what *part* needs, and run its *command*. After a failure, the temporary files of the tests are kept."""
+    log.write_text(" ".join(command) + "\n")
+    _say(f"{part.name} starts: {' '.join(command)}")
+    scratch = tempfile.mkdtemp(prefix="actcd-")  # runs of pytest delete each other's default folders
+    options = f"PYTEST_OPTIONS=--strict-skips --basetemp={scratch}"
+    began_s = time.monotonic()
+    passed = timed_out = False
+    try:
+        with _locked(root / FOLDER / "prerequisites.lock", cancelled):
+            built = execute(["make", "compiled", "MUST_COMPILE=1", *part.needs], root, log, TIMEOUT_S, cancelled)
+        began_s = time.monotonic()
+        passed = built and execute([*command, options], root, log, TIMEOUT_S * max(1, scale), cancelled)
+    except TimeoutError:
+        timed_out = True
+    finally:
+        if passed or cancelled.is_set():
+            shutil.rmtree(scratch, ignore_errors=True)
+    return Outcome(passed, time.monotonic() - began_s, timed_out)
+
+
 def run_part(part: Part, root: Path, scale: float, cancelled: Event) -> None:
     """Run *part* unless it has passed. After a failure, it begins with the failed seed, and no smaller budget."""
     folder = root / FOLDER
@@ -51,30 +78,14 @@ def run_part(part: Part, root: Path, scale: float, cancelled: Event) -> None:
         seed = random.randrange(1, 10**9)
         if runs and not runs[-1].passed:
             seed, scale = runs[-1].failed_seed or runs[-1].seed, max(scale, runs[-1].scale)
-        command, log = part.command(scale, seed), folder / f"{part.name}-{len(runs) + 1}.log"
-        log.write_text(" ".join(command) + "\n")
-        _say(f"{part.name} starts: {' '.join(command)}")
-        scratch = tempfile.mkdtemp(prefix="actcd-")  # runs of pytest delete each other's default folders
-        command.append(f"PYTEST_OPTIONS=--strict-skips --basetemp={scratch}")
-        began_s = time.monotonic()
-        try:
-            with _locked(folder / "prerequisites.lock", cancelled):
-                built = execute(["make", "compiled", "MUST_COMPILE=1", *part.needs], root, log, TIMEOUT_S, cancelled)
-            began_s = time.monotonic()
-            passed = built and execute(command, root, log, TIMEOUT_S * max(1, scale), cancelled)
-            summary = results.summary_of(log.read_text(errors="replace"))
-        except TimeoutError:
-            passed, summary = False, "timed out"
-        except CancelledError:
-            shutil.rmtree(scratch, ignore_errors=True)
-            raise
-        if passed:
-            shutil.rmtree(scratch, ignore_errors=True)
+        log = folder / f"{part.name}-{len(runs) + 1}.log"
+        passed, seconds, timed_out = _make(part, part.command(scale, seed), root, log, scale, cancelled)
         if edited := dict(times.items() - modification_times(root, with_documents=True).items()):
             _say(f"{part.name} has to run again: {min(edited)} was edited meanwhile")
             source = source._replace(code="edited during the run")
-        failed_seed = results.failed_seed_of(log.read_text(errors="replace"))
-        run = results.Run(source, scale, seed, passed, time.monotonic() - began_s, summary, failed_seed)
+        output = log.read_text(errors="replace")
+        summary = "timed out" if timed_out else results.summary_of(output)
+        run = results.Run(source, scale, seed, passed, seconds, summary, results.failed_seed_of(output))
         results.save(folder, part, [*runs, run])
         _say(f"{part.name} passed" if passed else f"{part.name} FAILED: see {log.relative_to(root)}")
 

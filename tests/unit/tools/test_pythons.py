@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from tools.pythons import interpreter, main, one_of_each
+from tools.pythons import candidates, interpreter, main, one_of_each
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -32,6 +32,7 @@ def test_a_version_that_is_not_installed_fails_before_any_test(tmp_path, monkeyp
     fake_python(tmp_path, "python3.12", "3.12")
     monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.setenv("PYENV_ROOT", str(tmp_path))
-    assert interpreter("3.12") == interpreter(str(tmp_path / "python3.12")) == tmp_path / "python3.12"
+    installed, program = one_of_each(candidates()), tmp_path / "python3.12"
+    assert interpreter("3.12", installed) == interpreter(str(program), installed) == program
     with pytest.raises(SystemExit, match=r"3\.14 is not installed"):
         main(["3.12", "3.14"])
