@@ -44,7 +44,7 @@ class CopyCheck:
         """None while a step is under way."""
         self._retry_s = POLL_S
         self._mark = b""
-        """The snapshot to which the next two fields belong."""
+        """Identifies the received snapshot that is being verified. A newer one resets `_own` and `_equal`."""
         self._own: HashKv | None = None
         self._equal: set[MemberId] = set()
 

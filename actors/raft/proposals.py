@@ -65,7 +65,7 @@ class Proposals:
             self._propose(message, self._tick_count)
 
     def release_gathered(self) -> None:
-        """Propose what was gathered, unless it can wait without missing a sync."""
+        """Pass the gathered proposals to raft, unless the leader is still writing and the batch has room."""
         if self._gathered and not self._may_gather():
             gathered, self._gathered, self._gathered_bytes = self._gathered, [], 0
             for message in gathered:

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from actcd.core.types import MemberId
 
 AGREED_S: Final = 10.0
-"""Time for which the members must have had the same list before one is removed by it. A file may be half written."""
+"""An unlisted member is removed only after all have had the same list for this long: a file may be half written."""
 
 STEADY_S: Final = 5.0
 """Time for which a learner must have been healthy before its promotion."""
@@ -25,7 +25,7 @@ SILENT_S: Final = 60.0
 """Time after which a silent learner makes way for another seat."""
 
 HASHES_S: Final = 60.0
-"""Time for which a complete comparison of hashes counts."""
+"""Time after which the hashes of the members are compared again, if all of them have answered."""
 
 
 class Memory:
@@ -80,7 +80,7 @@ class Memory:
         return self._now_s - self._agreed_since_s
 
     def is_steady(self, learner: MemberId) -> bool:
-        """Return whether *learner* has been healthy for STEADY_S, and has applied what was committed before."""
+        """Return whether *learner* has been healthy for STEADY_S, and has applied the commits before that period."""
         return learner in self._steady
 
     def silent_s(self, learner: MemberId) -> float:
