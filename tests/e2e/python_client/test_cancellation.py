@@ -198,10 +198,16 @@ async def snapshots(client, run):
 
 async def administration(client, run):
     """Most of these calls are rejected, because their member, user or role does not exist."""
+    # An old etcd may drop a change of the members that follows another one closely, and then never answers it.
+    async with AsyncClient(client.endpoints, timeout=3) as impatient:
+        admin = impatient.admin
+        for call in (admin.update_member(1, "no URL"), admin.promote_member(1), admin.remove_member(1)):
+            with suppress(EtcdError):
+                await run(call)
     admin = client.admin
     for call in (
-        *(admin.members(), admin.add_member("no URL"), admin.update_member(1, "no URL"), admin.promote_member(1)),
-        *(admin.remove_member(1), admin.move_leader(1), admin.alarms(), admin.disarm(), admin.defragment()),
+        *(admin.members(), admin.add_member("no URL"), admin.move_leader(1)),
+        *(admin.alarms(), admin.disarm(), admin.defragment()),
         *(admin.is_auth_enabled(), admin.enable_auth(), admin.disable_auth(), admin.users(), admin.roles()),
         *(admin.add_user("", None), admin.change_password("", ""), admin.delete_user("a"), admin.add_role("")),
         *(admin.delete_role("a"), admin.grant_role("a", "a"), admin.revoke_role("a", "a"), admin.permissions("a")),

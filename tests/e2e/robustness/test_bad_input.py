@@ -68,6 +68,7 @@ EXCEPTIONS: Final = {
     "progress requests in JSON": "See differential.py. Never sent to routes.",
     "streams that end before their first message": "3.5.1 reports an exceeded deadline in three different forms. "
     "Only the text is compared.",
+    "negative filters of a watch": "3.5.1 cannot decode what its own gateway makes of them. 3.7 ignores them.",
     "routes of 3.6": "3.5.1 does not have maintenance/hashkv and others, or has them under another name.",
     "permissions for empty ranges": "Rejected since 3.6, before the role is looked up.",
     "passwords of more than 72 bytes": "Rejected by bcrypt in later releases, truncated in 3.5.1.",
@@ -261,6 +262,8 @@ def streams_agree(page: Page, theirs: list[Any], ours: list[Any]) -> bool:
             return True
     if "snapshot" in page.path and "etcdserver: too many requests" in str(ours):
         return True
+    if re.search(rb'"filters":\s*\[[^]]*-\d', page.body) and "WatchRequest: illegal tag 0" in str(theirs):
+        return "unmarshal" not in str(ours)
     if len(theirs) != len(ours):
         return False
     for their, our in zip(theirs, ours, strict=True):
