@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from actcd.archive.errors import BrokenTimeline, DamagedSegment
@@ -66,6 +68,15 @@ def sound_cover(
         else:
             _check_unique(sound, revision, opened((cover.base, *cover.changes)[-1]), opened)
             return cover
+
+
+def check_last_overlap(timeline: Timeline, opened: Callable[[Entry], Segment]) -> None:
+    """Raise BrokenTimeline if the last segments of changes that overlap are of two stores. Damaged ones are ignored."""
+    for earlier, later in reversed(list(pairwise(timeline.changes))):
+        if later.first_revision <= (shared := min(earlier.last_revision, later.last_revision)):
+            with suppress(DamagedSegment):
+                _check_unique(timeline, shared, opened(later), opened)
+            return
 
 
 def _check_unique(timeline: Timeline, revision: int, chosen: Segment, opened: Callable[[Entry], Segment]) -> None:

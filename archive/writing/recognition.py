@@ -12,11 +12,12 @@ from __future__ import annotations
 from contextlib import closing, suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from actcd.archive.errors import DamagedSegment, OtherHistory
+from actcd.archive.errors import BrokenTimeline, DamagedSegment, OtherHistory
 from actcd.archive.format.base import auth_version_in
 from actcd.archive.format.digests import digests_of, first_difference
 from actcd.archive.format.layout import Position
 from actcd.archive.timelines.identity import Refused, read_identity
+from actcd.archive.timelines.lineage import Line
 from actcd.archive.timelines.origin import Origin
 from actcd.archive.timelines.writer_lock import Claim
 from actcd.archive.writing.events import Fragments, rows_of
@@ -28,10 +29,10 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from actcd.archive.buckets.objects import Objects
+    from actcd.archive.format.catalog import Timeline
     from actcd.archive.format.digests import Digests
     from actcd.archive.format.encryption import Recipients
     from actcd.archive.format.layout import AuthMark, AuthVersion
-    from actcd.archive.timelines.lineage import Line
     from actcd.archive.writing.source import Source
 
 _EMPTY: Final = Position(2, 1)
@@ -135,6 +136,14 @@ def confirm(source: Source, tip: Tip) -> Tip:
     """Compare *tip* with the store. Raises OtherHistory and EtcdError."""
     check_position(source, tip.known)
     return tip._replace(is_confirmed=check_digests(source, tip.known))
+
+
+def confirm_end(source: Source, objects: Objects, timeline: Timeline) -> Tip:
+    """Return the end of a *timeline* that was the store's so far. Raises BrokenTimeline, ObjectsError and EtcdError."""
+    try:
+        return confirm(source, read_tip(objects, Line(objects, timeline, ())))
+    except OtherHistory as error:
+        raise BrokenTimeline(f"the end of timeline {timeline.number} is of another store: {error}") from error
 
 
 def find_timeline(source: Source, objects: Objects, lines: Sequence[Line]) -> Tip:

@@ -238,11 +238,16 @@ class Simulation:
         self.others.append(Endpoint(self._with_id(self._restored_store(f"drill{next(self.numbers)}"))))
         self._start("m0", self.others[-1])
 
-    def copy_disk(self):
-        """Start a copy with the same raft log. Its writer may take the lock while the old one is about to upload."""
+    def start_copy(self):
+        """Start a copy with the same raft log, and return it."""
         self.others.append(Endpoint(self.production.store.copied(f"copy{next(self.numbers)}")))
         self._start("m0", self.others[-1])
         self._copied_s = self._mute_s = self.now_s
+        return self.others[-1].store
+
+    def copy_disk(self):
+        """The writer of the copy may take the lock while the old one is about to upload."""
+        self.start_copy()
         if self.chance.random() < 0.7:
             self._pause(self._of(self.production), self.chance.uniform(3, 25))
 

@@ -9,7 +9,7 @@ from tests.archive_sim.simulation import Simulation
 from tests.samples import sampled
 
 
-@pytest.mark.parametrize("seed", sampled([22, 87, 111, 2126], 22))
+@pytest.mark.parametrize("seed", sampled([22, 87, 111, 2126, 705767589, 800000035, 800000613, 800000667], 22))
 def test_restores_are_right_and_alerts_are_true(seed):
     Simulation(seed).run()
 

@@ -6,6 +6,7 @@ from actcd.archive import Archive, ChoiceNeeded
 from actcd.archive.timelines.identity import read_identity
 from tests.archive_sim.bucket import Access
 from tests.archive_sim.simulation import Simulation
+from tests.archive_sim.store import Endpoint
 
 
 @pytest.fixture(params=[False, True], ids=["one id", "successors"])
@@ -57,6 +58,18 @@ def test_an_old_disk_of_a_restored_store_is_no_further_restore(world):
     assert default(world) is None
 
 
+def test_the_alert_fires_if_an_earlier_timeline_of_a_write_once_bucket_goes_on(world):
+    world.bucket.denies_deletes = world.bucket.denies_overwrites = True
+    old = world.production.store
+    restore(world)
+    world.scheduler.run(200)
+    assert default(world) == 2
+    old.is_up = True
+    world.others.append(Endpoint(old))
+    world._start("m0", world.others[-1])
+    assert default(world) is None
+
+
 def test_an_adoption_dismisses_a_later_timeline_until_that_goes_on(world):
     world.drill()
     (drill,) = world.others
@@ -79,3 +92,45 @@ def test_a_timeline_of_which_only_the_lock_has_not_expired_still_needs_a_choice(
     objects.delete([path for path, _ in objects.list(folder) if "writer" not in path])
     with pytest.raises(ChoiceNeeded):
         Archive(objects).point()
+
+
+@pytest.mark.parametrize("is_write_once", [False, True])
+@pytest.mark.parametrize("is_idle", [False, True])
+def test_a_copy_of_the_disk_that_gets_ahead_is_not_the_default(world, is_write_once, is_idle):
+    """If the bucket forbids replacing the lock, both writers believe that they hold it."""
+    world.bucket.denies_deletes = world.bucket.denies_overwrites = is_write_once
+    if is_idle:
+        world.rest()
+    copy = world.start_copy()
+    for _ in range(25):
+        copy.write(world.chance, world.now_s)
+        world.scheduler.run(1)
+    with pytest.raises(ChoiceNeeded):
+        Archive(Access(world.bucket)).point()
+    assert default(world) is None
+    for endpoint in (world.production, *world.others):
+        restored = world._restore(timeline=world._green_timeline(endpoint))
+        assert restored.live == endpoint.store.state(restored.point.revision)
+
+
+def test_a_copy_that_differs_only_in_its_users_leaves_the_timeline_of_a_write_once_bucket(world):
+    """Otherwise, each writer would keep replacing the users of the other."""
+    world.bucket.denies_deletes = world.bucket.denies_overwrites = True
+    world.rest()
+    copy = world.start_copy()
+    world.scheduler.run(5)
+    world.production.store.change_users(world.now_s, is_enabled=False)
+    world.scheduler.run(200)
+    assert [world._restore(timeline=number).auth for number in (1, 2)] == [world.production.store.auth, copy.auth]
+
+
+def test_two_writers_of_one_store_share_the_timeline_of_a_write_once_bucket(world):
+    world.bucket.denies_deletes = world.bucket.denies_overwrites = True
+    world._start("m0", world.production)
+    for _ in range(6):
+        world.pause_writer()
+        world.production.store.change_users(world.now_s, is_enabled=False)
+        world.scheduler.run(30)
+    assert default(world) == 1
+    assert sum(each.status().writing for each in world.writers) > 1
+    assert not any(each.status().failure_count for each in world.writers)

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from functools import cache
 from typing import TYPE_CHECKING, Final, final
 
 from actcd.archive.errors import ArchiveError, ObjectExists, ObjectsError, OtherHistory
 from actcd.archive.format.catalog import Catalog, Timeline, changes_from
+from actcd.archive.format.joins import check_last_overlap
 from actcd.archive.timelines.identity import keep_claim
 from actcd.archive.timelines.lineage import Line, lines_of
 from actcd.archive.timelines.origin import origin_path
@@ -17,7 +19,7 @@ from actcd.archive.writing.recognition import (
     archived_auth,
     check_encryption,
     check_position,
-    confirm,
+    confirm_end,
     find_timeline,
     new_origin,
     read_tip,
@@ -33,7 +35,7 @@ if TYPE_CHECKING:
     from actcd.archive.writing.recognition import Tip
 
 _COMPARE_S: Final = 10.0
-"""Interval at which a writer that stands by compares the end of the timeline with its store."""
+"""Interval at which a writer compares the end of the timeline with its store."""
 _STANDBY_TIMEOUT_S: Final = 2.0
 
 
@@ -104,6 +106,8 @@ class LockActor(Job):
             world.logger.warning("another writer has taken over the archive", writer=_name(self._lock))
             self.tell(Displaced())
             return None
+        elif world.now_s() - self._compared_s >= _COMPARE_S:
+            self._check_other_writers(self._lock)
         if not (self._is_held or self._tip):  # a timeline has just been begun
             return 0.01
         return min(2 * world.poll_s, 1.0) if self._is_held else min(world.poll_s, RENEW_S)
@@ -198,6 +202,24 @@ class LockActor(Job):
             self._broken, self._activity = 0, None
         self._has_written = False
 
+    def _list_newest(self, lock: WriterLock) -> Timeline:
+        """Return the segments of changes from the newest one of the last listing on."""
+        first = self._newest.changes[-1].first_revision if self._newest.changes else 0
+        return Catalog.of(self.world.objects.list(*changes_from(lock.timeline, first))).newest
+
+    def _check_other_writers(self, lock: WriterLock) -> None:
+        """Raise BrokenTimeline if another store writes this timeline, too. Restores would take the one that is ahead.
+
+        The lock does not show that second writer if the bucket forbids replacing objects.
+        """
+        world = self.world
+        self._compared_s = world.now_s()
+        self._newest = self._list_newest(lock)
+        if self._newest.last_revision > self._progress.revision:
+            confirm_end(world.source, world.objects, self._newest)
+        elif lock.is_frozen:
+            check_last_overlap(self._newest, cache(lambda entry: world.objects.segment(entry.path, entry.size_bytes)))
+
     # -- standing by -------------------------------------------------------------------------------------------------
 
     @property
@@ -224,9 +246,8 @@ class LockActor(Job):
             _, revision = cluster_and_revision(world.source, _STANDBY_TIMEOUT_S)
             is_due = now_s - self._compared_s >= _COMPARE_S
             if revision != self._archived or is_due:
-                first = self._newest.changes[-1].first_revision if self._newest.changes else 0
-                found = Catalog.of(world.objects.list(*changes_from(lock.timeline, first))).newest
-                if first and not found.changes:  # merged, or lost
+                found = self._list_newest(lock)
+                if self._newest.changes and not found.changes:  # merged, or lost
                     self._find()
                     return
                 self._newest = found if found.changes else self._newest
@@ -240,9 +261,8 @@ class LockActor(Job):
     def _compare(self, lock: WriterLock) -> bool:
         """Return whether the end of the timeline is still that of this store."""
         world = self.world
-        line = Line(world.objects, Timeline(lock.timeline, self._newest.entries), ())
         try:
-            self._tip = confirm(world.source, read_tip(world.objects, line))
+            self._tip = confirm_end(world.source, world.objects, Timeline(lock.timeline, self._newest.entries))
         except (ObjectsError, OtherHistory):  # a segment may have been merged; if the archive is down, _find fails too
             return False
         self._compared_s = world.now_s()

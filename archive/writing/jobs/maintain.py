@@ -7,20 +7,21 @@ from contextlib import suppress
 from functools import cache
 from typing import TYPE_CHECKING, Final, final
 
-from actcd.archive.errors import BrokenTimeline, DamagedSegment, Denied, OtherHistory
+from actcd.archive.errors import BrokenTimeline, DamagedSegment, Denied
 from actcd.archive.format.base import auth_version_in
 from actcd.archive.format.catalog import AUTH, BASE, Catalog, NotCovered, Timeline, changes_from
 from actcd.archive.format.joins import agree, check, sound_cover
+from actcd.archive.format.layout import UNREADABLE_AUTH
 from actcd.archive.timelines import upkeep
 from actcd.archive.timelines.addresses import keep_peer_urls
 from actcd.archive.timelines.identity import keep_claim, set_owner
-from actcd.archive.timelines.lineage import Line, candidates, lines_of
+from actcd.archive.timelines.lineage import candidates, lines_of
 from actcd.archive.timelines.origin import keep_origin, read_origin
 from actcd.archive.timelines.writer_lock import read_claim
 from actcd.archive.writing.jobs.job import Job
 from actcd.archive.writing.jobs.messages import Check, CheckDue, Checked, Doubted
-from actcd.archive.writing.recognition import confirm, read_tip
-from actcd.archive.writing.source import peer_urls
+from actcd.archive.writing.recognition import confirm_end
+from actcd.archive.writing.source import auth_version, peer_urls
 from actcd.override import override
 
 if TYPE_CHECKING:
@@ -58,6 +59,8 @@ class UpkeepActor(Job):
         self._origin = start.tip.line.origin
         self._doubt = ""
         self._last_number = self._timeline
+        self._other_ends: dict[int, int] = {}
+        """For each other timeline, its last revision in the last listing of the whole archive."""
         self._others: object = None
         """What the timelines before and after this one showed in the last round."""
         self._first_revision = 0
@@ -101,7 +104,7 @@ class UpkeepActor(Job):
         if keep_claim(world.objects, self._cluster_id, order.time_ms):
             world.logger.warning("wrote the missing archive.json again", url=world.objects.url)
         self._origin = keep_origin(world.objects, self._timeline, self._origin)  # before the check, which can fail
-        timeline = self._list()
+        timeline = self._list(self._timeline, self._first_revision)
         cover = self._check(timeline, order)
         keep_peer_urls(world.objects, self._timeline, peer_urls(world.source))
         self._check_default()
@@ -115,11 +118,12 @@ class UpkeepActor(Job):
         self._has_worked = True
         return ROUND_S
 
-    def _list(self) -> Timeline:
-        objects, folder = self.world.objects, f"{self._timeline:04}"
+    def _list(self, number: int, first_revision: int) -> Timeline:
+        """Return a timeline without the changes that begin before *first_revision*."""
+        objects, folder = self.world.objects, f"{number:04}"
         listed = objects.list(f"{folder}/{BASE}") + objects.list(f"{folder}/{AUTH}")
-        listed += objects.list(*changes_from(self._timeline, self._first_revision))
-        return Catalog.of(listed).newest if listed else Timeline(self._timeline, ())
+        listed += objects.list(*changes_from(number, first_revision))
+        return Catalog.of(listed).newest if listed else Timeline(number, ())
 
     def _segment(self, entry: Entry) -> Segment:
         """Return a segment that has been read back. Raises DamagedSegment."""
@@ -136,10 +140,7 @@ class UpkeepActor(Job):
     def _check(self, timeline: Timeline, order: Check) -> Cover | None:
         """Report whether the last state can be restored, and return its segments. Raises OtherHistory."""
         world = self.world
-        try:
-            confirm(world.source, read_tip(world.objects, Line(world.objects, timeline, ())))
-        except OtherHistory as error:
-            raise BrokenTimeline(f"the end of timeline {self._timeline} is of another store: {error}") from error
+        confirm_end(world.source, world.objects, timeline)
         self._reread()
         faults = dict(self._damaged)
         revision = max(order.revision, timeline.last_revision)
@@ -157,7 +158,11 @@ class UpkeepActor(Job):
         auth = timeline.auth_at(revision)
         before, self._mismatch = self._mismatch, None
         with suppress(DamagedSegment):
-            if order.auth not in {None, auth_version_in(self._segment(auth or cover.base))}:
+            archived = auth_version_in(self._segment(auth or cover.base))
+            if order.auth not in {None, archived}:
+                # The store is asked again, because its users may have changed since the order.
+                if order.auth != UNREADABLE_AUTH and archived.revision > auth_version(world.source).revision:
+                    raise BrokenTimeline(f"the last users and roles of timeline {self._timeline} are of another store")
                 self._mismatch = auth
         is_foreign = before is not None and before == self._mismatch
         is_missing = auth in self._damaged or self._has_lost(timeline) or is_foreign
@@ -188,6 +193,8 @@ class UpkeepActor(Job):
         others = (
             [read_claim(objects, each) for each in range(self._last_number + 1) if each != number],
             [read_origin(objects, each) for each in range(number, self._last_number + 2)],
+            # A lock stays the same while segments renew it, or if the bucket forbids replacing it.
+            [self._list(each, revision + 1).entries for each, revision in self._other_ends.items()],
         )
         if not self._doubt and others == self._others:
             return
@@ -200,6 +207,7 @@ class UpkeepActor(Job):
             with suppress(Denied):
                 set_owner(objects, lines, self._cluster_id)
         self._others, self._last_number = others, lines[-1].number
+        self._other_ends = {each.number: each.timeline.last_revision for each in lines if each.number != number}
         if doubt != self._doubt:
             self._doubt = doubt
             self.tell(Doubted(doubt))

@@ -87,6 +87,8 @@ class WriterActor(NodeActor[object]):
             case m.Failed(error=Refused() as refusal):
                 self._refusal = refusal
                 self._stop()
+            case m.Failed(error=BrokenTimeline()) if self._session is not None:
+                self._fail(self._session, message)
             case m.Failed() if not self._is_stopping:
                 self._errors.note(message.job, message.error)
                 if self._session is None:
