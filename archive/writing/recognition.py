@@ -1,10 +1,11 @@
 """Find the timeline of a store. The cluster id is not enough: a restored or emptied store may have the same.
 
-A store is identified by two things that etcd and actcd both report, so that nothing has to be written to it:
+A store is identified by three things that etcd and actcd both report, so that nothing has to be written to it:
 
 - Its raft log, which every restore begins anew. In one log the index only grows, and each revision takes an entry. So
   a store whose index is lower than recorded, or whose revision has risen by more than its index, is another one.
 - The digests of its last revisions. They tell copies of a disk apart, which have the same log, once these differ.
+- The revision of its users and roles, which only grows. It tells copies apart whose keys are still the same.
 """
 
 from __future__ import annotations
@@ -21,8 +22,8 @@ from actcd.archive.timelines.lineage import Line
 from actcd.archive.timelines.origin import Origin
 from actcd.archive.timelines.writer_lock import Claim
 from actcd.archive.writing.events import Fragments, rows_of
-from actcd.archive.writing.source import cluster_and_revision, log_index, watch
-from actcd.client.errors import Unavailable
+from actcd.archive.writing.source import auth_version, cluster_and_revision, log_index, watch
+from actcd.client.errors import EtcdError, Unavailable
 from actcd.proto.rpc_pb2 import WatchResponse
 
 if TYPE_CHECKING:
@@ -101,6 +102,13 @@ def check_digests(source: Source, known: Landmarks) -> bool:
     return known.revision <= 1
 
 
+def check_users(source: Source, archived: AuthVersion | None) -> None:
+    """Raise BrokenTimeline if the *archived* users are newer than those of the store, provided that it reports them."""
+    with suppress(EtcdError):
+        if archived and (revision := auth_version(source).revision) < archived.revision:
+            raise BrokenTimeline(f"the users are at revision {revision}, and were at {archived.revision} before")
+
+
 def _replay(source: Source, first: int, last: int) -> tuple[dict[int, int], int]:
     """Return the store's digests of these revisions, or else its compacted revision."""
     found: dict[int, int] = {}
@@ -158,6 +166,7 @@ def find_timeline(source: Source, objects: Objects, lines: Sequence[Line]) -> Ti
     for tip in sorted(tips, key=lambda tip: (tip.known.position, tip.line.number), reverse=True):  # the closest first
         try:
             found = confirm(source, tip)
+            check_users(source, archived_auth(objects, tip.line))
         except OtherHistory as error:
             fault = fault or error
             continue

@@ -60,6 +60,8 @@ class LockActor(Job):
         self._release: Release | None = None
         self._has_written = False
         """Whether the last timeline was held by this process, so that no other writer has to be waited for."""
+        self._begun = 0
+        """The last timeline that this process has begun."""
         self._broken = 0
         """This timeline and earlier ones must not be continued."""
         self._tip: Tip | None = None
@@ -152,7 +154,8 @@ class LockActor(Job):
         position = check_position(world.source, tip.known)
         self._note(tip, position.revision)
         auth = archived_auth(objects, tip.line)
-        if lock.is_free(now_s, self._archived, self._comparable(position.revision)) and lock.take(now_s):
+        is_free = lock.is_free(now_s, self._archived, self._comparable(position.revision))
+        if is_free and not self._is_reserved(tip) and lock.take(now_s):
             self._is_held, self._has_written, self._tip, self._progress = True, True, None, Progress()
             if lock.is_frozen:
                 world.logger.warning("the lock cannot be replaced, so several writers may write", url=objects.url)
@@ -163,6 +166,13 @@ class LockActor(Job):
             world.logger.info("another writer writes the archive", writer=_name(lock))
         self._holder = _name(lock)
         self._report(position.revision)
+
+    def _is_reserved(self, tip: Tip) -> bool:
+        """Return whether another writer has just begun the timeline. While it is empty, many stores would match it."""
+        origin = tip.line.origin
+        if origin is None or origin.is_adopted or tip.known.revision or tip.line.number == self._begun:
+            return False
+        return abs(self.world.clocks().wall_ms - origin.began_ms) < STALE_S * 1000
 
     def _has_rival(self, lines: Sequence[Line], reason: OtherHistory) -> bool:
         """Return whether another store is archived beside this one. Raises AnotherStore until that is known."""
@@ -195,6 +205,7 @@ class LockActor(Job):
             origin = origin._replace(ends=self._first_ends)
         with suppress(ObjectExists):  # another writer was faster, perhaps for the same store
             world.objects.put_new(origin_path(number), origin.encode())
+            self._begun = number
             if lines:
                 world.logger.warning("began a new timeline", timeline=number, reason=str(reason))
             if self._broken and self._lock is not None:

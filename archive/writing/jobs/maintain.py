@@ -7,11 +7,10 @@ from contextlib import suppress
 from functools import cache
 from typing import TYPE_CHECKING, Final, final
 
-from actcd.archive.errors import BrokenTimeline, DamagedSegment, Denied
+from actcd.archive.errors import DamagedSegment, Denied
 from actcd.archive.format.base import auth_version_in
 from actcd.archive.format.catalog import AUTH, BASE, Catalog, NotCovered, Timeline, changes_from
 from actcd.archive.format.joins import agree, check, sound_cover
-from actcd.archive.format.layout import UNREADABLE_AUTH
 from actcd.archive.timelines import upkeep
 from actcd.archive.timelines.addresses import keep_peer_urls
 from actcd.archive.timelines.identity import keep_claim, set_owner
@@ -20,8 +19,8 @@ from actcd.archive.timelines.origin import keep_origin, read_origin
 from actcd.archive.timelines.writer_lock import read_claim
 from actcd.archive.writing.jobs.job import Job
 from actcd.archive.writing.jobs.messages import Check, CheckDue, Checked, Doubted
-from actcd.archive.writing.recognition import confirm_end
-from actcd.archive.writing.source import auth_version, peer_urls
+from actcd.archive.writing.recognition import check_users, confirm_end
+from actcd.archive.writing.source import peer_urls
 from actcd.override import override
 
 if TYPE_CHECKING:
@@ -160,9 +159,7 @@ class UpkeepActor(Job):
         with suppress(DamagedSegment):
             archived = auth_version_in(self._segment(auth or cover.base))
             if order.auth not in {None, archived}:
-                # The store is asked again, because its users may have changed since the order.
-                if order.auth != UNREADABLE_AUTH and archived.revision > auth_version(world.source).revision:
-                    raise BrokenTimeline(f"the last users and roles of timeline {self._timeline} are of another store")
+                check_users(world.source, archived)
                 self._mismatch = auth
         is_foreign = before is not None and before == self._mismatch
         is_missing = auth in self._damaged or self._has_lost(timeline) or is_foreign
