@@ -146,10 +146,11 @@ def confirm(source: Source, tip: Tip) -> Tip:
     return tip._replace(is_confirmed=check_digests(source, tip.known))
 
 
-def confirm_end(source: Source, objects: Objects, timeline: Timeline) -> Tip:
+def confirm_end(source: Source, objects: Objects, timeline: Timeline, *, by_raft_log: bool = True) -> Tip:
     """Return the end of a *timeline* that was the store's so far. Raises BrokenTimeline, ObjectsError and EtcdError."""
+    tip = read_tip(objects, Line(objects, timeline, ()))
     try:
-        return confirm(source, read_tip(objects, Line(objects, timeline, ())))
+        return confirm(source, tip if by_raft_log else tip._replace(known=tip.known._replace(position=Position())))
     except OtherHistory as error:
         raise BrokenTimeline(f"the end of timeline {timeline.number} is of another store: {error}") from error
 

@@ -25,6 +25,7 @@ from actcd.archive.writing.recognition import (
     read_tip,
 )
 from actcd.archive.writing.source import cluster_and_revision
+from actcd.client.errors import EtcdError
 from actcd.override import override
 
 if TYPE_CHECKING:
@@ -109,7 +110,9 @@ class LockActor(Job):
             self.tell(Displaced())
             return None
         elif world.now_s() - self._compared_s >= _COMPARE_S:
-            self._check_other_writers(self._lock)
+            self._compared_s = world.now_s()
+            with suppress(EtcdError, ObjectsError):  # the other jobs report outages
+                self._check_other_writers(self._lock)
         if not (self._is_held or self._tip):  # a timeline has just been begun
             return 0.01
         return min(2 * world.poll_s, 1.0) if self._is_held else min(world.poll_s, RENEW_S)
@@ -154,8 +157,7 @@ class LockActor(Job):
         position = check_position(world.source, tip.known)
         self._note(tip, position.revision)
         auth = archived_auth(objects, tip.line)
-        is_free = lock.is_free(now_s, self._archived, self._comparable(position.revision))
-        if is_free and not self._is_reserved(tip) and lock.take(now_s):
+        if self._may_take(lock, now_s, position.revision) and lock.take(now_s):
             self._is_held, self._has_written, self._tip, self._progress = True, True, None, Progress()
             if lock.is_frozen:
                 world.logger.warning("the lock cannot be replaced, so several writers may write", url=objects.url)
@@ -167,10 +169,16 @@ class LockActor(Job):
         self._holder = _name(lock)
         self._report(position.revision)
 
+    def _may_take(self, lock: WriterLock, now_s: float, store_revision: int | None) -> bool:
+        assert self._tip is not None
+        if not lock.is_free(now_s, self._archived, store_revision and self._comparable(store_revision)):
+            return False
+        return bool(lock.claim and lock.claim.is_released) or not self._is_reserved(self._tip)
+
     def _is_reserved(self, tip: Tip) -> bool:
         """Return whether another writer has just begun the timeline. While it is empty, many stores would match it."""
         origin = tip.line.origin
-        if origin is None or origin.is_adopted or tip.known.revision or tip.line.number == self._begun:
+        if origin is None or origin.is_adopted or self._archived or tip.line.number == self._begun:
             return False
         return abs(self.world.clocks().wall_ms - origin.began_ms) < STALE_S * 1000
 
@@ -223,13 +231,15 @@ class LockActor(Job):
 
         The lock does not show that second writer if the bucket forbids replacing objects.
         """
-        world = self.world
-        self._compared_s = world.now_s()
-        self._newest = self._list_newest(lock)
-        if self._newest.last_revision > self._progress.revision:
-            confirm_end(world.source, world.objects, self._newest)
+        world, found = self.world, self._list_newest(lock)
+        if not found.changes:  # merged
+            return
+        self._newest = found
+        if found.last_revision > self._progress.revision:
+            # Behind a balancer, the raft index may be that of a member that lags. A copy has the same log anyway.
+            confirm_end(world.source, world.objects, found, by_raft_log=False)
         elif lock.is_frozen:
-            check_last_overlap(self._newest, cache(lambda entry: world.objects.segment(entry.path, entry.size_bytes)))
+            check_last_overlap(found, cache(lambda entry: world.objects.segment(entry.path, entry.size_bytes)))
 
     # -- standing by -------------------------------------------------------------------------------------------------
 
@@ -266,7 +276,7 @@ class LockActor(Job):
                 self._find()
                 return
             self._report(revision)
-        if lock.is_free(now_s, self._archived, None if revision is None else self._comparable(revision)):
+        if self._may_take(lock, now_s, revision):
             self._find()
 
     def _compare(self, lock: WriterLock) -> bool:
