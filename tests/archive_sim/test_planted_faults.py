@@ -72,7 +72,7 @@ def readers_list_only_once(patch):
 
 def a_denied_deletion_stops_the_upkeep(patch):
     listed = maintain.UpkeepActor._list
-    patch(maintain.UpkeepActor, "_list", lambda job: job.world.objects.delete(["merged"]) or listed(job))
+    patch(maintain.UpkeepActor, "_list", lambda job, *of: job.world.objects.delete(["merged"]) or listed(job, *of))
 
 
 def only_keys_count_for_the_alert(patch):

@@ -75,7 +75,8 @@ class Session:
         self._auth = tip.auth
         self._fault_ms: int | None = None
         """The time since which the timeline cannot be restored."""
-        self._is_base_ordered = self._is_uploader_ready = self._is_watch_waiting = self._is_checking = False
+        self._ordered_base: m.MakeBase | None = None
+        self._is_uploader_ready = self._is_watch_waiting = self._is_checking = False
         self.is_ending = self._was_full = self._needs_choice = False
         spawn, maker = (
             world.host.spawn,
@@ -170,7 +171,7 @@ class Session:
                     first_revision=recorder.next_revision,
                     last_revision=revision,
                 )
-                recorder.skip(revision)
+                self._skip(revision)
             case m.Compacted():
                 recorder.compacted(*message)
             case m.Probed():
@@ -194,16 +195,7 @@ class Session:
         recorder = self._recorder
         # Only full segments are added during an outage, so that catching up takes few requests.
         while recorder.has_segment or (recorder.has_changes and (self._is_uploader_ready or self.is_ending)):
-            cut = recorder.cut(self._stamp)
-            for jump in cut.jumps:
-                self._world.logger.warning(
-                    "the clock was changed, so recorded times are inexact",
-                    by_s=jump.jump_ms / 1000,
-                    revision=jump.revision,
-                )
-            self._upload.tell(m.Upload(cut, list(recorder.new_leases)))
-            recorder.new_leases.clear()
-            self._is_uploader_ready = False
+            self._cut()
         if self.is_ending:
             return
         if self._is_watch_waiting and recorder.has_room:
@@ -215,6 +207,26 @@ class Session:
             self._watch.tell(m.Resume(known))
         if recorder.needs_base:
             self._order_base("the archive does not contain the whole state")
+
+    def _cut(self) -> None:
+        recorder = self._recorder
+        cut = recorder.cut(self._stamp)
+        for jump in cut.jumps:
+            self._world.logger.warning(
+                "the clock was changed, so recorded times are inexact",
+                by_s=jump.jump_ms / 1000,
+                revision=jump.revision,
+            )
+        self._upload.tell(m.Upload(cut, list(recorder.new_leases)))
+        recorder.new_leases.clear()
+        self._is_uploader_ready = False
+
+    def _skip(self, compact_revision: int) -> None:
+        """Continue after a gap, in a new chain: the next base may have no digests that tell it from a copy's."""
+        while self._recorder.has_changes:
+            self._cut()
+        self._recorder.skip(compact_revision)
+        self._chain = max(self._world.clocks().wall_ms, self._chain + 1)
 
     @property
     def _known(self) -> Landmarks:
@@ -228,9 +240,9 @@ class Session:
         return self._recorder.time_ms(self._world.clocks())
 
     def _order_base(self, reason: str) -> None:
-        if not self._is_base_ordered:
-            self._is_base_ordered = True
-            self._bases.tell(m.MakeBase(reason, self._known, self._stamp, self._time_ms()))
+        if self._ordered_base is None:
+            self._ordered_base = m.MakeBase(reason, self._known, self._stamp, self._time_ms())
+            self._bases.tell(self._ordered_base)
 
     def _order_check(self) -> None:
         self._is_checking, self._is_check_outdated = True, False
@@ -258,10 +270,12 @@ class Session:
             raise Unavailable(f"the watch does not deliver revision {recorder.next_revision}")
 
     def _take_base(self, base: m.BaseArchived) -> None:
-        self._is_base_ordered, self._base_ms, self._fault_ms = False, base.entry.time_ms, None
+        order, self._ordered_base = self._ordered_base, None
+        self._base_ms, self._fault_ms = base.entry.time_ms, None
         self._is_check_outdated = True
         self._errors.clear(_CHECK)
-        self._recorder.archived_base(base.entry.last_revision)
+        if order is not None and order.stamp.chain == self._chain:  # else a gap has followed, which needs its own base
+            self._recorder.archived_base(base.entry.last_revision)
         self._note_archived(base.entry.last_revision)
         self._users.tell(m.AuthArchived(base.auth))
         if not self._is_checking:
