@@ -162,6 +162,21 @@ def find_timeline(source: Source, objects: Objects, lines: Sequence[Line]) -> Ti
     tips = [tip for tip in tips if tip.line.origin or tip.known.revision]  # any store would fit the others
     # Without positions, a restored store would revive an abandoned timeline of the first release.
     tips = [tip for tip in tips if tip.known.position.log_index or tip is tips[-1]]
+    found = _closest_match(source, objects, tips)
+    # The timeline of a copy also matches if only this store's users have changed since.
+    twins = [tip for tip in tips if tip.known.revision == found.known.revision and tip.line is not found.line]
+    with suppress(OtherHistory):
+        while twins := [tip for tip in twins if 0 < _users_revision(objects, found) < _users_revision(objects, tip)]:
+            found = _closest_match(source, objects, twins)
+    return found
+
+
+def _users_revision(objects: Objects, tip: Tip) -> int:
+    users = archived_auth(objects, tip.line)
+    return users.revision if users else 0
+
+
+def _closest_match(source: Source, objects: Objects, tips: Sequence[Tip]) -> Tip:
     possible: Tip | None = None
     fault: OtherHistory | None = None
     for tip in sorted(tips, key=lambda tip: (tip.known.position, tip.line.number), reverse=True):  # the closest first
