@@ -131,7 +131,17 @@ class Release:
 
     def delete_volumes(self, *pods):
         self.kubectl("delete", "pvc", *(f"data-{pod}" for pod in pods), "--wait=false")
-        self.kubectl("delete", "pod", *pods)
+        self.delete_pods(*pods)
+
+    def delete_pods(self, *pods):
+        """Kubectl's own wait can mistake a new pod of the same name for the deleted one, and then never ends."""
+        deleted = {self.api("GET", f"pods/{pod}")["metadata"]["uid"] for pod in pods}
+        self.kubectl("delete", "pod", *pods, "--wait=false")
+
+        def are_gone():
+            return deleted.isdisjoint(each["metadata"]["uid"] for each in self.api("GET", "pods")["items"])
+
+        wait_for(are_gone, PATIENCE_S, "the pods are deleted")
 
 
 @pytest.fixture(scope="module")
@@ -293,7 +303,8 @@ def test_one_member_grows_gets_tls_and_outlasts_its_release(release):
 
         release.issue_certificates()
         release.upgrade({"tls": {"enabled": True}})
-        release.kubectl("delete", "pod", "--selector=app.kubernetes.io/instance=actcd")
+        selected = release.kubectl("get", "pod", "--selector=app.kubernetes.io/instance=actcd", "-o", "name").stdout
+        release.delete_pods(*selected.replace("pod/", "").split())
         release.has_tls = True
         assert release.complete(3) == members
         writer.assert_nothing_is_lost()

@@ -2,6 +2,7 @@
 
 import http.client
 import re
+from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
 import grpc
@@ -141,7 +142,8 @@ def ask(server: Server, page: Page) -> tuple[int, str]:
     """Status and body of the response; status 0 if the connection ends without one."""
     connection = http.client.HTTPConnection("127.0.0.1", server.client_port, timeout=DEADLINE_S)
     try:
-        connection.request(page.method, page.path, page.body, page.headers)
+        with suppress(BrokenPipeError, ConnectionResetError):  # the server has responded without reading the body
+            connection.request(page.method, page.path, page.body, page.headers)
         answer = connection.getresponse()
         return answer.status, answer.read().decode(errors="replace")
     except (OSError, http.client.HTTPException) as error:
