@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from actcd.archive.errors import DamagedSegment
 from actcd.archive.format.catalog import BASE
 from actcd.archive.format.joins import agree, check
+from actcd.archive.timelines.claims import prune_claims
 from actcd.archive.timelines.retention import expendable
 
 if TYPE_CHECKING:
@@ -48,6 +49,8 @@ def plan_pruning(objects: Objects, lines: Sequence[Line], now_ms: int, policy: P
 def prune(objects: Objects, plan: Pruning) -> None:
     """Carry out *plan*. Raises ObjectsError."""
     objects.delete(entry.path for entry in plan.entries)
+    for timeline in sorted({entry.timeline for entry in plan.entries}):
+        prune_claims(objects, timeline)
 
 
 def _heirs(timeline: Timeline, old: Sequence[Entry]) -> set[Entry]:

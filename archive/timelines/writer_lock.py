@@ -1,4 +1,4 @@
-"""One writer for each timeline: the object `writer.json` names it, and says until when the timeline is complete.
+"""One writer for each timeline: an object (claims.py) names it, and says until when the timeline is complete.
 
 Each new segment renews the lock. The object itself is written only while there are none. Another writer of the same
 store takes over, by its own clock:
@@ -13,67 +13,23 @@ is. It saves requests and space, but no data depends on it: segments of two writ
 
 from __future__ import annotations
 
-import json
-from typing import TYPE_CHECKING, Final, NamedTuple
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final
 
-from actcd.archive.errors import Denied, NoSuchObject, ObjectExists, ObjectsError
-from actcd.archive.format.layout import AuthMark, Position
+from actcd.archive.errors import ObjectExists, ObjectsError
+from actcd.archive.timelines.claims import LOCK, STALE_S, Claim, Claims, Progress, read_claim
 
 if TYPE_CHECKING:
     from actcd.archive.buckets.objects import Objects
 
-LOCK: Final = "writer.json"
+__all__ = ["FROZEN_S", "LOCK", "RENEW_S", "STALE_S", "Claim", "Progress", "WriterLock", "read_claim"]
+
 RENEW_S: Final = 5.0
-STALE_S: Final = 15.0
+FROZEN_S: Final = 115.0
+"""Is added to RENEW_S and STALE_S while the lock cannot be replaced, because each renewal then leaves an object."""
 _WITHIN_S_MIN: Final = 2.0
 _CALM_S: Final = 600.0
 """A writer that has not lost the lock for this long announces the shortest time again."""
-
-
-class Progress(NamedTuple):
-    """The end of a timeline, according to its writer."""
-
-    revision: int = 0
-    """The last revision in the archive."""
-    complete_ms: int = 0
-    """The store had no later revision at this time."""
-    position: Position = Position()
-    auth: AuthMark | None = None
-
-
-class Claim(NamedTuple):
-    """The content of the object."""
-
-    name: str = ""
-    process: str = ""
-    renewals: int = 0
-    within_s: float = STALE_S
-    """The archive advances within this time if the store does."""
-    is_released: bool = False
-    progress: Progress = Progress()
-
-
-def read_claim(objects: Objects, timeline: int) -> Claim | None:
-    """Return the lock of a timeline; None if there is none, and an empty one if it is damaged. Raises ObjectsError.
-
-    Timeline 0 stands for the whole archive, which writers of the first release lock.
-    """
-    try:
-        found = json.loads(objects.get(_path(timeline)))
-        if not timeline:
-            return Claim(str(found["name"]), str(found["process"]), int(found["count"]))
-        revision, complete_ms, position, auth = found["progress"]
-        progress = Progress(int(revision), int(complete_ms), Position(*map(int, position)), auth and AuthMark.of(auth))
-        name, process, is_released = str(found["name"]), str(found["process"]), bool(found["is_released"])
-        return Claim(name, process, int(found["renewals"]), float(found["within_s"]), is_released, progress)
-    except NoSuchObject:
-        return None
-    except (KeyError, OverflowError, TypeError, ValueError):
-        return Claim()
-
-
-def _path(timeline: int) -> str:
-    return f"{timeline:04}/{LOCK}" if timeline else LOCK
 
 
 class WriterLock:
@@ -84,9 +40,7 @@ class WriterLock:
         self.timeline = timeline
         self.claim: Claim | None = None
         """The content of the lock, as it was last read or written."""
-        self.is_frozen = False
-        """Whether the bucket does not permit replacing the object. Then each writer that finds it stale writes."""
-        self._objects = objects
+        self._claims = Claims(objects, timeline)
         self._name = name
         self._process = process
         self._within_s = self._within_s_min = max(2 * every_s, _WITHIN_S_MIN)
@@ -97,10 +51,15 @@ class WriterLock:
         self._behind_s: float | None = None
         """The time since which the archive has stood still behind the store."""
 
+    @property
+    def is_frozen(self) -> bool:
+        """Whether the last claim was added, because the bucket does not permit replacing objects."""
+        return self._claims.newest is not self._claims.stored
+
     def is_free(self, now_s: float, archived_revision: int, store_revision: int | None = None) -> bool:
         """Return whether the lock may be taken. Pass *store_revision* only if *archived_revision* is up to date."""
         try:
-            claim = read_claim(self._objects, self.timeline)
+            claim = self._claims.read()
         except ObjectsError:
             self._behind_s = None  # the writer cannot upload either
             raise
@@ -117,7 +76,7 @@ class WriterLock:
         elif self._behind_s is None:
             self._behind_s = now_s
         is_behind = self._behind_s is not None and now_s - self._behind_s >= claim.within_s
-        return is_behind or now_s - self._changed_s >= STALE_S
+        return is_behind or self._is_unchanged_for(STALE_S, now_s)
 
     def take(self, now_s: float) -> bool:
         """Take the lock after `is_free`. Return False if another writer was faster."""
@@ -133,21 +92,26 @@ class WriterLock:
             # With a slow bucket, writers would otherwise keep displacing each other.
             self._within_s, self._lost_s, self._changed_s, self._behind_s = 2 * self._within_s, now_s, now_s, None
             return False
-        if progress.revision > self._archived:
+        is_first = self.claim is not None and self.claim.renewals == 1  # only a second write shows a frozen lock
+        if progress.revision > self._archived and not is_first:
             self._archived, self._changed_s = progress.revision, now_s
-        if self.claim is None or now_s - self._changed_s >= RENEW_S:
-            self._write(now_s, progress)
+        if self._claims.stored is None or self._is_unchanged_for(RENEW_S, now_s):
+            with suppress(ObjectExists):  # the next call reads who was faster
+                self._write(now_s, progress)
         return True
 
     def release(self, now_s: float, progress: Progress) -> None:
         """Let the next writer begin at once. The object stays, because readers need the end of the timeline."""
         if self._is_own():
-            self._write(now_s, progress, is_released=True)
+            with suppress(ObjectExists):
+                self._write(now_s, progress, is_released=True)
 
     def _is_own(self) -> bool:
-        before, self.claim = self.claim, read_claim(self._objects, self.timeline)
-        is_unchanged = self.is_frozen and self.claim == before
-        return self.claim is None or self.claim.process in {self._process, ""} or is_unchanged
+        self.claim = self._claims.read()
+        return self.claim is None or self.claim.process in {self._process, ""}
+
+    def _is_unchanged_for(self, time_s: float, now_s: float) -> bool:
+        return now_s - self._changed_s >= time_s + (FROZEN_S if self.is_frozen else 0)
 
     def _write(self, now_s: float, progress: Progress, *, is_released: bool = False) -> None:
         if self._lost_s is not None and now_s - self._lost_s >= _CALM_S:
@@ -155,15 +119,5 @@ class WriterLock:
         before = self.claim or Claim()
         newest = progress if progress.revision >= before.progress.revision and progress.complete_ms else before.progress
         claim = Claim(self._name, self._process, before.renewals + 1, self._within_s, is_released, newest)
-        data = json.dumps(claim._asdict()).encode()
-        if self.claim is None:
-            self._objects.put_new(_path(self.timeline), data)
-            self.claim = claim
-        else:
-            try:
-                self._objects.put(_path(self.timeline), data)
-            except Denied:
-                self.is_frozen = True
-            else:
-                self.claim, self.is_frozen = claim, False
-        self._changed_s = now_s
+        self._claims.write(claim)
+        self.claim, self._changed_s = claim, now_s

@@ -19,7 +19,7 @@ MESSAGES: Final = {
     "archive-gap": "changes were compacted before they could be archived",
     "archive-identity-missing": "wrote the missing archive.json again",
     "archive-interrupted": "the archive is interrupted",
-    "archive-lock-frozen": "the lock cannot be replaced, so several writers may write",
+    "archive-lock-frozen": "the lock cannot be replaced, so each renewal adds an object",
     "archive-needs-choice": "a restore of this store needs --timeline",
     "archive-new-timeline": "began a new timeline",
     "archive-other-history": "the store's history is not that of the archive",

@@ -8,7 +8,7 @@ from tests.archive_sim.bucket import Access
 from tests.archive_sim.simulation import Simulation
 from tests.samples import sampled
 
-WRITE_ONCE = (705767589, 800000035, 800000613, 800000667, 800001670, 800001752, 800002425, 800002638)
+WRITE_ONCE = (705767589, 800000035, 800000613, 800000667, 800001670, 800001752, 800002425, 800002638, 800003966)
 """Seeds in which two stores write to a bucket that forbids overwriting."""
 
 

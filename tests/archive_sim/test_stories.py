@@ -4,6 +4,7 @@ import pytest
 
 from actcd.archive import Archive, ChoiceNeeded
 from actcd.archive.timelines.identity import read_identity
+from actcd.archive.timelines.writer_lock import WriterLock
 from tests.archive_sim.bucket import Access
 from tests.archive_sim.simulation import Simulation
 from tests.archive_sim.store import Endpoint
@@ -94,11 +95,12 @@ def test_a_timeline_of_which_only_the_lock_has_not_expired_still_needs_a_choice(
         Archive(objects).point()
 
 
-@pytest.mark.parametrize("is_write_once", [False, True])
+@pytest.mark.parametrize(("is_write_once", "has_lock"), [(False, True), (True, True), (True, False)])
 @pytest.mark.parametrize("is_idle", [False, True])
-def test_a_copy_of_the_disk_that_gets_ahead_is_not_the_default(world, is_write_once, is_idle):
-    """If the bucket forbids replacing the lock, both writers believe that they hold it."""
+def test_a_copy_of_the_disk_that_gets_ahead_is_not_the_default(world, monkeypatch, is_write_once, has_lock, is_idle):
     world.bucket.denies_deletes = world.bucket.denies_overwrites = is_write_once
+    if not has_lock:  # as beside a writer of 0.2.0
+        monkeypatch.setattr(WriterLock, "keep", lambda *_: True)
     if is_idle:
         world.rest()
     copy = world.start_copy()
@@ -113,9 +115,10 @@ def test_a_copy_of_the_disk_that_gets_ahead_is_not_the_default(world, is_write_o
         assert restored.live == endpoint.store.state(restored.point.revision)
 
 
-def test_a_copy_that_differs_only_in_its_users_leaves_the_timeline_of_a_write_once_bucket(world):
+@pytest.mark.parametrize("is_write_once", [False, True])
+def test_a_copy_that_differs_only_in_its_users_leaves_the_timeline(world, is_write_once):
     """Otherwise, each writer would keep replacing the users of the other."""
-    world.bucket.denies_deletes = world.bucket.denies_overwrites = True
+    world.bucket.denies_deletes = world.bucket.denies_overwrites = is_write_once
     world.rest()
     copy = world.start_copy()
     world.scheduler.run(5)
@@ -124,7 +127,7 @@ def test_a_copy_that_differs_only_in_its_users_leaves_the_timeline_of_a_write_on
     assert [world._restore(timeline=number).auth for number in (1, 2)] == [world.production.store.auth, copy.auth]
 
 
-def test_two_writers_of_one_store_share_the_timeline_of_a_write_once_bucket(world):
+def test_the_writers_of_one_store_take_turns_in_a_write_once_bucket(world):
     world.bucket.denies_deletes = world.bucket.denies_overwrites = True
     world._start("m0", world.production)
     for _ in range(6):
@@ -132,5 +135,5 @@ def test_two_writers_of_one_store_share_the_timeline_of_a_write_once_bucket(worl
         world.production.store.change_users(world.now_s, is_enabled=False)
         world.scheduler.run(30)
     assert default(world) == 1
-    assert sum(each.status().writing for each in world.writers) > 1
+    assert sum(each.status().writing for each in world.writers) == 1
     assert not any(each.status().failure_count for each in world.writers)

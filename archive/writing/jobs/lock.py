@@ -24,7 +24,7 @@ from actcd.archive.writing.recognition import (
     new_origin,
     read_tip,
 )
-from actcd.archive.writing.source import cluster_and_revision
+from actcd.archive.writing.source import auth_version, cluster_and_revision
 from actcd.client.errors import EtcdError
 from actcd.override import override
 
@@ -67,6 +67,8 @@ class LockActor(Job):
         """This timeline and earlier ones must not be continued."""
         self._tip: Tip | None = None
         """The end of the timeline at the last comparison with the store, while this writer stands by."""
+        self._users_revision = 0
+        """The newest auth revision that the timeline has, or for which this writer has taken its lock."""
         self._looked_s = self._compared_s = 0.0
         self._newest = Timeline(0, ())
         self._sample = 0, 0
@@ -153,14 +155,18 @@ class LockActor(Job):
         self._activity = None
         if self._lock is None or self._lock.timeline != tip.line.number:
             self._lock = WriterLock(objects, tip.line.number, world.options.name, self._process, world.options.every_s)
+            self._users_revision = 0
         lock, now_s, was_writer = self._lock, world.now_s(), self._has_written
         position = check_position(world.source, tip.known)
         self._note(tip, position.revision)
         auth = archived_auth(objects, tip.line)
-        if self._may_take(lock, now_s, position.revision) and lock.take(now_s):
+        self._users_revision = max(self._users_revision, auth.revision if auth else 0)
+        may_take, missed = self._may_take(lock, now_s, position.revision), self._missed_users(lock)
+        if (may_take or missed) and lock.take(now_s):
+            self._users_revision = missed or self._users_revision
             self._is_held, self._has_written, self._tip, self._progress = True, True, None, Progress()
             if lock.is_frozen:
-                world.logger.warning("the lock cannot be replaced, so several writers may write", url=objects.url)
+                world.logger.warning("the lock cannot be replaced, so each renewal adds an object", url=objects.url)
             complete_ms = tip.line.complete_ms if tip.known.revision else 0
             self.tell(Acquired(tip, cluster_id, position, auth, complete_ms))
             return
@@ -174,6 +180,17 @@ class LockActor(Job):
         if not lock.is_free(now_s, self._archived, store_revision and self._comparable(store_revision)):
             return False
         return bool(lock.claim and lock.claim.is_released) or not self._is_reserved(self._tip)
+
+    def _missed_users(self, lock: WriterLock) -> int:
+        """Return the store's auth revision if the holder of the lock may never archive it; otherwise 0.
+
+        A holder with this writer's name usually runs on a cloned disk. Other holders get all the time that they need.
+        """
+        if self._users_revision and _name(lock) == self.world.options.name:
+            with suppress(EtcdError):
+                if (revision := auth_version(self.world.source).revision) > self._users_revision:
+                    return self._comparable(revision)
+        return 0
 
     def _is_reserved(self, tip: Tip) -> bool:
         """Return whether another writer has just begun the timeline. While it is empty, many stores would match it."""
@@ -229,7 +246,7 @@ class LockActor(Job):
     def _check_other_writers(self, lock: WriterLock) -> None:
         """Raise BrokenTimeline if another store writes this timeline, too. Restores would take the one that is ahead.
 
-        The lock does not show that second writer if the bucket forbids replacing objects.
+        If the bucket forbids replacing objects, writers of 0.2.0 write without taking the lock.
         """
         world, found = self.world, self._list_newest(lock)
         if not found.changes:  # merged
@@ -272,7 +289,7 @@ class LockActor(Job):
                     self._find()
                     return
                 self._newest = found if found.changes else self._newest
-            if (is_due or not self._comparable(1)) and not self._compare(lock):
+            if (is_due or not self._comparable(1)) and (not self._compare(lock) or self._missed_users(lock)):
                 self._find()
                 return
             self._report(revision)

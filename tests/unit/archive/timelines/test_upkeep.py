@@ -156,9 +156,9 @@ def test_segments_renew_the_lock(objects):
     for now_s in range(60):
         assert first.keep(now_s, Progress(10 + now_s, 1))
         assert not takes(second, now_s, 10 + now_s, 100), "it is behind, but advances"
-    assert read_claim(objects, 1).renewals == 1
+    assert read_claim(objects, 1).renewals == 2, "one renewal shows that the object can be replaced"
     assert first.keep(59 + RENEW_S, Progress(69, 1))
-    assert read_claim(objects, 1).renewals == 2
+    assert read_claim(objects, 1).renewals == 3
 
 
 def test_a_restarted_writer_replaces_itself_at_once(objects):

@@ -1,0 +1,144 @@
+"""The objects of a timeline's lock (writer_lock.py). Each has a claim, and the one with the most renewals counts.
+
+A claim replaces `writer.json`. If the bucket forbids that, it is added as `writers/<renewals>.json`, which only one
+writer can create. Only writers read added claims.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from actcd.archive.errors import Denied, NoSuchObject, ObjectExists
+from actcd.archive.format.layout import AuthMark, Position
+
+if TYPE_CHECKING:
+    from actcd.archive.buckets.objects import Objects
+
+LOCK: Final = "writer.json"
+STALE_S: Final = 15.0
+_ADDED: Final = re.compile(r"\d+/writers/(\d{12})\.json")
+_KEPT_COUNT: Final = 1000
+"""Added claims that pruning keeps, so that a writer that was paused finds the one that follows its own."""
+
+
+class Progress(NamedTuple):
+    """The end of a timeline, according to its writer."""
+
+    revision: int = 0
+    """The last revision in the archive."""
+    complete_ms: int = 0
+    """The store had no later revision at this time."""
+    position: Position = Position()
+    auth: AuthMark | None = None
+
+
+class Claim(NamedTuple):
+    """The content of an object."""
+
+    name: str = ""
+    process: str = ""
+    renewals: int = 0
+    within_s: float = STALE_S
+    """The archive advances within this time if the store does."""
+    is_released: bool = False
+    progress: Progress = Progress()
+
+
+def read_claim(objects: Objects, timeline: int) -> Claim | None:
+    """Return the claim in `writer.json`; None if there is none, an empty one if it is damaged. Raises ObjectsError.
+
+    Timeline 0 stands for the whole archive, which writers of the first release lock.
+    """
+    return _read(objects, _path(timeline))
+
+
+def prune_claims(objects: Objects, timeline: int) -> None:
+    """Delete old added claims, up to the first one that the bucket still retains. Raises ObjectsError."""
+    with suppress(Denied):
+        objects.delete(_added_path(timeline, each) for each in _list_added(objects, timeline)[:-_KEPT_COUNT])
+
+
+class Claims:
+    """Reads and writes the claims to a timeline. All methods raise ObjectsError."""
+
+    def __init__(self, objects: Objects, timeline: int) -> None:
+        self.stored: Claim | None = None
+        """The content of `writer.json`, as it was last read or written."""
+        self.added: Claim | None = None
+        """The newest added claim that is known."""
+        self._objects = objects
+        self._timeline = timeline
+        self._has_listed = False
+
+    @property
+    def newest(self) -> Claim | None:
+        """The claim that counts, without a request."""
+        return max(filter(None, (self.stored, self.added)), key=lambda each: each.renewals, default=None)
+
+    def read(self) -> Claim | None:
+        """Return the claim that counts now."""
+        self.stored = read_claim(self._objects, self._timeline)
+        if not self._has_listed:
+            self._find_added()
+        while self.added and self._read_added(self._renewals + 1):
+            pass
+        return self.newest
+
+    def write(self, claim: Claim) -> None:
+        """Store the next claim. Raises ObjectExists if another writer is known to have been faster."""
+        objects, data = self._objects, json.dumps(claim._asdict()).encode()
+        try:
+            (objects.put if self.stored else objects.put_new)(_path(self._timeline), data)
+        except Denied:
+            self._find_added()
+            if self._renewals >= claim.renewals:
+                raise ObjectExists(f"{objects.url}: timeline {self._timeline} has a newer claim") from None
+            objects.put_new(_added_path(self._timeline, claim.renewals), data)
+            self.added = claim
+        else:
+            self.stored = claim
+
+    @property
+    def _renewals(self) -> int:
+        return (self.newest or Claim()).renewals
+
+    def _find_added(self) -> None:
+        if found := _list_added(self._objects, self._timeline, (self.added or Claim()).renewals):
+            self._read_added(found[-1])
+        self._has_listed = True
+
+    def _read_added(self, renewals: int) -> bool:
+        if found := _read(self._objects, _added_path(self._timeline, renewals)):
+            self.added = found._replace(renewals=renewals)  # a damaged one has lost its number
+        return found is not None
+
+
+def _read(objects: Objects, path: str) -> Claim | None:
+    try:
+        found = json.loads(objects.get(path))
+        if path == LOCK:
+            return Claim(str(found["name"]), str(found["process"]), int(found["count"]))
+        revision, complete_ms, position, auth = found["progress"]
+        progress = Progress(int(revision), int(complete_ms), Position(*map(int, position)), auth and AuthMark.of(auth))
+        name, process, is_released = str(found["name"]), str(found["process"]), bool(found["is_released"])
+        return Claim(name, process, int(found["renewals"]), float(found["within_s"]), is_released, progress)
+    except NoSuchObject:
+        return None
+    except (KeyError, OverflowError, TypeError, ValueError):
+        return Claim()
+
+
+def _list_added(objects: Objects, timeline: int, after: int = 0) -> list[int]:
+    listed = objects.list(f"{timeline:04}/writers", _added_path(timeline, after))
+    return sorted(int(found[1]) for path, _ in listed if (found := _ADDED.fullmatch(path)))
+
+
+def _path(timeline: int) -> str:
+    return f"{timeline:04}/{LOCK}" if timeline else LOCK
+
+
+def _added_path(timeline: int, renewals: int) -> str:
+    return f"{timeline:04}/writers/{renewals:012}.json"

@@ -1,0 +1,97 @@
+"""The writer's lock in a bucket that forbids replacing objects."""
+
+import pytest
+
+from actcd.archive.buckets.objects import Folder
+from actcd.archive.errors import Denied
+from actcd.archive.timelines import claims
+from actcd.archive.timelines.writer_lock import FROZEN_S, RENEW_S, STALE_S, Progress
+from tests.unit.archive.timelines.test_upkeep import locks, takes
+
+
+def deny(*_):
+    raise Denied("retained")
+
+
+@pytest.fixture
+def objects(tmp_path):
+    made = Folder(tmp_path)
+    made.put = deny
+    return made
+
+
+def frozen(objects, *names):
+    """Return locks of which the first is held, and was renewed at RENEW_S."""
+    made = locks(objects, *names)
+    assert takes(made[0], 0)
+    assert made[0].keep(RENEW_S, Progress())
+    assert made[0].is_frozen
+    return made
+
+
+def test_an_idle_writer_keeps_the_lock_with_few_objects(objects):
+    first, second = locks(objects, "one", "two")
+    assert takes(first, 0)
+    for now_s in range(600):
+        assert first.keep(now_s, Progress())
+        assert not takes(second, now_s)
+    assert len(objects.list("0001/writers")) == 5
+
+
+def test_one_of_two_writers_gets_a_stale_lock(objects):
+    first, *others = frozen(objects, "one", "two", "three")
+    stale_s = RENEW_S + STALE_S + FROZEN_S
+    assert not any(each.is_free(now_s, 0, 0) for now_s in (RENEW_S, stale_s - 1) for each in others)
+    assert all(each.is_free(stale_s, 0, 0) for each in others)
+    assert [each.take(stale_s) for each in others] == [True, False]
+    assert not first.keep(stale_s, Progress())
+
+
+def test_a_writer_that_was_never_idle_notices_its_successor(objects):
+    first, second = locks(objects, "one", "two")
+    assert takes(first, 0)
+    assert all(first.keep(now_s, Progress(10 + now_s, 1)) for now_s in range(10))
+    assert [takes(second, now_s, 19, 20) for now_s in (10, 12)] == [False, True]
+    assert not first.keep(12, Progress(20, 1))
+
+
+def test_a_released_lock_is_free_at_once_and_only_once(objects):
+    first, *others = frozen(objects, "one", "two", "three")
+    first.release(6, Progress())
+    assert [takes(each, 6) for each in others] == [True, False]
+
+
+@pytest.mark.parametrize("event", ["expiry", "end of the policy", "damage"])
+def test_the_holder_stays_the_only_one(objects, event):
+    first, second = frozen(objects, "one", "two")
+    if event == "expiry":
+        objects.delete(["0001/writer.json"])
+    elif event == "damage":
+        objects.put_new("0001/writers/000000000003.json", b"")
+    else:
+        del objects.put
+    for now_s in range(6, 400):
+        assert not takes(second, now_s)
+        assert first.keep(now_s, Progress())
+    assert claims.read_claim(objects, 1).name == "one"
+    assert first.is_frozen == (event != "end of the policy")
+
+
+def test_denied_credentials_are_an_error_and_freeze_nothing(objects):
+    (lock,) = locks(objects, "one")
+    assert takes(lock, 0)
+    objects.put_new = deny
+    with pytest.raises(Denied):
+        lock.keep(RENEW_S, Progress())
+    assert not lock.is_frozen
+
+
+def test_a_writer_that_was_paused_beyond_pruning_does_not_fill_the_gap(objects, monkeypatch):
+    monkeypatch.setattr(claims, "_KEPT_COUNT", 2)
+    first, second = frozen(objects, "one", "one")
+    assert takes(second, 6)
+    assert all(second.keep(now_s, Progress()) for now_s in range(200, 1000, 200))
+    claims.prune_claims(objects, 1)
+    first.keep(1000, Progress())
+    assert len(objects.list("0001/writers")) == 2
+    assert [each.keep(1001, Progress()) for each in (first, second)] == [False, True]
