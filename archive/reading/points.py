@@ -14,7 +14,7 @@ from actcd.archive.timelines.writer_lock import Claim
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from actcd.archive.format.catalog import Timeline
+    from actcd.archive.format.catalog import Entry, Timeline
     from actcd.archive.format.layout import AuthMark
     from actcd.archive.reading.listing import Listing
     from actcd.archive.timelines.lineage import Line
@@ -104,7 +104,11 @@ def point_at_time(listing: Listing, time_ms: int) -> Point:
         raise NotCovered(f"{show_moment(time_ms)} is before the first archived moment{of}, {show_moment(first_ms)}")
     entries = {each.path: each for each in timeline.changes}
     try:
-        revision = timeline.at(time_ms, lambda path: listing.open(entries[path]).times)
+        while True:
+            revision = timeline.at(time_ms, lambda path: listing.open(entries[path]).times)
+            if not (disputed := _damaged_and_disputed(listing, timeline, revision, time_ms)):
+                break
+            timeline = timeline.without(disputed)
     except DamagedSegment as error:
         last = max(each.last_revision for each in (*timeline.bases, *timeline.changes) if each.time_ms <= time_ms)
         raise DamagedSegment(
@@ -126,6 +130,29 @@ def point_at_time(listing: Listing, time_ms: int) -> Point:
     late = [each.last_revision for each in segment.late if each.last_revision > revision and each.since_ms <= time_ms]
     jump_ms = sum(each.jump_ms for each in segment.clock_jumps if each.revision == revision + 1)
     return point._replace(unsure_until=max(late, default=0), clock_jump_ms=jump_ms)
+
+
+def _damaged_and_disputed(listing: Listing, timeline: Timeline, revision: int, time_ms: int) -> list[Entry]:
+    """Return the damaged segments with *revision* if a sound one says that it was made after *time_ms*.
+
+    A restore would take the time from the first and the rows from the second, which another store may have written.
+    """
+
+    def is_later(entry: Entry) -> bool:
+        with suppress(DamagedSegment):
+            return entry.time_ms > time_ms and (time_in(listing.open(entry).times, revision) or 0) > time_ms
+        return False
+
+    def is_sound(entry: Entry) -> bool:
+        with suppress(DamagedSegment):
+            listing.open(entry).check()
+            return True
+        return False
+
+    holding = [each for each in timeline.changes if each.first_revision <= revision <= each.last_revision]
+    later = [each for each in holding if is_later(each)]
+    damaged = [each for each in holding if later and each not in later and not is_sound(each)]
+    return damaged if damaged and any(map(is_sound, later)) else []
 
 
 def auth_mark(listing: Listing, line: Line, revision: int, until_ms: int = 0) -> AuthMark | None:
