@@ -93,13 +93,24 @@ class Claims:
         try:
             (objects.put if self.stored else objects.put_new)(_path(self._timeline), data)
         except Denied:
-            self._find_added()
-            if self._renewals >= claim.renewals:
-                raise ObjectExists(f"{objects.url}: timeline {self._timeline} has a newer claim") from None
-            objects.put_new(_added_path(self._timeline, claim.renewals), data)
-            self.added = claim
+            self._add(claim, data)
         else:
             self.stored = claim
+
+    def _add(self, claim: Claim, data: bytes) -> None:
+        self._check_is_next(claim)
+        try:
+            self._objects.put_new(_added_path(self._timeline, claim.renewals), data)
+        except Denied:  # also the response of some buckets if the object exists
+            self._check_is_next(claim)
+            raise
+        self.added = claim
+
+    def _check_is_next(self, claim: Claim) -> None:
+        self.stored = read_claim(self._objects, self._timeline)
+        self._find_added()
+        if self._renewals >= claim.renewals:
+            raise ObjectExists(f"{self._objects.url}: timeline {self._timeline} has a newer claim")
 
     @property
     def _renewals(self) -> int:

@@ -1,6 +1,6 @@
 """One writer for each timeline: an object (claims.py) names it, and says until when the timeline is complete.
 
-Each new segment renews the lock. The object itself is written only while there are none. Another writer of the same
+Each new segment renews the lock. The object is written often only while there are none. Another writer of the same
 store takes over, by its own clock:
 
 - at once if the lock is released, or names an earlier process of the same writer;
@@ -22,11 +22,11 @@ from actcd.archive.timelines.claims import LOCK, STALE_S, Claim, Claims, Progres
 if TYPE_CHECKING:
     from actcd.archive.buckets.objects import Objects
 
-__all__ = ["FROZEN_S", "LOCK", "RENEW_S", "STALE_S", "Claim", "Progress", "WriterLock", "read_claim"]
+__all__ = ["LOCK", "RENEW_S", "RENEW_S_MAX", "STALE_S", "Claim", "Progress", "WriterLock", "read_claim"]
 
 RENEW_S: Final = 5.0
-FROZEN_S: Final = 115.0
-"""Is added to RENEW_S and STALE_S while the lock cannot be replaced, because each renewal then leaves an object."""
+RENEW_S_MAX: Final = 120.0
+"""Interval of writes beside segments, and for a frozen lock, where each of them leaves an object."""
 _WITHIN_S_MIN: Final = 2.0
 _CALM_S: Final = 600.0
 """A writer that has not lost the lock for this long announces the shortest time again."""
@@ -46,6 +46,7 @@ class WriterLock:
         self._within_s = self._within_s_min = max(2 * every_s, _WITHIN_S_MIN)
         self._lost_s: float | None = None
         self._archived = 0
+        self._written_s = 0.0
         self._changed_s = 0.0
         """When the object or the archive was last seen to change."""
         self._behind_s: float | None = None
@@ -53,8 +54,8 @@ class WriterLock:
 
     @property
     def is_frozen(self) -> bool:
-        """Whether the last claim was added, because the bucket does not permit replacing objects."""
-        return self._claims.newest is not self._claims.stored
+        """Whether the bucket does not permit replacing the object. A single denial may have had another cause."""
+        return (self._claims.added or Claim()).renewals > (self._claims.stored or Claim()).renewals + 1
 
     def is_free(self, now_s: float, archived_revision: int, store_revision: int | None = None) -> bool:
         """Return whether the lock may be taken. Pass *store_revision* only if *archived_revision* is up to date."""
@@ -76,7 +77,7 @@ class WriterLock:
         elif self._behind_s is None:
             self._behind_s = now_s
         is_behind = self._behind_s is not None and now_s - self._behind_s >= claim.within_s
-        return is_behind or self._is_unchanged_for(STALE_S, now_s)
+        return is_behind or now_s - self._changed_s >= STALE_S + (RENEW_S_MAX if self.is_frozen else 0)
 
     def take(self, now_s: float) -> bool:
         """Take the lock after `is_free`. Return False if another writer was faster."""
@@ -92,10 +93,9 @@ class WriterLock:
             # With a slow bucket, writers would otherwise keep displacing each other.
             self._within_s, self._lost_s, self._changed_s, self._behind_s = 2 * self._within_s, now_s, now_s, None
             return False
-        is_first = self.claim is not None and self.claim.renewals == 1  # only a second write shows a frozen lock
-        if progress.revision > self._archived and not is_first:
+        if progress.revision > self._archived:
             self._archived, self._changed_s = progress.revision, now_s
-        if self._claims.stored is None or self._is_unchanged_for(RENEW_S, now_s):
+        if self._is_due(now_s):
             with suppress(ObjectExists):  # the next call reads who was faster
                 self._write(now_s, progress)
         return True
@@ -110,8 +110,13 @@ class WriterLock:
         self.claim = self._claims.read()
         return self.claim is None or self.claim.process in {self._process, ""}
 
-    def _is_unchanged_for(self, time_s: float, now_s: float) -> bool:
-        return now_s - self._changed_s >= time_s + (FROZEN_S if self.is_frozen else 0)
+    def _is_due(self, now_s: float) -> bool:
+        stored = self._claims.stored
+        if stored is None or now_s - self._written_s >= RENEW_S_MAX:
+            return True
+        # Segments do not postpone the first attempt to replace the object: it shows where a successor's claim would be.
+        since_s = self._written_s if stored.renewals == 1 else self._changed_s
+        return not self.is_frozen and now_s - since_s >= RENEW_S
 
     def _write(self, now_s: float, progress: Progress, *, is_released: bool = False) -> None:
         if self._lost_s is not None and now_s - self._lost_s >= _CALM_S:
@@ -120,4 +125,4 @@ class WriterLock:
         newest = progress if progress.revision >= before.progress.revision and progress.complete_ms else before.progress
         claim = Claim(self._name, self._process, before.renewals + 1, self._within_s, is_released, newest)
         self._claims.write(claim)
-        self.claim, self._changed_s = claim, now_s
+        self.claim, self._changed_s, self._written_s = claim, now_s, now_s

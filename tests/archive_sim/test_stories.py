@@ -4,7 +4,7 @@ import pytest
 
 from actcd.archive import Archive, ChoiceNeeded
 from actcd.archive.timelines.identity import read_identity
-from actcd.archive.timelines.writer_lock import WriterLock
+from actcd.archive.timelines.writer_lock import WriterLock, read_claim
 from tests.archive_sim.bucket import Access
 from tests.archive_sim.simulation import Simulation
 from tests.archive_sim.store import Endpoint
@@ -137,3 +137,11 @@ def test_the_writers_of_one_store_take_turns_in_a_write_once_bucket(world):
     assert default(world) == 1
     assert sum(each.status().writing for each in world.writers) == 1
     assert not any(each.status().failure_count for each in world.writers)
+
+
+def test_writers_with_one_name_do_not_fight_while_users_change(world):
+    world._start("m0", world.production)
+    for _ in range(200):
+        world.production.store.change_users(world.now_s, is_enabled=False)
+        world.scheduler.run(0.5)
+    assert read_claim(Access(world.bucket), 1).within_s <= 32, "it doubles each time a writer is displaced"

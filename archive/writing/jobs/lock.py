@@ -68,7 +68,10 @@ class LockActor(Job):
         self._tip: Tip | None = None
         """The end of the timeline at the last comparison with the store, while this writer stands by."""
         self._users_revision = 0
-        """The newest auth revision that the timeline has, or for which this writer has taken its lock."""
+        """The newest auth revision in the timeline, as of the last listing."""
+        self._disputed = 0
+        """The last timeline whose lock this writer has taken because of `_misses_users`."""
+        self._has_warned = False
         self._looked_s = self._compared_s = 0.0
         self._newest = Timeline(0, ())
         self._sample = 0, 0
@@ -115,6 +118,9 @@ class LockActor(Job):
             self._compared_s = world.now_s()
             with suppress(EtcdError, ObjectsError):  # the other jobs report outages
                 self._check_other_writers(self._lock)
+        if self._lock is not None and self._lock.is_frozen and not self._has_warned:
+            self._has_warned = True
+            world.logger.warning("the lock cannot be replaced, so each renewal adds an object", url=world.objects.url)
         if not (self._is_held or self._tip):  # a timeline has just been begun
             return 0.01
         return min(2 * world.poll_s, 1.0) if self._is_held else min(world.poll_s, RENEW_S)
@@ -155,18 +161,15 @@ class LockActor(Job):
         self._activity = None
         if self._lock is None or self._lock.timeline != tip.line.number:
             self._lock = WriterLock(objects, tip.line.number, world.options.name, self._process, world.options.every_s)
-            self._users_revision = 0
         lock, now_s, was_writer = self._lock, world.now_s(), self._has_written
         position = check_position(world.source, tip.known)
         self._note(tip, position.revision)
         auth = archived_auth(objects, tip.line)
-        self._users_revision = max(self._users_revision, auth.revision if auth else 0)
-        may_take, missed = self._may_take(lock, now_s, position.revision), self._missed_users(lock)
-        if (may_take or missed) and lock.take(now_s):
-            self._users_revision = missed or self._users_revision
+        self._users_revision = auth.revision if auth else 0
+        is_free = self._may_take(lock, now_s, position.revision)
+        if (is_free or self._misses_users(lock)) and lock.take(now_s):
+            self._disputed = self._disputed if is_free else lock.timeline
             self._is_held, self._has_written, self._tip, self._progress = True, True, None, Progress()
-            if lock.is_frozen:
-                world.logger.warning("the lock cannot be replaced, so each renewal adds an object", url=objects.url)
             complete_ms = tip.line.complete_ms if tip.known.revision else 0
             self.tell(Acquired(tip, cluster_id, position, auth, complete_ms))
             return
@@ -181,16 +184,16 @@ class LockActor(Job):
             return False
         return bool(lock.claim and lock.claim.is_released) or not self._is_reserved(self._tip)
 
-    def _missed_users(self, lock: WriterLock) -> int:
-        """Return the store's auth revision if the holder of the lock may never archive it; otherwise 0.
+    def _misses_users(self, lock: WriterLock) -> bool:
+        """Return whether the store has newer users that the holder of the lock may never archive.
 
-        A holder with this writer's name usually runs on a cloned disk. Other holders get all the time that they need.
+        A holder with this writer's name usually runs on a cloned disk, and then leaves the timeline when it is
+        displaced. If it stays, it is of the same store, so this is tried only once.
         """
-        if self._users_revision and _name(lock) == self.world.options.name:
+        if self._users_revision and self._disputed != lock.timeline and _name(lock) == self.world.options.name:
             with suppress(EtcdError):
-                if (revision := auth_version(self.world.source).revision) > self._users_revision:
-                    return self._comparable(revision)
-        return 0
+                return self._comparable(auth_version(self.world.source).revision) > self._users_revision
+        return False
 
     def _is_reserved(self, tip: Tip) -> bool:
         """Return whether another writer has just begun the timeline. While it is empty, many stores would match it."""
@@ -289,7 +292,7 @@ class LockActor(Job):
                     self._find()
                     return
                 self._newest = found if found.changes else self._newest
-            if (is_due or not self._comparable(1)) and (not self._compare(lock) or self._missed_users(lock)):
+            if (is_due or not self._comparable(1)) and (not self._compare(lock) or self._misses_users(lock)):
                 self._find()
                 return
             self._report(revision)

@@ -5,7 +5,7 @@ import pytest
 from actcd.archive.buckets.objects import Folder
 from actcd.archive.errors import Denied
 from actcd.archive.timelines import claims
-from actcd.archive.timelines.writer_lock import FROZEN_S, RENEW_S, STALE_S, Progress
+from actcd.archive.timelines.writer_lock import RENEW_S, RENEW_S_MAX, STALE_S, Progress
 from tests.unit.archive.timelines.test_upkeep import locks, takes
 
 
@@ -23,7 +23,8 @@ def objects(tmp_path):
 def frozen(objects, *names):
     """Return locks of which the first is held, and was renewed at RENEW_S."""
     made = locks(objects, *names)
-    assert takes(made[0], 0)
+    assert takes(made[0], -RENEW_S)
+    assert made[0].keep(0, Progress())
     assert made[0].keep(RENEW_S, Progress())
     assert made[0].is_frozen
     return made
@@ -35,12 +36,12 @@ def test_an_idle_writer_keeps_the_lock_with_few_objects(objects):
     for now_s in range(600):
         assert first.keep(now_s, Progress())
         assert not takes(second, now_s)
-    assert len(objects.list("0001/writers")) == 5
+    assert len(objects.list("0001/writers")) == 6
 
 
 def test_one_of_two_writers_gets_a_stale_lock(objects):
     first, *others = frozen(objects, "one", "two", "three")
-    stale_s = RENEW_S + STALE_S + FROZEN_S
+    stale_s = RENEW_S + STALE_S + RENEW_S_MAX
     assert not any(each.is_free(now_s, 0, 0) for now_s in (RENEW_S, stale_s - 1) for each in others)
     assert all(each.is_free(stale_s, 0, 0) for each in others)
     assert [each.take(stale_s) for each in others] == [True, False]
@@ -50,8 +51,8 @@ def test_one_of_two_writers_gets_a_stale_lock(objects):
 def test_a_writer_that_was_never_idle_notices_its_successor(objects):
     first, second = locks(objects, "one", "two")
     assert takes(first, 0)
-    assert all(first.keep(now_s, Progress(10 + now_s, 1)) for now_s in range(10))
-    assert [takes(second, now_s, 19, 20) for now_s in (10, 12)] == [False, True]
+    assert all(first.keep(now_s, Progress(10 + now_s, 1)) for now_s in range(11))
+    assert [takes(second, now_s, 20, 21) for now_s in (10, 12)] == [False, True]
     assert not first.keep(12, Progress(20, 1))
 
 
@@ -67,7 +68,7 @@ def test_the_holder_stays_the_only_one(objects, event):
     if event == "expiry":
         objects.delete(["0001/writer.json"])
     elif event == "damage":
-        objects.put_new("0001/writers/000000000003.json", b"")
+        objects.put_new("0001/writers/000000000004.json", b"")
     else:
         del objects.put
     for now_s in range(6, 400):
@@ -95,3 +96,22 @@ def test_a_writer_that_was_paused_beyond_pruning_does_not_fill_the_gap(objects, 
     first.keep(1000, Progress())
     assert len(objects.list("0001/writers")) == 2
     assert [each.keep(1001, Progress()) for each in (first, second)] == [False, True]
+
+
+def test_a_single_denial_delays_no_renewal(objects):
+    (lock,) = locks(objects, "one")
+    assert takes(lock, 0)
+    assert lock.keep(RENEW_S, Progress())
+    del objects.put
+    assert lock.keep(2 * RENEW_S, Progress())
+    assert claims.read_claim(objects, 1).renewals == 3
+
+
+def test_a_busy_writer_notices_its_successor_under_a_new_policy(objects):
+    del objects.put
+    first, second = locks(objects, "one", "one")
+    assert takes(first, 0)
+    assert first.keep(RENEW_S, Progress())
+    objects.put = deny
+    assert takes(second, 6)
+    assert not all(first.keep(now_s, Progress(now_s, 1)) for now_s in range(6, 130))
