@@ -171,6 +171,20 @@ def find_timeline(source: Source, objects: Objects, lines: Sequence[Line]) -> Ti
     return found
 
 
+def check_duplicates(source: Source, objects: Objects, later: Sequence[Line], since_revision: int) -> None:
+    """Raise BrokenTimeline if one of the *later* timelines has changes that this store made after *since_revision*.
+
+    While a store and its clone are equal, the writers of one store can choose different timelines.
+    """
+    recent = [line for line in later if any(each.last_revision > since_revision for each in line.timeline.changes)]
+    try:
+        tip = find_timeline(source, objects, recent)
+    except OtherHistory:
+        return
+    if tip.is_confirmed and max(tip.known.digests, default=0) > since_revision:
+        raise BrokenTimeline(f"another writer archives this store in timeline {tip.line.number}")
+
+
 def _users_revision(objects: Objects, tip: Tip) -> int:
     users = archived_auth(objects, tip.line)
     return users.revision if users else 0

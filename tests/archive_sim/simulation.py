@@ -264,6 +264,8 @@ class Simulation:
             self.say(f"  {error}")
             return False
         self.production.store.was_wiped = False
+        if number in self.bucket.stores:  # it is production's now, also if an equal store wrote all its segments
+            self.bucket.note_writer(number, self.production.store)
         self._dismissed |= {each for each in self.bucket.began_s if each > number}
         return True
 

@@ -19,7 +19,7 @@ from actcd.archive.timelines.origin import keep_origin, read_origin
 from actcd.archive.timelines.writer_lock import read_claim
 from actcd.archive.writing.jobs.job import Job
 from actcd.archive.writing.jobs.messages import Check, CheckDue, Checked, Doubted
-from actcd.archive.writing.recognition import check_users, confirm_end
+from actcd.archive.writing.recognition import check_duplicates, check_users, confirm_end
 from actcd.archive.writing.source import peer_urls
 from actcd.override import override
 
@@ -56,6 +56,8 @@ class UpkeepActor(Job):
         self._order: Check | None = None
         self._has_worked = False
         self._origin = start.tip.line.origin
+        self._revision = start.position.revision
+        """The store's revision in the last round."""
         self._doubt = ""
         self._last_number = self._timeline
         self._other_ends: dict[int, int] = {}
@@ -107,6 +109,7 @@ class UpkeepActor(Job):
         cover = self._check(timeline, order)
         keep_peer_urls(world.objects, self._timeline, peer_urls(world.source))
         self._check_default()
+        self._revision = max(self._revision, order.revision)
         sound = timeline.without(self._damaged)
         for group in upkeep.merges(sound, order.time_ms):
             self._merge(group)
@@ -208,6 +211,8 @@ class UpkeepActor(Job):
         if doubt != self._doubt:
             self._doubt = doubt
             self.tell(Doubted(doubt))
+        if later := [each for each in candidates(lines) if each.number > number]:
+            check_duplicates(self.world.source, objects, later, self._revision)
 
     def _merge(self, group: list[Entry]) -> None:
         """Merge each run of segments in *group* that belong together."""
