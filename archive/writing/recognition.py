@@ -48,6 +48,8 @@ class Landmarks(NamedTuple):
     position: Position
     digests: Digests
     """The digests of the last revisions up to `revision`."""
+    cluster_id: int = 0
+    """0 if it need not be compared."""
 
 
 class Tip(NamedTuple):
@@ -72,7 +74,7 @@ class Tip(NamedTuple):
 
 def check_position(source: Source, known: Landmarks) -> Position:
     """Return the position of the store. Raises OtherHistory if it cannot follow the *known* one, and EtcdError."""
-    _, before = cluster_and_revision(source)
+    cluster_id, before = cluster_and_revision(source)
     index = log_index(source)
     _, after = cluster_and_revision(source)
     then = known.position if known.position.log_index else Position(0, known.revision)
@@ -83,6 +85,8 @@ def check_position(source: Source, known: Landmarks) -> Position:
             f"the store has another raft log, as after a restore: it is at entry {index} with revision {before}, and "
             f"was at entry {then.log_index} with revision {then.revision} before"
         )
+    if known.cluster_id not in {0, cluster_id}:
+        raise OtherHistory(f"the store has the cluster id {cluster_id:x}, and had {known.cluster_id:x} before")
     return Position(index, after)
 
 
@@ -153,6 +157,17 @@ def confirm_end(source: Source, objects: Objects, timeline: Timeline, *, by_raft
         return confirm(source, tip if by_raft_log else tip._replace(known=tip.known._replace(position=Position())))
     except OtherHistory as error:
         raise BrokenTimeline(f"the end of timeline {timeline.number} is of another store: {error}") from error
+
+
+def has_forked(source: Source, objects: Objects, before: Tip, now: Timeline) -> bool:
+    """Return whether the store still has what its timeline had *before*, and another store has continued from there."""
+    with suppress(OtherHistory):
+        confirm(source, before)
+        try:
+            confirm_end(source, objects, now, by_raft_log=False)
+        except BrokenTimeline:
+            return True
+    return False
 
 
 def find_timeline(source: Source, objects: Objects, lines: Sequence[Line]) -> Tip:

@@ -21,6 +21,7 @@ from actcd.archive.writing.recognition import (
     check_position,
     confirm_end,
     find_timeline,
+    has_forked,
     new_origin,
     read_tip,
 )
@@ -61,6 +62,8 @@ class LockActor(Job):
         self._release: Release | None = None
         self._has_written = False
         """Whether the last timeline was held by this process, so that no other writer has to be waited for."""
+        self._lost = 0
+        """The last timeline whose lock was taken from this process."""
         self._begun = 0
         """The last timeline that this process has begun."""
         self._broken = 0
@@ -110,7 +113,7 @@ class LockActor(Job):
         elif not self._is_held:
             self._stand_by(self._lock)
         elif not self._lock.keep(world.now_s(), self._progress):
-            self._is_held = False
+            self._is_held, self._lost = False, self._lock.timeline
             world.logger.warning("another writer has taken over the archive", writer=_name(self._lock))
             self.tell(Displaced())
             return None
@@ -144,7 +147,7 @@ class LockActor(Job):
 
     def _find(self) -> None:
         """Find the timeline of the store, and take its lock if that is free."""
-        world, objects, self._tip = self.world, self.world.objects, None
+        world, objects, before, self._tip = self.world, self.world.objects, self._tip, None
         cluster_id, _ = cluster_and_revision(world.source)
         if keep_claim(objects, cluster_id, world.clocks().wall_ms, is_first=not self._cluster_id):
             world.logger.info("created an archive", url=objects.url, cluster_id=f"{cluster_id:x}")
@@ -155,6 +158,10 @@ class LockActor(Job):
         except OtherHistory as error:
             if lines:
                 check_encryption(objects, read_tip(objects, lines[-1]), world.recipients)
+            for line in lines:
+                if before is not None and before.line.number == line.number == self._lost:
+                    # Until this store has a timeline, restores take the clone that has displaced its writer.
+                    self._has_written = has_forked(world.source, objects, before, line.timeline)
             self._begin(lines, error)
             return
         check_encryption(objects, tip, world.recipients)
@@ -284,7 +291,10 @@ class LockActor(Job):
         revision = None
         if now_s - self._looked_s >= min(lock.claim.within_s if lock.claim else 0, RENEW_S):
             self._looked_s = now_s
-            _, revision = cluster_and_revision(world.source, _STANDBY_TIMEOUT_S)
+            cluster_id, revision = cluster_and_revision(world.source, _STANDBY_TIMEOUT_S)
+            if cluster_id != self._cluster_id:
+                self._find()
+                return
             is_due = now_s - self._compared_s >= _COMPARE_S
             if revision != self._archived or is_due:
                 found = self._list_newest(lock)

@@ -54,6 +54,7 @@ class Session:
         tip, now = start.tip, world.clocks()
         timeline = tip.line.timeline
         self.timeline = timeline.number
+        self._cluster_id = start.cluster_id
         self._position = start.position
         self._chain = tip.next_chain(now.wall_ms)
         has_base = tip.is_confirmed and 0 < tip.known.revision <= timeline.latest()
@@ -204,7 +205,7 @@ class Session:
             if self._was_full:
                 known = known._replace(digests=dict(sorted(known.digests.items())[-_COMPARED_AFTER_PAUSE:]))
             self._was_full = False
-            self._watch.tell(m.Resume(known))
+            self._watch.tell(m.Resume(known._replace(cluster_id=self._cluster_id)))
         if recorder.needs_base:
             self._order_base("the archive does not contain the whole state")
 
