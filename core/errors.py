@@ -189,6 +189,10 @@ class RoleEmpty(EtcdError):
     text = "etcdserver: role name is empty"
 
 
+class NameTooLong(EtcdError):
+    text = "etcdserver: user or role name exceeds 32768 bytes"
+
+
 class AuthFailed(EtcdError):
     text = "etcdserver: authentication failed, invalid user ID or password"
 

@@ -53,6 +53,7 @@ CODES: dict[type[e.EtcdError], Code] = {
     e.RoleAlreadyExists: Code.FAILED_PRECONDITION,
     e.RoleNotFound: Code.FAILED_PRECONDITION,
     e.RoleEmpty: Code.INVALID_ARGUMENT,
+    e.NameTooLong: Code.INVALID_ARGUMENT,
     e.AuthFailed: Code.INVALID_ARGUMENT,
     e.NoPasswordUser: Code.UNKNOWN,
     e.PasswordTooLong: Code.UNKNOWN,

@@ -11,7 +11,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from actcd.core.apply.entry_kinds import METRIC_LABELS
-from actcd.core.errors import AuthFailed, AuthNotEnabled, EtcdError, NoPasswordUser, UserEmpty
+from actcd.core.errors import AuthFailed, AuthNotEnabled, EtcdError, NameTooLong, NoPasswordUser, UserEmpty
 from actcd.core.wire import tags
 from actcd.core.wire.varint import field
 from actcd.proto import rpc_pb2 as pb
@@ -27,6 +27,8 @@ if TYPE_CHECKING:
     from actcd.services.server import EtcdServer
 
 _PREFIX = "/etcdserverpb.Auth/"
+_NAME_SIZE_BYTES_MAX = 32768
+"""Names are keys in bbolt files. A longer one would make each snapshot fail, and would end members that run etcd."""
 
 
 PROPOSED = (
@@ -61,7 +63,9 @@ class AuthService:
 
     def _propose(self, kind: type[Message], field_tag: bytes, call: Call, payload: bytes) -> None:
         request = decode_entry(call, kind, field_tag, payload)
-        if request is not None:
+        if isinstance(request, pb.AuthRoleAddRequest) and len(request.name.encode()) > _NAME_SIZE_BYTES_MAX:
+            call.fail(status_of(NameTooLong()))
+        elif request is not None:
             self._node.writes.propose(call, field_tag, reencode(request))
 
     # -- passwords ---------------------------------------------------------------------------------------------------
@@ -73,6 +77,8 @@ class AuthService:
             return
         if not request.name:
             call.fail(status_of(UserEmpty()))  # before the password is checked, as in etcd
+        elif len(request.name.encode()) > _NAME_SIZE_BYTES_MAX:
+            call.fail(status_of(NameTooLong()))
         elif request.options.no_password:
             request.ClearField("password")
             request.ClearField("hashedPassword")

@@ -62,6 +62,8 @@ def varint(number: int) -> bytes:
 
 def is_harmless(message: Message) -> bool:
     """Whether all fields of *message* and of its nested messages have values that HARMLESS allows."""
+    if message.DESCRIPTOR.name in {"AuthRoleAddRequest", "AuthUserAddRequest"} and len(message.name) > 32768:
+        return False  # it ends etcd
     for field, value in message.ListFields():
         limits = None if field.name in {"ID", "memberID"} else HARMLESS.get(field.name)
         for each in value if field.is_repeated else (value,):

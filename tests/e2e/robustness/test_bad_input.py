@@ -15,7 +15,7 @@ from typing import Any, Final
 import pytest
 from google.protobuf.descriptor import Descriptor, MethodDescriptor
 
-from actcd.proto import descriptor_pool
+from actcd.proto import descriptor_pool, rpc_pb2
 from actcd.services.gateway.handler import PATHS
 from tests.e2e.bad_callers import (
     CHANGES_MEMBERS,
@@ -59,6 +59,7 @@ EXCEPTIONS: Final = {
     "HashKV at or below the compact revision": "See differential.py.",
     "transactions with several faults": "See differential.py.",
     "unknown alarm actions and sort orders": "3.5.1 panics. Only sent to actcd, which must stay up.",
+    "new users and roles with names above 32 KiB": "3.5.1 exits. Only sent to actcd, which refuses them.",
     "members that do not exist": "3.5.1 sometimes drops such a change silently, and the caller waits.",
     "paths with empty segments": "3.7 redirects with 307, after which clients repeat a POST as a POST.",
     "methods other than POST": "grpc-gateway answers 501 since its second version, which etcd 3.6 has; 405 before.",
@@ -153,6 +154,15 @@ def test_invalid_calls_get_the_same_errors(server: Server, etcd: Server, seed: i
             different.append(f"{method.name} {sent} {str(metadata)[:100]}\n  etcd:  {wanted}\n  actcd: {got}")
     assert not different, f"seed {seed}:\n" + "\n".join(different)
     alive(server)
+
+
+def test_only_names_that_fit_into_a_snapshot_are_accepted(server: Server) -> None:
+    caller, methods = Caller(server), {each.name: each for each in METHODS}
+    for name, code in (("é" * 16384, "OK"), ("é" * 16384 + "x", "INVALID_ARGUMENT")):
+        for method in ("RoleAdd", "UserAdd"):
+            payload = getattr(rpc_pb2, f"Auth{method}Request")(name=name).SerializeToString()
+            assert caller.call(methods[method], payload, ()).code == code
+    assert caller.call(methods["Snapshot"], b"", ()).code == "OK"
 
 
 def routes() -> Iterator[tuple[str, Descriptor, bool]]:
