@@ -5,6 +5,7 @@ comparison are never made: for existing members, for the user root, or to raise 
 """
 
 import json
+import re
 from base64 import b64encode
 from random import Random
 from typing import TYPE_CHECKING, Any, Final
@@ -174,7 +175,10 @@ class BadJson:
             return text[: random.randint(0, len(text))]
         if way < 0.85:
             at = random.randint(0, len(text))
-            return text[:at] + random.choice(INSERTED) + text[at:]
+            inserted = random.choice(INSERTED)
+            if inserted.isalnum() and re.search(rb'"\w"', text[max(at - 2, 0) : at + 2]):
+                inserted *= 4  # two characters would be base64 without padding, which only 3.5.1 rejects
+            return text[:at] + inserted + text[at:]
         return random.choice(NO_OBJECTS)
 
     def _object(self, descriptor: Descriptor, depth: int) -> Any:

@@ -296,6 +296,8 @@ def test_invalid_pages_get_the_same_errors(server: Server, etcd: Server, seed: i
         wanted, got = comparable_page(*ask(etcd, page)), comparable_page(*ask(server, page))
         if not pages_agree(page, wanted, got):
             different.append(f"{shown(page)}\n  etcd:  {wanted}\n  actcd: {got}")
+    for each in (etcd, server):
+        revoke_short_leases(each)
     streams = [bad_stream(random) for _ in range(STREAMS_PER_SEED)]
     with ThreadPoolExecutor(2 * STREAMS_AT_ONCE) as pool:
         theirs, ours = ([pool.submit(ask, each, page) for page in streams] for each in (etcd, server))
@@ -308,6 +310,17 @@ def test_invalid_pages_get_the_same_errors(server: Server, etcd: Server, seed: i
                 different.append(f"{shown(page)}\n  etcd:  {lines_wanted}\n  actcd: {lines_got}")
     assert not different, f"seed {seed}:\n" + "\n".join(different)
     alive(server)
+
+
+def revoke_short_leases(server: Server) -> None:
+    """Otherwise, a keep-alive may come just in time for one server, and too late for the other."""
+
+    def post(route: str, body: object) -> Any:
+        return json.loads(ask(server, Page("POST", f"/v3/lease/{route}", json.dumps(body).encode(), {}))[1])
+
+    for lease in post("leases", {}).get("leases", ()):
+        if int(post("timetolive", lease).get("grantedTTL", 0)) < 600:
+            post("revoke", lease)
 
 
 def shown(page: Page) -> str:
