@@ -36,4 +36,6 @@ while True:
     if states[0][2]:
         break
     time.sleep(0.1)  # stands for the work of a step, and leaves the processors to the others
-dist.destroy_process_group()
+dist.barrier()
+# PyTorch sometimes aborts while the interpreter shuts down. torchrun would then wait for a restart of the finished job.
+os._exit(0)
