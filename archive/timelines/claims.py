@@ -55,6 +55,12 @@ def read_claim(objects: Objects, timeline: int) -> Claim | None:
     return _read(objects, _path(timeline))
 
 
+def read_added_claim(objects: Objects, timeline: int) -> Claim | None:
+    """Return the newest added claim; None if there is none, an empty one if it is damaged. Raises ObjectsError."""
+    found = _list_added(objects, timeline)
+    return _read(objects, _added_path(timeline, found[-1])) if found else None
+
+
 def prune_claims(objects: Objects, timeline: int) -> None:
     """Delete old added claims, up to the first one that the bucket still retains. Raises ObjectsError."""
     with suppress(Denied):

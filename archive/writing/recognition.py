@@ -17,10 +17,10 @@ from actcd.archive.errors import BrokenTimeline, DamagedSegment, OtherHistory
 from actcd.archive.format.base import auth_version_in
 from actcd.archive.format.digests import digests_of, first_difference
 from actcd.archive.format.layout import Position
+from actcd.archive.timelines.claims import Claim, read_added_claim
 from actcd.archive.timelines.identity import Refused, read_identity
 from actcd.archive.timelines.lineage import Line
 from actcd.archive.timelines.origin import Origin
-from actcd.archive.timelines.writer_lock import Claim
 from actcd.archive.writing.events import Fragments, rows_of
 from actcd.archive.writing.source import auth_version, cluster_and_revision, log_index, watch
 from actcd.client.errors import EtcdError, Unavailable
@@ -173,7 +173,8 @@ def has_forked(source: Source, objects: Objects, before: Tip, now: Timeline) -> 
 def find_timeline(source: Source, objects: Objects, lines: Sequence[Line]) -> Tip:
     """Return the end of the timeline that the store continues. Raises OtherHistory if there is none."""
     cluster_id, owner_id = cluster_and_revision(source)[0], read_identity(objects).owner_id
-    tips = [read_tip(objects, it) for it in lines if ((it.origin and it.origin.cluster_id) or owner_id) == cluster_id]
+    own = [line for line in lines if ((line.origin and line.origin.cluster_id) or owner_id) == cluster_id]
+    tips = [_with_added_claim(objects, read_tip(objects, line)) for line in own]
     tips = [tip for tip in tips if tip.line.origin or tip.known.revision]  # any store would fit the others
     # Without positions, a restored store would revive an abandoned timeline of the first release.
     tips = [tip for tip in tips if tip.known.position.log_index or tip is tips[-1]]
@@ -198,6 +199,15 @@ def check_duplicates(source: Source, objects: Objects, later: Sequence[Line], si
         return
     if tip.is_confirmed and max(tip.known.digests, default=0) > since_revision:
         raise BrokenTimeline(f"another writer archives this store in timeline {tip.line.number}")
+
+
+def _with_added_claim(objects: Objects, tip: Tip) -> Tip:
+    """Return *tip* with the position that an idle store has reached in a write-once bucket.
+
+    This lists all added claims, which is too much for the periodic calls of `read_tip`.
+    """
+    claimed = (read_added_claim(objects, tip.line.number) or Claim()).progress.position
+    return tip._replace(known=tip.known._replace(position=max(tip.known.position, claimed)))
 
 
 def _users_revision(objects: Objects, tip: Tip) -> int:

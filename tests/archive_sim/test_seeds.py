@@ -10,7 +10,7 @@ from tests.samples import sampled
 
 WRITE_ONCE = (705767589, 800000035, 800000613, 800000667, 800001670, 800001752, 800002425, 800002638, 800003966)
 """Seeds in which two stores write to a bucket that forbids overwriting."""
-TWINS = (800002162, 810000018, 810000041, 810000351, 810000488)
+TWINS = (800002162, 810000018, 810000041, 810000351, 810000488, 918328325)
 """Seeds with two stores that are equal for a while."""
 
 

@@ -50,6 +50,27 @@ def test_each_restore_is_the_default_and_names_the_owner(world):
         assert read_identity(Access(world.bucket)).owner_id == world.production.store.cluster_id
 
 
+@pytest.mark.parametrize(("is_restored", "timelines"), [(True, [1, 2]), (False, [1])])
+def test_a_write_once_bucket_tells_a_restore_from_a_restart_by_the_entries_since_the_last_segment(
+    is_restored, timelines
+):
+    world = Simulation(0)
+    world.bucket.denies_deletes = world.bucket.denies_overwrites = True
+    world.has_successors = world.has_script = world.writers_prune = False
+    world.rest()
+    with world.started():
+        store = world.production.store
+        store.index += 1000  # as by grants of leases
+        world.scheduler.run(130)
+        for writer in world.writers:
+            writer.process.kill()
+        if is_restored:
+            world.production.store = store.restored("restored", store.revision, world.now_s)
+        world.restart_writer()
+        world.scheduler.run(40)
+        assert list(world.bucket.stores) == timelines
+
+
 def test_an_old_disk_of_a_restored_store_is_no_further_restore(world):
     restore(world, 10**9)
     assert default(world) == 2
