@@ -56,6 +56,13 @@ def test_a_writer_that_was_never_idle_notices_its_successor(objects):
     assert not first.keep(12, Progress(20, 1))
 
 
+def test_a_writer_that_stood_by_before_the_first_added_claim_takes_over_in_the_announced_time(objects):
+    first, second = locks(objects, "one", "two")
+    assert [takes(each, 0) for each in (first, second)] == [True, False]
+    assert all(first.keep(now_s, Progress(10 + now_s, 1)) for now_s in range(11))
+    assert [takes(second, now_s, 20, 21) for now_s in (10, 12)] == [False, True]
+
+
 def test_a_released_lock_is_free_at_once_and_only_once(objects):
     first, *others = frozen(objects, "one", "two", "three")
     first.release(6, Progress())
