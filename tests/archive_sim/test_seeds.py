@@ -10,11 +10,13 @@ from tests.samples import sampled
 
 WRITE_ONCE = (705767589, 800000035, 800000613, 800000667, 800001670, 800001752, 800002425, 800002638, 800003966)
 """Seeds in which two stores write to a bucket that forbids overwriting."""
-TWINS = (800002162, 810000018, 810000041, 810000351, 810000488, 918328325)
+TWINS = (800002162, 810000018, 810000041, 810000351, 810000488)
 """Seeds with two stores that are equal for a while."""
+IDLE = (918328325, 950009326, 950012902)
+"""Seeds in which production is idle, and the bucket forbids overwriting."""
 
 
-@pytest.mark.parametrize("seed", sampled([22, 87, 111, 2126, *TWINS, *WRITE_ONCE], 22))
+@pytest.mark.parametrize("seed", sampled([22, 87, 111, 2126, *TWINS, *WRITE_ONCE, *IDLE], 22))
 def test_restores_are_right_and_alerts_are_true(seed):
     Simulation(seed).run()
 

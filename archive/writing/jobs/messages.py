@@ -215,6 +215,8 @@ class Check(NamedTuple):
     time_ms: int
     auth: AuthVersion | None
     """The last known version of the store's users and roles."""
+    chain: int
+    """The chain of the writer's next changes."""
 
 
 class CheckDue:

@@ -247,7 +247,8 @@ class Session:
 
     def _order_check(self) -> None:
         self._is_checking, self._is_check_outdated = True, False
-        self._upkeep.tell(m.Check(self._uploaded_revision, self._time_ms(), self._auth.version if self._auth else None))
+        auth = self._auth.version if self._auth else None
+        self._upkeep.tell(m.Check(self._uploaded_revision, self._time_ms(), auth, self._chain))
 
     def _note_archived(self, revision: int) -> None:
         self._uploaded_revision = max(self._uploaded_revision, revision)
