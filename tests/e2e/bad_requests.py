@@ -32,6 +32,7 @@ NUMBERS: Final = (0, 1, 2, 3, 7, 127, 128, -1, -2, 1 << 31, (1 << 31) - 1, 1 << 
 TEXTS: Final = (b"", b"a", b"b", b"zz", b"\x00", b"\x00\x00", b"a b", b"key", b"no-such-name", "é".encode())
 INVALID_UTF8: Final = (b"\xff", b"a\xc3", b"\xed\xa0\x80")
 INSERTED: Final = (b",", b"}", b"]", b'"', b"\\", b"\x00", b"x", b":", b"{", b"1")
+_ENUM_NAME: Final = re.compile(rb'(?<=[ \[])"[A-Z_]+"(?!:)')
 NO_OBJECTS: Final = (b"", b"[]", b"null", b"1", b'"x"', b"{", b"{{}}", b'{"key":}', b"[" * 2000, b"\xff\xfe", b"tru")
 KEPT_AWAY: Final = frozenset({"options", "hashedPassword"})
 """Fields that are never sent."""
@@ -175,6 +176,9 @@ class BadJson:
             return text[: random.randint(0, len(text))]
         if way < 0.85:
             at = random.randint(0, len(text))
+            for name in _ENUM_NAME.finditer(text):
+                if name.start() < at < name.end():
+                    at = name.start()  # inside, it would make an unknown name
             inserted = random.choice(INSERTED)
             if inserted.isalnum() and re.search(rb'"\w"', text[max(at - 2, 0) : at + 2]):
                 inserted *= 4  # two characters would be base64 without padding, which only 3.5.1 rejects
