@@ -142,7 +142,7 @@ def calls(node, channel, login, http_port):
 
 def held(listeners):
     """Count what calls hold in the listeners."""
-    return [
+    counts = [
         {
             "replies": len(each._replies._waiting),
             "proposals": len(each._proposals.calls()),
@@ -156,6 +156,7 @@ def held(listeners):
         }
         for each in listeners
     ]
+    return {name: total for name in counts[0] if (total := sum(each[name] for each in counts))}
 
 
 @pytest.mark.long
@@ -204,7 +205,7 @@ def test_each_function_of_each_route_fails_only_its_call(mode, tmp_path, monkeyp
         bystander.put("bystander", "first")
         next(events)
         saboteur.spared = [outlet.owner for each in listeners for outlet in each.watches._outlets.values()]
-        idle, crashed_count = held(listeners), 0
+        idle, crashed_count = {"watches": 1, "streams": 1}, 0  # the bystander's watch
         for call in calls(node, channel, login, http_port):
             while True:
                 saboteur.is_armed = True
