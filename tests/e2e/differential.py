@@ -22,6 +22,8 @@ EXCEPTIONS: Final[dict[str, str]] = {
     "hash_revision": "New in 3.6. Not compared.",
     "HashKV at or below the compact revision": "3.6 accepts the compact revision and keeps the hashes of the last "
     "compactions, 3.5.1 rejects both. Only sent for revisions without a compaction, which both reject.",
+    "HashKV of a revision that deletes all keys and puts some again": "After a compaction, 3.5.1 has another hash "
+    "than current releases. Not sent; a separate test compares it with theirs.",
     "tombstone at the compact revision": "3.5.16 and later keep it. No watcher starts at such a revision.",
     "txn of a from-key delete and a put with ignore_value or ignore_lease": "3.5.1 panics if the delete removes the "
     "put's key. Such transactions are sent without ignore_*, and a separate test sends one to actcd.",

@@ -64,7 +64,7 @@ class Conversation:
         oldest = max(make.compact_revision, make.revision - HISTORY_CHECKED_COUNT, 1)
         for revision in range(oldest, make.revision + 1):
             call("kv.Range", rpc_pb2.RangeRequest(key=EVERY_KEY, range_end=EVERY_KEY, revision=revision))
-        call("maintenance.HashKV", rpc_pb2.HashKVRequest())
+        self._compare_hash(rpc_pb2.HashKVRequest())
         call("lease.LeaseLeases", rpc_pb2.LeaseLeasesRequest())
         for identity in self._lease_ids:
             call("lease.LeaseTimeToLive", rpc_pb2.LeaseTimeToLiveRequest(ID=identity, keys=True))
@@ -120,7 +120,21 @@ class Conversation:
             self.make.saw_compaction(request.revision)
 
     def _hash(self) -> None:
-        self.twins.call("maintenance.HashKV", self.make.hash_kv())
+        self._compare_hash(self.make.hash_kv())
+
+    def _compare_hash(self, request: rpc_pb2.HashKVRequest) -> None:
+        if not self._recreates_all_keys(request.revision or self.make.revision):
+            self.twins.call("maintenance.HashKV", request)
+
+    def _recreates_all_keys(self, revision: int) -> bool:
+        """Whether each key that exists at *revision* was deleted and put again in it. See differential.EXCEPTIONS."""
+
+        def created(at: int) -> dict[bytes, int]:
+            answer = self.twins.call("kv.Range", rpc_pb2.RangeRequest(key=EVERY_KEY, range_end=EVERY_KEY, revision=at))
+            return {} if isinstance(answer, Failure) else {kv.key: kv.create_revision for kv in answer.kvs}
+
+        now = created(revision)
+        return set(now.values()) == {revision} and now.keys() <= created(revision - 1).keys()
 
 
 @contextmanager
@@ -181,6 +195,18 @@ def test_the_store_equals_etcds_after_a_kill(pair: tuple[Server, Server], seed: 
         conversation.compare_everything()
         conversation.run(REQUEST_COUNT // 3)
         conversation.compare_everything()
+
+
+@pytest.mark.extended
+def test_a_revision_that_recreates_all_keys_has_the_hash_of_current_releases(make_server: MakeServer) -> None:
+    """The expected value is the response of etcd 3.6 and 3.7."""
+    with connect(make_server(settings=SHORT_TIMEOUTS).endpoint) as stubs:
+        for key in (b"a", b"b"):
+            stubs.kv.Put(rpc_pb2.PutRequest(key=key), CALL_TIMEOUT_S)
+        stubs.kv.Compact(rpc_pb2.CompactionRequest(revision=3, physical=True), CALL_TIMEOUT_S)
+        steps = [{"request_delete_range": {"key": b"a", "range_end": EVERY_KEY}}, {"request_put": {"key": b"b"}}]
+        stubs.kv.Txn(rpc_pb2.TxnRequest(success=steps), CALL_TIMEOUT_S)
+        assert stubs.maintenance.HashKV(rpc_pb2.HashKVRequest(), CALL_TIMEOUT_S).hash == 3423855155
 
 
 def test_a_transaction_with_a_failing_put_is_rejected_as_a_whole(make_server: MakeServer) -> None:
