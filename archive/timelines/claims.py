@@ -89,7 +89,7 @@ class Claims:
         self.stored = read_claim(self._objects, self._timeline)
         if not self._has_listed:
             self._find_added()
-        # Until the first claim has been replaced, it is not known where the second one will be.
+        # While `writer.json` has the first claim, the bucket may be write-once, so look in `writers/` too.
         while (self.added or self._renewals == 1) and self._read_added(self._renewals + 1):
             pass
         return self.newest

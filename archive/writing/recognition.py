@@ -1,4 +1,4 @@
-"""Find the timeline of a store. The cluster id is not enough: a restored or emptied store may have the same.
+"""Find the timeline of a store. A restored or emptied store can keep its cluster id, so the id is not enough.
 
 A store is identified by three things that etcd and actcd both report, so that nothing has to be written to it:
 
@@ -41,7 +41,7 @@ _EMPTY: Final = Position(2, 1)
 
 
 class Landmarks(NamedTuple):
-    """The revision, position and digests by which the store of a timeline is recognized."""
+    """The values that identify a timeline's store: its last revision, raft log position and digests."""
 
     revision: int
     """The last known revision."""
@@ -202,9 +202,10 @@ def check_duplicates(source: Source, objects: Objects, later: Sequence[Line], si
 
 
 def _with_added_claim(objects: Objects, tip: Tip) -> Tip:
-    """Return *tip* with the position that an idle store has reached in a write-once bucket.
+    """Return *tip* with the raft log position of the newest added claim, if that position is later.
 
-    This lists all added claims, which is too much for the periodic calls of `read_tip`.
+    In a write-once bucket, only added claims record the position of an idle store. `read_tip` does not read them,
+    because it runs every few seconds, and finding the newest one lists them all.
     """
     claimed = (read_added_claim(objects, tip.line.number) or Claim()).progress.position
     return tip._replace(known=tip.known._replace(position=max(tip.known.position, claimed)))
@@ -238,7 +239,7 @@ def new_origin(source: Source, lines: Sequence[Line], now_ms: int, *, has_restor
 
     Its raft log began with a restore if its member says so, or if it is too short for the store's revisions.
     """
-    cluster_id, revision = cluster_and_revision(source)  # before the index, which may grow meanwhile
+    cluster_id, revision = cluster_and_revision(source)  # read first, so that the raft index covers this revision
     position = check_position(source, Landmarks(0, Position(), {}))
 
     def may_have_grown_from(then: Position) -> bool:

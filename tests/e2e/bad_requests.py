@@ -178,7 +178,7 @@ class BadJson:
             at = random.randint(0, len(text))
             for name in _ENUM_NAME.finditer(text):
                 if name.start() < at < name.end():
-                    at = name.start()  # inside, it would make an unknown name
+                    at = name.start()  # a character inside the name would make an unknown enum value
             inserted = random.choice(INSERTED)
             if inserted.isalnum() and re.search(rb'"\w"', text[max(at - 2, 0) : at + 2]):
                 inserted *= 4  # two characters would be base64 without padding, which only 3.5.1 rejects

@@ -47,7 +47,7 @@ class Session:
     """The buffer of changes, and the jobs that fill and empty it."""
 
     def __init__(self, world: World, start: m.Acquired, errors: ErrorLog, tell: Callable[[object], None]) -> None:
-        """Start the jobs. *tell* sends their messages, which come back to `handle`."""
+        """Start the jobs. They report through *tell*, and the caller passes each report to `handle`."""
         self._source = Borrowed(world.source)
         self._world = world = world._replace(source=self._source)
         self._errors = errors
@@ -142,7 +142,7 @@ class Session:
         self.end()
 
     def handle(self, message: object) -> None:
-        """Process the message of a job. Raises the error for which the session has to end."""
+        """Handle a message from a job. Raises an error if the session must end."""
         recorder, now = self._recorder, self._world.clocks()
         match message:
             case Received() if not self.is_ending:
@@ -223,7 +223,7 @@ class Session:
         self._is_uploader_ready = False
 
     def _skip(self, compact_revision: int) -> None:
-        """Continue after a gap, in a new chain: the next base may have no digests that tell it from a copy's."""
+        """Skip compacted revisions, and start a new chain so that a clone's changes cannot join the next base."""
         while self._recorder.has_changes:
             self._cut()
         self._recorder.skip(compact_revision)

@@ -21,7 +21,7 @@ def objects(tmp_path):
 
 
 def frozen(objects, *names):
-    """Return locks of which the first is held, and was renewed at RENEW_S."""
+    """Return one lock for each name. The first lock is held and frozen, and was last renewed at time RENEW_S."""
     made = locks(objects, *names)
     assert takes(made[0], -RENEW_S)
     assert made[0].keep(0, Progress())
