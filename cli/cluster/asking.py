@@ -39,7 +39,11 @@ def ask_cluster(config: Config) -> tuple[Survey, Status]:
     with _tls_errors():
         tls = _tls(config)
         client = peer_client(config, None if tls is None else tls.dialling, QUIET)
-    return asyncio.run(_two_rounds(client, config.seats.members))
+    try:
+        return asyncio.run(_two_rounds(client, config.seats.members))
+    except asyncio.CancelledError:
+        # Only Ctrl-C cancels the task. asyncio.run() does not convert one that arrives just before its loop starts.
+        raise KeyboardInterrupt from None
 
 
 def own_certificates(config: Config) -> tuple[Expiry, ...]:
