@@ -253,15 +253,17 @@ def test_a_prefix_with_too_much_history_is_refused_until_a_compaction(make_serve
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("method", ["Watch", "Range"])
-def test_top_charges_replays_and_json_to_their_client(make_server, command, method):
-    server, ended = make_server(None, FAST), threading.Event()
+@pytest.mark.parametrize(("method", "keys_count"), [("Watch", 50_000), ("Range", 5000)])
+def test_top_charges_replays_and_json_to_their_client(make_server, command, method, keys_count):
+    """Ticks and the creation of watchers are not attributed. Both are rare here, or a busy machine puts them first."""
+    server = make_server(None, {"unsafe-no-fsync": True, "heartbeat-interval": 200, "election-timeout": 1000})
+    ended = threading.Event()
 
     def load():
         while not ended.is_set():
             client.put("/light/key", "")
             if method == "Watch":
-                with client.watch("/heavy/4999", start_revision=1) as watch:
+                with client.watch(f"/heavy/{keys_count - 1}", start_revision=1) as watch:
                     watch.next(timeout=60)
             else:
                 with closing(HTTPConnection("127.0.0.1", server.client_port)) as connection:
@@ -270,7 +272,7 @@ def test_top_charges_replays_and_json_to_their_client(make_server, command, meth
                     connection.getresponse().read()
 
     with Client(server.endpoint, timeout=60) as client, ThreadPoolExecutor(1) as pool:
-        for first in range(0, 5000, 100):
+        for first in range(0, keys_count, 100):
             puts = [{"request_put": {"key": b"/heavy/%d" % number}} for number in range(first, first + 100)]
             client.call("Txn", pb.TxnRequest(success=puts))
         pool.submit(load)
