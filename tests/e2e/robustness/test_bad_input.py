@@ -14,6 +14,8 @@ from typing import Any, Final
 
 import pytest
 from google.protobuf.descriptor import Descriptor, MethodDescriptor
+from google.protobuf.empty_pb2 import Empty
+from google.protobuf.unknown_fields import UnknownFieldSet
 
 from actcd.proto import descriptor_pool, rpc_pb2
 from actcd.services.gateway.handler import PATHS
@@ -54,6 +56,8 @@ EXCEPTIONS: Final = {
     "bytes that are not a valid message": "3.5.1 uses gogo/protobuf. Unlike Go's own library (3.7) and actcd, it "
     "rejects known fields with a different wire type, and accepts groups without an end. If either server finds no "
     "valid message, actcd must agree with the protobuf library, and its error must begin with grpc-go's text.",
+    "a member of a oneof that is sent twice": "3.7 and actcd merge the two messages, and earlier releases keep the "
+    "last. 3.5.1 gets the merged request, and actcd the original bytes.",
     "tokens while auth is off": "3.5.1 rejects unknown tokens even then, 3.6 and later ignore all tokens. "
     "test_bad_tokens.py sends bad tokens with auth on, when both reject them.",
     "HashKV at or below the compact revision": "See differential.py.",
@@ -96,6 +100,18 @@ METADATA: Final = (
 
 
 LEASE_HAS_ENDED: Final = re.compile("lease already exists|requested lease not found")
+
+
+def repeats_oneof_member(descriptor: Descriptor, payload: bytes) -> bool:
+    """Whether the valid message *payload*, or one nested in it, has the same message of a oneof twice."""
+    seen = set()
+    for sent in UnknownFieldSet(Empty.FromString(payload)):
+        field = descriptor.fields_by_number.get(sent.field_number)
+        if field and field.message_type and isinstance(sent.data, bytes):
+            if (field.containing_oneof and field in seen) or repeats_oneof_member(field.message_type, sent.data):
+                return True
+            seen.add(field)
+    return False
 
 
 def agree(method: MethodDescriptor, payload: bytes, theirs: Said, ours: Said) -> bool:
@@ -146,7 +162,8 @@ def test_invalid_calls_get_the_same_errors(server: Server, etcd: Server, seed: i
         if message is not None and not is_harmless(message):
             ours.call(method, payload, metadata)
             continue
-        wanted = comparable(theirs.call(method, payload, metadata))
+        merges = message is not None and repeats_oneof_member(method.input_type, payload)
+        wanted = comparable(theirs.call(method, message.SerializeToString() if merges else payload, metadata))
         got = comparable(ours.call(method, payload, metadata))
         assert wanted.code != "UNAVAILABLE" or method.name in CHANGES_MEMBERS, (method.name, payload, wanted)
         if not agree(method, payload, wanted, got):
