@@ -32,6 +32,12 @@ pytestmark = pytest.mark.e2e
 UNIT = ROOT / "config" / "systemd" / "actcd.service"
 PATIENT = "from actcd.daemon import server; server.DRAIN_TIMEOUT_S *= 1000; import actcd.cli.__main__ as m; m.main()"
 """A member that gives calls in flight more than an hour: if its stop waited for a stream, it would not end."""
+CRASHING = (
+    "import ctypes, signal; signal.signal(signal.SIGUSR2, lambda *_: ctypes.string_at(0)); "
+    "import actcd.cli.__main__ as m; m.main()"
+)
+"""A member that crashes at SIGUSR2 while it holds the GIL, as compiled code does. After a SIGSEGV from outside, other
+threads would change their stacks while they are printed, which can end the output early."""
 
 
 def test_systemd_is_notified_of_start_and_stop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -48,9 +54,10 @@ def test_systemd_is_notified_of_start_and_stop(tmp_path: Path, monkeypatch: pyte
 
 @pytest.mark.skipif(not hasattr(resource, "prlimit"), reason="needs Linux to prevent a core dump")
 def test_a_crash_in_compiled_code_prints_the_stacks(tmp_path):
-    with running(Server(actcd(), tmp_path)) as server:
+    program = actcd()._replace(command=(sys.executable, "-c", CRASHING))
+    with running(Server(program, tmp_path)) as server:
         resource.prlimit(server.pid, resource.RLIMIT_CORE, (0, 0))
-        assert server.stop(signal.SIGSEGV) == -signal.SIGSEGV
+        assert server.stop(signal.SIGUSR2) == -signal.SIGSEGV
         assert "Segmentation fault" in server.log_path.read_text()
         assert "in run_forever" in server.log_path.read_text()
 
