@@ -57,6 +57,17 @@ def normalized(outcome: tuple[int, str, str]) -> tuple[int, str, str]:
     return code, out, err
 
 
+class ReferenceSession(Session):
+    """Uses etcd's proxy, except for renewals: that proxy sometimes does not answer one, so they go to the member."""
+
+    def __init__(self, proxy, member):
+        super().__init__(proxy)
+        self._direct = Session(member)
+
+    def execute(self, words, stdin, tool):
+        return (self._direct if "keep-alive" in words else super()).execute(words, stdin, tool)
+
+
 def outcome(step: Step, session: Session) -> tuple[int, str, str]:
     """Run one step with etcdctl, and return its outcome."""
     return normalized(session.run(step, 1))
@@ -77,9 +88,8 @@ def test_etcdctl_prints_the_same_as_through_etcds_proxy(tmp_path: Path, name: st
         stack.enter_context(running_together(*servers))
         for number, (server, (_, program)) in enumerate(zip(servers, pairs, strict=True)):
             folder = tmp_path / f"proxy{number}"
-            sessions.append(
-                Session(stack.enter_context(proxying(program, folder, [server], "--advertise-client-url=")))
-            )
+            proxy = stack.enter_context(proxying(program, folder, [server], "--advertise-client-url="))
+            sessions.append(Session(proxy) if number else ReferenceSession(proxy, server))
         beside = stack.enter_context(ThreadPoolExecutor(len(sessions)))
         for step in SCRIPTS[name]:
             if step in RICHER:
