@@ -50,7 +50,7 @@ def by_name(output):
 
 
 def enable_auth(client):
-    """Add root, and ann, who has the prefix a."""
+    """Enable authentication with two users: `root`, and `ann`, who may access only keys with the prefix `a`."""
     admin = client.admin
     for name in ("root", "ann"):
         admin.add_user(name, "secret")
@@ -255,7 +255,7 @@ def test_a_prefix_with_too_much_history_is_refused_until_a_compaction(make_serve
 @pytest.mark.extended
 @pytest.mark.parametrize(("method", "keys_count"), [("Watch", 50_000), ("Range", 5000)])
 def test_top_charges_replays_and_json_to_their_client(make_server, command, method, keys_count):
-    """Ticks and the creation of watchers are not attributed. Both are rare here, or a busy machine puts them first."""
+    """A long history and slow ticks keep the unattributed CPU time below the client's, even on a busy machine."""
     server = make_server(None, {"unsafe-no-fsync": True, "heartbeat-interval": 200, "election-timeout": 1000})
     ended = threading.Event()
 
