@@ -37,6 +37,8 @@ FOLDERS: Final = (ROOT / "build/programs/bin", ROOT / "reference/kubernetes", RO
 PATH: Final = os.pathsep.join([*map(str, FOLDERS), os.environ["PATH"]])
 READY_TIMEOUT_S: Final = 60.0
 ANSWER_TIMEOUT_S: Final = 10.0
+ELECTION_S: Final = 4.0
+"""Far longer than a failover takes on a busy machine, and shorter than a stopping member waits for its calls."""
 
 Answer = tuple[int, Any]
 """Status and body. A JSON body is parsed, any other is text."""
@@ -127,7 +129,7 @@ def test_kubernetes(tmp_path: Path, port: int) -> None:
         assert all(event["type"] == "ADDED" for event in events), events[-1]
         return [event["object"]["metadata"]["name"] for event in events]
 
-    with cluster_of(3, tmp_path / "members") as cluster:
+    with cluster_of(3, tmp_path / "members", {"election-timeout": int(ELECTION_S * 1000)}) as cluster:
         endpoints = ",".join(f"http://{member.endpoint}" for member in cluster.members)
         command = (
             *("kube-apiserver", f"--etcd-servers={endpoints}", "--etcd-compaction-interval=3s"),
@@ -155,7 +157,10 @@ def test_kubernetes(tmp_path: Path, port: int) -> None:
 
 
 def update_during_restarts(cluster, objects, headers):
-    """Update objects without retries while the leader is killed, and then each member restarts."""
+    """Update objects without retries while the leader is killed, and then each member restarts.
+
+    No update waits for an election timeout.
+    """
     calls, ended = [], threading.Event()
 
     def update(name):
@@ -191,7 +196,7 @@ def update_during_restarts(cluster, objects, headers):
     for began_s, ended_s, status, body in calls:
         was_at_the_leader = began_s < dead_s and ended_s > alive_s and "etcdserver:" not in str(body)
         assert status == 200 or was_at_the_leader, body
-    assert max(ended_s - began_s for began_s, ended_s, _, _ in calls) < 1.0
+    assert max(ended_s - began_s for began_s, ended_s, _, _ in calls) < 0.75 * ELECTION_S
 
 
 def is_compacted(read: Any, request: rpc_pb2.RangeRequest) -> bool:
