@@ -143,7 +143,7 @@ class HeaderDecoder:
         raise _compression_error("index outside the tables")
 
     def _literal(self, block: bytes, start: int, name_at: int, value_at: int, end: int, index: int) -> Field:
-        if block[start] & 0x70 == 0x20:
+        if block[start] & 0xE0 == 0x20:
             raise _compression_error("table size update after a field")
         raw = block[start:end]
         if index <= _STATIC_COUNT:

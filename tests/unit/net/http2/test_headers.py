@@ -178,3 +178,11 @@ def test_the_cache_is_bounded_and_follows_the_table() -> None:
     assert memory.whole[b"\xbe"] == 1
     memory.table_changed()
     assert b"\xbe" not in memory.whole
+
+
+@pytest.mark.parametrize("first", range(0x20, 0x40), ids=hex)
+def test_a_table_size_update_after_a_field_is_rejected(first):
+    """The update is followed by bytes that would complete a literal field."""
+    with pytest.raises(ConnectionFaultError) as caught:
+        HeaderDecoder(LIMIT).decode(bytes([0x82, first, 0, 0, 0, 0]))
+    assert "table size update after a field" in str(caught.value)
