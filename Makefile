@@ -24,9 +24,10 @@ INSTALL := $(BIN)/uv pip install --quiet --python $(BIN)/python
 help: ## this list; comments in the Makefile explain the variables of each target
 	@awk -F ':.* ## ' '/^## / { print "\n" substr($$0, 4) } /^[a-z0-9-]+:.* ## / { printf "  %-20s%s\n", $$1, $$2 }' Makefile
 
-run: $(VENV)/run.stamp ## one member on 127.0.0.1:2379
+CONFIG := actcd/config/single-node.yaml
+run: $(VENV)/run.stamp ## one member on 127.0.0.1:2379; CONFIG=path takes another configuration file
 	@$(COMPILE_BEHIND)
-	@$(BIN)/python -m tools.single actcd/config/single-node.yaml
+	@$(BIN)/python -m tools.single '$(CONFIG)'
 
 # Ctrl-C stops them. The process ids are printed, so that you can kill one and watch the others, for example at
 # http://127.0.0.1:22379/console.

@@ -15,13 +15,15 @@ from pathlib import Path
 
 POLL_S = 1.0
 READY = b"READY=1"
+DEFAULT_ENDPOINT = "127.0.0.1:2379"
+CONSOLE = "actcd.extensions.console."
 FIRST_STEPS = """
-actcd serves clients on 127.0.0.1:2379, and Ctrl-C stops it. Try it in another terminal:
+actcd serves clients on {endpoint}, and Ctrl-C stops it. Try it in another terminal:
 
-    {0} put greeting hello
-    {0} get greeting
+    {actcd} put greeting hello{flag}
+    {actcd} get greeting{flag}
 
-http://127.0.0.1:2379/console shows what it is doing. Crash it with `kill -9 {1}`, and
+{console}Crash it with `kill -9 {member}`, and
 run it again: the key is still there.
 
 """
@@ -40,11 +42,11 @@ def main(config_file: str) -> None:
         os.execve(sys.executable, command, {**os.environ, "NOTIFY_SOCKET": path})
     if not os.fork():  # a grandchild, because the member would never wait for a child
         with folder, notifications:
-            print_first_steps(notifications, member)
+            print_first_steps(notifications, member, config_file)
     os._exit(0)
 
 
-def print_first_steps(notifications: socket.socket, member: int) -> None:
+def print_first_steps(notifications: socket.socket, member: int, config_file: str) -> None:
     """Print the first steps when the process *member* is ready; return when it has ended."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C is for the member, which logs that it stops
     notifications.settimeout(POLL_S)
@@ -54,8 +56,25 @@ def print_first_steps(notifications: socket.socket, member: int) -> None:
         except TimeoutError:
             continue
         if state == READY:
-            actcd = Path(sys.executable).with_name("actcd")
-            sys.stderr.write(FIRST_STEPS.format(os.path.relpath(actcd), member))
+            sys.stderr.write(first_steps(member, config_file))
+
+
+def first_steps(member: int, config_file: str) -> str:
+    """Return the first steps for the process *member*, which has the settings in *config_file*."""
+    from actcd.config.load import load_file  # here, so that it does not delay the member's start
+    from actcd.daemon.process.system import THIS_MACHINE
+
+    config = load_file(config_file, THIS_MACHINE).config
+    url = str(config.clustering.advertise_client_urls[0])
+    endpoint = url.removeprefix("http://").replace("localhost:", "127.0.0.1:")
+    has_console = any(entry.actor.startswith(CONSOLE) for entry in config.own.extensions)
+    return FIRST_STEPS.format(
+        endpoint=endpoint,
+        actcd=os.path.relpath(Path(sys.executable).with_name("actcd")),
+        flag="" if endpoint == DEFAULT_ENDPOINT else f" --endpoints {endpoint}",
+        console=f"{url}/console shows what it is doing. " if has_console else "",
+        member=member,
+    )
 
 
 def is_running(process: int) -> bool:
