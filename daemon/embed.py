@@ -3,15 +3,15 @@
     with Node() as node:
         client = connect(node.endpoint)
 
-The program itself is not affected: signals, exit, garbage collector and other loggers remain as they are.  Errors that
-prevent the start are raised by start().  After a later crash, `failed` contains the exception, and stop() raises it.
+The program's signals, exit, garbage collector and other loggers remain as they are; only a low limit of open files is
+raised.  Errors that prevent the start are raised by start().  After a later crash, `failed` contains the exception, and
+stop() raises it.
 """
 
 from __future__ import annotations
 
 import json
 import shutil
-import socket
 import tempfile
 import threading
 from abc import ABC, abstractmethod
@@ -27,9 +27,11 @@ from actcd.config.file import NOT_FOR_FILES, UNKNOWN_KEY
 from actcd.config.load import load_file
 from actcd.daemon.logging.logger import make_logger
 from actcd.daemon.process.actor_system import ThreadActorSystem
+from actcd.daemon.process.rlimit import raise_limit_to
 from actcd.daemon.process.system import SYSTEM_CLOCK, THIS_MACHINE
 from actcd.daemon.server import REFUSALS, StartError, launch
 from actcd.daemon.wiring.extension_loader import find_extensions
+from actcd.net.ports import check_port, reserve_port
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -43,6 +45,8 @@ if TYPE_CHECKING:
 
 READY_TIMEOUT_S = 30.0
 STOP_TIMEOUT_S = 120.0
+OPEN_FILES_MIN = 4096
+"""Nodes share the program's limit of open files.  macOS' default of 256 is too low for a cluster and its clients."""
 
 QUICK: Mapping[str, object] = {"heartbeat-interval": 50, "election-timeout": 500, "log-level": "error"}
 """Settings for test suites: short elections, and few log messages."""
@@ -114,16 +118,18 @@ class Node(ManagedServer):
         *settings* are those of a configuration file, and *extensions* the entries below that key.  Clients reach it at
         *port*; 0 selects a free one, which stays the same after restarts.  Raises OSError if the port is in use.
         """
-        # first, because an error must leave nothing behind
-        self._client, self._peer = reserve_port(port), reserve_port()
+        raise_limit_to(OPEN_FILES_MIN)
+        if port:
+            check_port(port)
+        self._reservations = ExitStack()
+        self.port, self.peer_port = port or self._reserve_port(), self._reserve_port()
+        """Ports for clients, and for other members."""
         self.name = name
         self._temporary = data_dir is None
         if data_dir is None:  # the start creates it: Ctrl+C may come before the caller can close the node
             data_dir = Path(tempfile.gettempdir(), f"actcd-{token_hex(8)}")
         self.data_dir = Path(data_dir)
         self._settings = {**(settings or {}), **({"extensions": list(extensions)} if extensions else {})}
-        self.port, self.peer_port = (int(each.getsockname()[1]) for each in (self._client, self._peer))
-        """Ports for clients, and for other members."""
         self.peer_url = f"http://127.0.0.1:{self.peer_port}"
         """URL for other members: that of the node, or of a proxy in front of it."""
         self._initial_cluster = ""
@@ -245,14 +251,16 @@ class Node(ManagedServer):
             self.stop()
         finally:
             self._finish()  # Ctrl+C may have interrupted the wait in stop()
-            self._client.close()
-            self._peer.close()
+            self._reservations.close()
             if self._temporary:
                 shutil.rmtree(self.data_dir, ignore_errors=True)
 
     def joins(self, initial_cluster: str) -> None:
         """Use *initial_cluster*, in the format of that setting."""
         self._initial_cluster = initial_cluster
+
+    def _reserve_port(self) -> int:
+        return int(self._reservations.enter_context(reserve_port()).getsockname()[1])
 
     def _finish(self) -> None:
         """Stop its thread, and wait for the end.  No effect if there is none."""
@@ -368,23 +376,6 @@ class Cluster(ManagedServer):
 def _unknown(fields: Mapping[str, object]) -> Fault:
     hint = f" (did you mean {fields['nearest']}?)" if "nearest" in fields else ""
     return Fault(str(fields["key"]), None, f"a configuration file has no setting {fields['key']}{hint}")
-
-
-def reserve_port(port: int = 0) -> socket.socket:
-    """Return a socket bound to *port* of the loopback address; 0 selects a free port.  Raises OSError if it is in use.
-
-    The socket never listens.  It reserves the port.
-    """
-    reservation = socket.socket()
-    if port:  # recent connections may still occupy it
-        reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    try:
-        reservation.bind(("127.0.0.1", port))
-    except OSError as error:
-        reservation.close()
-        raise OSError(error.errno, f"cannot listen on 127.0.0.1:{port}: {error.strerror}") from error
-    reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    return reservation
 
 
 __all__ = ["Cluster", "ConfigError", "Node", "NodeError", "StartError"]

@@ -13,6 +13,7 @@ from actcd.net.buffered_protocol import SharedBufferProtocol
 from actcd.net.http1.connection import Http1Connection
 from actcd.net.http2.connection import Http2Connection
 from actcd.net.http2.frames import PREFACE
+from actcd.net.lingering_close import peer_name
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -41,7 +42,10 @@ def has_room(server: ServerState, transport: asyncio.BaseTransport) -> bool:
     limits = server.limits
     if server.draining or len(server.connections) >= limits.connections_max:
         return False
-    return not limits.descriptor_max or transport.get_extra_info("socket").fileno() <= limits.descriptor_max
+    if limits.descriptor_max and transport.get_extra_info("socket").fileno() > limits.descriptor_max:
+        server.log_dropped(peer_name(transport), "the limit of open files is nearly reached; raise it with ulimit -n")
+        return False
+    return True
 
 
 class MuxConnection(SharedBufferProtocol):

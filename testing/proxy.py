@@ -11,7 +11,6 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
 
-from actcd.daemon.embed import reserve_port
 from actcd.net.accepting import accept_connections, cancel_and_wait
 
 READ_BYTES_MAX: Final = 1 << 16
@@ -22,8 +21,8 @@ class Proxy:
     """Forwards connections to one member's peer port.  Its methods may be called from any thread."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop, target_port: int) -> None:
-        self.reservation = reserve_port()
-        self.port = int(self.reservation.getsockname()[1])
+        self._listener = socket.create_server(("127.0.0.1", 0))
+        self.port = int(self._listener.getsockname()[1])
         self.broken_count = 0
         """Requests that *break_off* has cut."""
         self._loop = loop
@@ -65,12 +64,11 @@ class Proxy:
         asyncio.run_coroutine_threadsafe(self._close(), self._loop).result(10.0)
 
     async def _start(self) -> None:
-        self.reservation.listen()
-        self._accepting = asyncio.create_task(accept_connections(self.reservation, self._serve))
+        self._accepting = asyncio.create_task(accept_connections(self._listener, self._serve))
 
     async def _close(self) -> None:
         await cancel_and_wait([self._accepting])
-        self.reservation.close()
+        self._listener.close()
 
     async def _block(self, senders: frozenset[str], *, everybody: bool) -> None:
         self._blocked, self._all_blocked = senders, everybody

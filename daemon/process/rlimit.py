@@ -8,6 +8,7 @@ high one, which keeps the top of the range free, however many listeners and file
 from __future__ import annotations
 
 import resource
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -17,21 +18,32 @@ RESERVED_MIN = 150
 """Descriptors for the log, the store and our own connections (etcd's value)."""
 
 SPARE_MIN = 120
-"""Descriptors that clients leave free, besides those in use."""
+"""Descriptors that clients leave free, besides those in use; at most a quarter of a low limit."""
 
 CONNECTIONS_MAX = 100_000
 """Limit of one listener, even if more files could be open."""
 
+UNLIMITED_FILES = 10_240
+"""The limit to use if there is no hard one, as on macOS.  Its kernel has a limit of its own, which is at least this."""
+
 
 def raise_limit(logger: structlog.stdlib.BoundLogger) -> None:
     """Raise the limit of open files as far as the system permits, as Go programs do when they start."""
+    hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    raise_limit_to(UNLIMITED_FILES if hard == resource.RLIM_INFINITY else hard)
+    limit = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
+    if limit != resource.RLIM_INFINITY and limit <= 2 * RESERVED_MIN:
+        logger.warning("the limit of open files is low, so few clients can connect", limit=limit)
+
+
+def raise_limit_to(wanted: int) -> None:
+    """Raise the limit of open files to *wanted*, or to the hard limit if that is lower.  A higher limit stays."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    try:
-        resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
-    except (OSError, ValueError):
-        hard = soft  # the kernel's own limit may be lower
-    if hard != resource.RLIM_INFINITY and hard <= 2 * RESERVED_MIN:
-        logger.warning("the limit of open files is low, so few clients can connect", limit=hard)
+    if soft != resource.RLIM_INFINITY and soft < wanted:
+        with suppress(OSError, ValueError):  # the kernel's own limit may be lower
+            resource.setrlimit(
+                resource.RLIMIT_NOFILE, (wanted if hard == resource.RLIM_INFINITY else min(wanted, hard), hard)
+            )
 
 
 def descriptor_max(spare_share: float = 1.0) -> int:
@@ -42,7 +54,7 @@ def descriptor_max(spare_share: float = 1.0) -> int:
     limit = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
     if limit == resource.RLIM_INFINITY:
         return 0
-    return limit - 1 - int(spare_share * min(max(SPARE_MIN, limit // 10), limit // 2))
+    return limit - 1 - int(spare_share * min(max(SPARE_MIN, limit // 10), limit // 4))
 
 
 def connections_max(listeners: int) -> int:

@@ -11,7 +11,6 @@ Each kind of cluster consists of these servers: cluster.py founds them with etcd
 import importlib.util
 import json
 import os
-import random
 import signal
 import socket
 import subprocess
@@ -25,6 +24,7 @@ from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from typing import ClassVar, Final, NamedTuple
 
+from actcd.net.ports import reserve_port
 from tests.e2e.client import renew_channels
 from tests.e2e.forked import ForkedProcess, may_fork
 
@@ -36,11 +36,6 @@ STOP_TIMEOUT_S: Final = 20.0
 POLL_INTERVAL_S: Final = 0.005
 CONFIG_FILE_NAME: Final = "config.yaml"
 ACTCD: Final = (sys.executable, "-m", "actcd")
-
-# Ports below the ephemeral range: while a server is down, no outgoing connection of a client can take its port, or
-# connect to itself on it. The system's randomness is used because pytest-randomly gives every worker the same seed.
-_PORT_FIRST, _PORT_LAST = 15000, 32000
-_ports = random.SystemRandom()
 
 SHORT_TIMEOUTS: Final[Mapping[str, object]] = {"heartbeat-interval": 20, "election-timeout": 100}
 """For tests that restart servers often. The shortest lease is then 1 s."""
@@ -87,22 +82,6 @@ def actcd() -> Program:
 def on_threads() -> Program:
     """The server with a thread for each actor."""
     return Program("actcd", ACTCD, (("dispatcher", "threads"),))
-
-
-def reserve_port() -> socket.socket:
-    """Return a socket bound to a free loopback port, which keeps the port reserved while its server is down.
-
-    The socket never listens. Servers set SO_REUSEADDR and can therefore listen on the same port.
-    """
-    while True:
-        reservation = socket.socket()
-        try:
-            reservation.bind(("127.0.0.1", _ports.randint(_PORT_FIRST, _PORT_LAST)))
-        except OSError:
-            reservation.close()
-            continue
-        reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        return reservation
 
 
 def wait_for(condition: Callable[[], bool], timeout_s: float, what: str) -> None:

@@ -12,9 +12,10 @@ from functools import cache
 from pathlib import Path
 from typing import Any, Final
 
+from actcd.net.ports import reserve_port
 from actcd.override import override
 from tests.e2e.cluster import Cluster, MemberProcess
-from tests.e2e.harness import ROOT, Server, reserve_port, running
+from tests.e2e.harness import ROOT, Server, running
 from tests.pki import Authority
 from tools.bench.members import MEMBERS_COUNT, SETTINGS
 from tools.bench.rows import SECONDS_MIN, Bench, Row

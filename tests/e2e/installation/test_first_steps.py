@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from actcd import Client
+from actcd.net.ports import reserve
 from tests.e2e.harness import ROOT, STOP_TIMEOUT_S, Server, actcd, reserve_port
 
 pytestmark = pytest.mark.e2e
@@ -35,6 +36,7 @@ def test_the_first_commands_are_printed_when_the_member_serves(tmp_path: Path) -
             while "actcd get greeting" not in (line := running.stderr.readline()):
                 assert line, said
                 said.append(line)
+            assert line.endswith(f" --endpoints {server.endpoint}\n")
             assert running.stderr.readline() == "\n"
             assert f"`kill -9 {running.pid}`" in running.stderr.readline()
             assert any("ready to serve client requests" in each for each in said)
@@ -52,10 +54,8 @@ def ports():
         found = []
         while len(found) < 3:
             port = reservations.enter_context(reserve_port()).getsockname()[1]
-            above = reservations.enter_context(socket.socket())
-            with suppress(OSError, OverflowError):
-                above.bind(("127.0.0.1", port + 1))
-                above.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            with suppress(OSError):
+                reservations.enter_context(reserve(port + 1))
                 found.append(port)
         yield found
 

@@ -54,6 +54,7 @@ def test_a_member_survives_more_connections_than_files(tmp_path: Path) -> None:
         with connect(server.endpoint) as stubs:
             # The member may accept this connection before it has read the end of the others, and then closes it.
             stubs.kv.Put(rpc_pb2.PutRequest(key=b"k", value=b"v"), timeout=CALL_TIMEOUT_S, wait_for_ready=True)
+        assert "raise it with ulimit -n" in server.log_path.read_text()
         assert "Too many open files" not in server.log_path.read_text()
 
 

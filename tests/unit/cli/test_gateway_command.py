@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 import ssl
 import subprocess
 import threading
@@ -22,10 +23,8 @@ from actcd.cli.commands.gateway import (
 from actcd.cli.tools.commands import BadArguments
 from actcd.config.gateway import GatewayFlags
 from actcd.net.dns_srv import LookupFailed, Srv
-from tests.e2e.harness import reserve_port
 
 if TYPE_CHECKING:
-    import socket
     from collections.abc import Iterator, Sequence
     from pathlib import Path
 
@@ -115,10 +114,8 @@ def test_a_gateway_to_itself_is_refused(listen: str, endpoint: str, text: str) -
 
 def test_a_port_in_use_is_refused(capsys: pytest.CaptureFixture[str]) -> None:
     """The exit code is 1, and standard error has the reason."""
-    reserved = reserve_port()
-    with reserved:
-        reserved.listen()
-        address = f"127.0.0.1:{reserved.getsockname()[1]}"
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        address = f"127.0.0.1:{taken.getsockname()[1]}"
         assert run(["start", "--listen-addr", address]) == 1
     assert f"listen tcp {address}: address already in use" in capsys.readouterr().err
 
@@ -133,24 +130,21 @@ def member_with_certificate(folder: Path, domain: str) -> Iterator[int]:
     subprocess.run([*made.split(), *subject, *files], check=True, capture_output=True)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(cert, key)
-    listener = reserve_port()
-    listener.listen()
-    thread = threading.Thread(target=_handshakes, args=(listener, context))
-    thread.start()
-    try:
-        yield listener.getsockname()[1]
-    finally:
-        listener.shutdown(2)
-        thread.join()
-        listener.close()
-
-
-def _handshakes(listener: socket.socket, context: ssl.SSLContext) -> None:
-    while True:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        is_over = threading.Event()
+        thread = threading.Thread(target=_handshakes, args=(listener, context, is_over))
+        thread.start()
         try:
-            connection, _ = listener.accept()
-        except OSError:
-            return
+            yield listener.getsockname()[1]
+        finally:
+            is_over.set()
+            socket.create_connection(listener.getsockname()).close()  # ends its wait
+            thread.join()
+
+
+def _handshakes(listener: socket.socket, context: ssl.SSLContext, is_over: threading.Event) -> None:
+    while not is_over.is_set():
+        connection, _ = listener.accept()
         try:
             with connection, context.wrap_socket(connection, server_side=True) as secured:
                 secured.recv(1)
