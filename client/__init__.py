@@ -43,6 +43,7 @@ if TYPE_CHECKING:
     from actcd.client.aio.lock import AsyncLock
     from actcd.client.aio.queue import AsyncPriorityQueue, AsyncQueue
     from actcd.client.aio.ranges import AsyncRange
+    from actcd.client.aio.registration import AsyncRegistration
     from actcd.client.aio.stream import AsyncStream
     from actcd.client.aio.transaction import AsyncTransaction
     from actcd.client.aio.watch import AsyncWatch
@@ -55,6 +56,7 @@ if TYPE_CHECKING:
     from actcd.client.blocking.lock import Lock
     from actcd.client.blocking.queue import PriorityQueue, Queue
     from actcd.client.blocking.ranges import Range
+    from actcd.client.blocking.registration import Registration
     from actcd.client.blocking.stream import Stream
     from actcd.client.blocking.transaction import Transaction
     from actcd.client.blocking.watch import Watch
@@ -76,6 +78,7 @@ __all__ = [
     "AsyncPriorityQueue",
     "AsyncQueue",
     "AsyncRange",
+    "AsyncRegistration",
     "AsyncStream",
     "AsyncTransaction",
     "AsyncWatch",
@@ -116,6 +119,7 @@ __all__ = [
     "PutResult",
     "Queue",
     "Range",
+    "Registration",
     "Reload",
     "RequestTooLarge",
     "Snapshot",
@@ -143,6 +147,7 @@ _LATER: Final = {
     "AsyncPriorityQueue": "aio.queue",
     "AsyncQueue": "aio.queue",
     "AsyncRange": "aio.ranges",
+    "AsyncRegistration": "aio.registration",
     "AsyncStream": "aio.stream",
     "AsyncTransaction": "aio.transaction",
     "AsyncWatch": "aio.watch",
@@ -162,6 +167,7 @@ _LATER: Final = {
     "Put": "operations",
     "Queue": "blocking.queue",
     "Range": "blocking.ranges",
+    "Registration": "blocking.registration",
     "Stream": "blocking.stream",
     "Transaction": "blocking.transaction",
     "Txn": "operations",

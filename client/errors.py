@@ -133,6 +133,7 @@ _BY_TEXT: Final[dict[str, type[EtcdError]]] = {
     "user name is empty": Unauthenticated,
     "invalid auth token": Unauthenticated,
     "revision of auth store is old": Unauthenticated,
+    "auth: revision in header is old": Unauthenticated,
 }
 _BY_CODE: Final[dict[int, type[EtcdError]]] = {
     3: InvalidRequest,
@@ -151,7 +152,9 @@ _NOT_DONE: Final = frozenset(
     ("no leader", "member is behind its cluster", "rpc not supported for learner", "raft proposal dropped")
 )
 """Errors of requests that had no effect, and that another member may accept."""
-_TOKEN_IS_OLD: Final = frozenset(("invalid auth token", "revision of auth store is old", "user name is empty"))
+_ROLES_CHANGED: Final = frozenset(("revision of auth store is old", "auth: revision in header is old"))
+"""Users or roles have changed since the login, or during the request.  The second text is that of older releases."""
+_TOKEN_IS_OLD: Final = _ROLES_CHANGED | {"invalid auth token", "user name is empty"}
 _MAY_PASS: Final = frozenset((1, 4, 13, 14))
 """CANCELLED, DEADLINE_EXCEEDED, INTERNAL, UNAVAILABLE: failures of the server, or of a proxy in front of it."""
 _INTERRUPTED: Final = frozenset(("context canceled", "context deadline exceeded", "raft: stopped"))
@@ -171,15 +174,36 @@ def is_interrupted(outcome: Outcome) -> bool:
     return outcome.lost or outcome.code in _MAY_PASS or outcome.message in _INTERRUPTED
 
 
-def what_next(outcome: Outcome, *, repeatable: bool, has_user: bool) -> Next:
-    """Return the next step after *outcome*.  A *repeatable* call may be sent twice."""
+def is_outage(error: Exception) -> bool:
+    """Whether *error* is a plain result of an unreachable or overloaded cluster."""
+    if isinstance(error, Unavailable):
+        return error.may_pass
+    return isinstance(error, OutcomeUnknown | TooManyRequests | LeaseLost)
+
+
+def is_passing(error: EtcdError, *, logs_in: bool) -> bool:
+    """Whether work that has succeeded before should go on after *error*.
+
+    Certificates and passwords were right then, so their failures may pass.  So may unknown errors, as of a
+    proxy.  A client that *logs_in* can replace its token.
+    """
+    if isinstance(error, Unauthenticated):
+        return logs_in
+    return isinstance(error, Unavailable | OutcomeUnknown | TooManyRequests) or type(error) is EtcdError
+
+
+def what_next(outcome: Outcome, *, repeatable: bool, has_user: bool, has_token: bool = True) -> Next:
+    """Return the next step after *outcome*.  A *repeatable* call may be sent twice.
+
+    A call without a token is authenticated by its certificate, anew for each attempt.
+    """
     text = outcome.message.removeprefix(_PREFIX)
     if outcome.refused or text in _NOT_DONE:
         return Next.ASK_ANOTHER
-    if text == "too many requests":
-        return Next.PAUSE
     if has_user and text in _TOKEN_IS_OLD:
         return Next.LOG_IN
+    if text == "too many requests" or (text in _ROLES_CHANGED and not has_token):
+        return Next.PAUSE
     if repeatable and is_interrupted(outcome):
         return Next.ASK_ANOTHER
     return Next.FAIL

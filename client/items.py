@@ -5,7 +5,7 @@ Keys are text.  Bytes that are not UTF-8 become surrogate escapes, as in os.fsde
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -40,6 +40,12 @@ class Item(NamedTuple):
         """The value as text; raises UnicodeDecodeError if it is not UTF-8."""
         return self.value.decode()
 
+    def json(self) -> Any:
+        """Return the value, parsed as JSON; raises ValueError if it is not JSON."""
+        import json
+
+        return json.loads(self.value)
+
 
 class Event(NamedTuple):
     """One change of one key: the key after it.  A deleted key has an empty value, and the revision of its deletion."""
@@ -59,6 +65,10 @@ class Event(NamedTuple):
     def text(self) -> str:
         """The new value as text; raises UnicodeDecodeError if it is not UTF-8."""
         return self.value.decode()
+
+    def json(self) -> Any:
+        """Return the new value, parsed as JSON; raises ValueError if it is not JSON, as after a deletion."""
+        return self.item.json()
 
     @property
     def is_create(self) -> bool:

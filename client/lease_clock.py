@@ -6,12 +6,21 @@ expire before its time to live has passed since the last answered renewal was *s
 
 from __future__ import annotations
 
-from typing import Final
+from collections import deque
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
 
 RENEWALS: Final = 3
 """Renewals per time to live, so that two may fail."""
 RETRY_S_MAX: Final = 0.5
 """Seconds after a failed renewal until the next attempt, as in Go's client."""
+
+
+def next_renewal_s(ttl_s: float, sent_s: float) -> float:
+    """Return the time of the renewal after the one that was sent at *sent_s*."""
+    return sent_s + ttl_s / RENEWALS
 
 
 class LeaseClock:
@@ -21,16 +30,20 @@ class LeaseClock:
         """*ttl_s* is from the response to a request that was sent at *sent_s*."""
         self.ends_s = sent_s + ttl_s
         """The earliest time at which the lease may expire."""
-        self.due_s = sent_s + ttl_s / RENEWALS
+        self.due_s = next_renewal_s(ttl_s, sent_s)
         """The time of the next renewal."""
 
     def renewed(self, ttl_s: float, sent_s: float) -> None:
         """Process the response to a renewal.  If the lease was not found, it has ended."""
         if ttl_s <= 0:
-            self.ends_s = min(self.ends_s, sent_s)
+            self.end(sent_s)
         else:
             self.ends_s = max(self.ends_s, sent_s + ttl_s)
-            self.due_s = sent_s + ttl_s / RENEWALS
+            self.due_s = next_renewal_s(ttl_s, sent_s)
+
+    def end(self, now_s: float) -> None:
+        """Count the lease as lost from *now_s* on."""
+        self.ends_s = min(self.ends_s, now_s)
 
     def failed(self, now_s: float) -> None:
         """Schedule a retry, sooner if the lease is about to expire."""
@@ -39,3 +52,50 @@ class LeaseClock:
     def is_over(self, now_s: float) -> bool:
         """Whether the lease may have expired."""
         return now_s >= self.ends_s
+
+
+class Renewal:
+    """A lease that is being renewed."""
+
+    def __init__(self, lease_id: int, ttl_s: float, clock: LeaseClock, on_lost: Callable[[], object] | None) -> None:
+        self.id = lease_id
+        self.ttl_s = ttl_s
+        self.clock = clock
+        self.on_lost = on_lost
+
+
+class Unanswered:
+    """The renewals on one call that wait for their responses, which arrive in the order of each lease's requests."""
+
+    def __init__(self) -> None:
+        self._sent: dict[int, deque[tuple[Renewal, float]]] = {}
+        """By lease id: the lease and the time of each request."""
+
+    def __bool__(self) -> bool:
+        return bool(self._sent)
+
+    def add_due(self, leases: Iterable[Renewal], now_s: float) -> list[Renewal]:
+        """Return the *leases* to renew now.  Late responses do not delay the next regular renewal."""
+        due = [
+            lease
+            for lease in leases
+            if lease.clock.due_s <= now_s
+            and all(next_renewal_s(lease.ttl_s, sent_s) <= now_s for _, sent_s in self._sent.get(lease.id, ()))
+        ]
+        for lease in due:
+            self._sent.setdefault(lease.id, deque()).append((lease, now_s))
+        return due
+
+    def answer(self, lease_id: int, ttl_s: float, now_s: float) -> None:
+        """Process a response.  It counts however late it is, unless its lease is lost already: a loss is final."""
+        if requests := self._sent.get(lease_id):
+            lease, sent_s = requests.popleft()
+            if not requests:
+                del self._sent[lease_id]
+            if not lease.clock.is_over(now_s):
+                lease.clock.renewed(ttl_s, sent_s)
+
+    def left_s(self, now_s: float) -> float:
+        """Return the seconds until the first of the waiting leases is lost; 0 if all are."""
+        ends = (lease.clock.ends_s for requests in self._sent.values() for lease, _ in requests)
+        return min((ends_s - now_s for ends_s in ends if ends_s > now_s), default=0.0)

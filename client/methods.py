@@ -28,7 +28,7 @@ class Method(NamedTuple):
 _REPEATABLE: Final = frozenset(
     (
         *("Range", "RangeStream", "Watch", "LeaseKeepAlive", "LeaseTimeToLive", "LeaseLeases", "MemberList"),
-        *("Status", "Hash", "HashKV", "Snapshot"),
+        *("Status", "Hash", "HashKV", "Snapshot", "Alarm"),
         *("AuthStatus", "Authenticate", "UserGet", "UserList", "RoleGet", "RoleList"),
     )
 )

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
+from actcd.client.durations import seconds_of
 from actcd.client.endpoints import Endpoint, read_endpoints
 from actcd.client.headers import checked_fields
 from actcd.client.http2 import LIMITS, Limits
@@ -16,6 +17,8 @@ from actcd.net.http_proxy import DIRECT, Proxies
 if TYPE_CHECKING:
     import ssl
     from collections.abc import Iterable, Mapping
+
+    from actcd.client.durations import Duration
 
 TIMEOUT_S: Final = 10.0
 CONNECT_TIMEOUT_S: Final = 3.0
@@ -94,8 +97,8 @@ def read_settings(
     endpoints: str | Iterable[str] | None,
     user: str | None,
     password: Secret | None,
-    timeout_s: float | None,
-    connect_timeout_s: float | None,
+    timeout_s: Duration | None,
+    connect_timeout_s: Duration | None,
     ca: Pem | None,
     cert: Pem | None,
     key: Pem | None,
@@ -108,9 +111,9 @@ def read_settings(
     ordered: bool = True,
     srv_domain: str = "",
     srv_name: str = "",
-    sync_interval_s: float | None = None,
-    keepalive_time_s: float | None = None,
-    keepalive_timeout_s: float | None = None,
+    sync_interval_s: Duration | None = None,
+    keepalive_time_s: Duration | None = None,
+    keepalive_timeout_s: Duration | None = None,
 ) -> Settings:
     """Validate the arguments of a client; raises ValueError."""
     wants_tls = ca is not None or cert is not None or not verify
@@ -165,10 +168,10 @@ def checked_token(token: str) -> str:
     return checked_fields({"token": token})[0][1]
 
 
-def _seconds(name: str, given: float | None, *, may_be_zero: bool = False) -> float:
+def _seconds(name: str, given: Duration | None, *, may_be_zero: bool = False) -> float:
     """Return a duration, which may be a text from the environment; None means no limit."""
     try:
-        seconds = math.inf if given is None else float(given)
+        seconds = math.inf if given is None else float(seconds_of(given))
     except (TypeError, ValueError):
         seconds = math.nan
     if not (seconds > 0 or (may_be_zero and seconds == 0)):

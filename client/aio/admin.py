@@ -23,16 +23,17 @@ if TYPE_CHECKING:
     from google.protobuf.message import Message
 
     from actcd.client.aio.caller import Caller
+    from actcd.client.durations import Duration
     from actcd.client.items import Text
     from actcd.client.snapshot_file import SnapshotFile
 
 ROOT: Final = "root"
 NO_LEADER_ENDPOINT: Final = "no leader endpoint given"
-_LIST_ALARMS: Final = METHODS["Alarm"]._replace(verb="list alarms", repeatable=True)
+_LIST_ALARMS: Final = METHODS["Alarm"]._replace(verb="list alarms")
 
 
 class AsyncAdmin:
-    """The administration of a cluster.  Changes are never sent twice, and may raise OutcomeUnknown."""
+    """The administration of a cluster.  Changes, except disarm(), are sent once, and may raise OutcomeUnknown."""
 
     def __init__(self, caller: Caller) -> None:
         self._caller = caller
@@ -97,7 +98,7 @@ class AsyncAdmin:
                 ended.append(alarm)
         return ended
 
-    async def defragment(self, *endpoints: str, timeout: float | None = None) -> None:
+    async def defragment(self, *endpoints: str, timeout: Duration | None = None) -> None:
         """Free the space of compacted keys at *endpoints*, or at all of the client, one after the other.
 
         *timeout* is for each member.  By default there is none, because a large store takes minutes.
@@ -114,7 +115,7 @@ class AsyncAdmin:
         path: str | PathLike[str] | SnapshotFile,
         *,
         on_progress: Callable[[int, int], object] | None = None,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> Snapshot:
         """Save a snapshot of one member at *path*; after a failure, *path* is unchanged.  Also raises OSError.
 

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 
     from actcd.client.aio.connections import Connections
     from actcd.client.aio.lease import AsyncLease
+    from actcd.client.durations import Duration
     from actcd.client.items import Text
 
 DELETE_REPEATABLY = DELETE._replace(repeatable=True)
@@ -38,7 +39,7 @@ class AsyncBarrier:
         # Not repeatable: another client may have closed it again.
         await self._connections.call(DELETE, rpc.DeleteRangeRequest(key=self._key), self._key)
 
-    async def wait(self, timeout: float | None = None) -> bool:
+    async def wait(self, timeout: Duration | None = None) -> bool:
         """Wait until the barrier is open; return False if it is closed for *timeout* seconds."""
         return await wait_for_deletion(self._connections.within(timeout), self._key)
 
@@ -57,7 +58,7 @@ class AsyncDoubleBarrier:
     It can be used for one round after another, and several tasks can share the object.
     """
 
-    def __init__(self, connections: Connections, name: Text, count: int, ttl: float) -> None:
+    def __init__(self, connections: Connections, name: Text, count: int, ttl: Duration) -> None:
         if count < 1:
             raise ValueError(f"a double barrier needs a count of at least 1, not {count}")
         self._connections = connections
@@ -67,7 +68,7 @@ class AsyncDoubleBarrier:
         self._ttl = ttl
         self._entries: list[_Entry] = []
 
-    async def enter(self, timeout: float | None = None) -> bool:
+    async def enter(self, timeout: Duration | None = None) -> bool:
         """Wait until *count* clients have entered; return False after *timeout* seconds.
 
         Raises Conflict if they have entered without this one.
@@ -86,7 +87,7 @@ class AsyncDoubleBarrier:
                 await lease.close()
         return ready_revision > 0
 
-    async def leave(self, timeout: float | None = None) -> bool:
+    async def leave(self, timeout: Duration | None = None) -> bool:
         """Wait until all clients of this round leave; return False if this one left alone, after *timeout* seconds."""
         try:
             entry = self._entries.pop(0)

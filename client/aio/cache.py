@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
+from threading import RLock
 from typing import TYPE_CHECKING, Final
 
 from actcd.client.aio.callbacks import notify
+from actcd.client.aio.retries import Retries
 from actcd.client.aio.watch import AsyncWatch
-from actcd.client.drivers.aio import Background, Lock, Signal, Startable, interrupts_client, now
+from actcd.client.drivers.aio import Background, Lock, Signal, Startable, current, interrupts_client, now, wait_in_place
 from actcd.client.errors import Closed, EtcdError, TimedOut
 from actcd.client.forks import note_fork
 from actcd.client.items import Event, Item, Reload, decode, name_of
@@ -18,16 +21,20 @@ if TYPE_CHECKING:
 
     from actcd.client.aio.connections import Connections
     from actcd.client.cursor import Watched
+    from actcd.client.durations import Duration
 
 CHECK_S: Final = 0.05
 """Seconds that wait_for() waits for an event before it checks the store for changes."""
+RESUME_S: Final = 2.0
+"""Seconds that the first reads after a fork wait for the current keys, before they return those of the parent."""
 
 
 class AsyncCache(Startable, Mapping[str, Item]):
     """A mapping from keys to Items: the store's contents at `revision`.
 
-    Changes of one revision appear one by one.  If the cache cannot follow the store any more, for example because the
-    user has lost the permission, `error` has the reason, and every read raises it.
+    The changes of one revision appear together.  During an outage the contents stay, and `is_current` is false.  While
+    the server refuses the cache, for example because the user has lost the permission, `error` has the reason, and
+    every read raises it.  After a fork, and in a later event loop, the first use makes it follow the store again.
     """
 
     def __init__(
@@ -40,41 +47,52 @@ class AsyncCache(Startable, Mapping[str, Item]):
         self._watched = watched
         self._on_change = on_change
         self._items: dict[str, Item] = {}
+        self._applying: list[Event | Reload] = []
+        """The changes of a revision that is only partly in `_items`."""
+        self._is_started = self._is_closed = False
+        self.after_fork()
+        note_fork(self)
+
+    def after_fork(self) -> None:
+        """Start without the watch and the locks of the parent process."""
+        self._state = RLock()
+        """Guards the contents and the start of the task.  Other threads also read the cache of an event loop."""
         self._changed = Signal()
         self._starting = Lock()
         self._watch: AsyncWatch[Event | Reload] | None = None
+        """None while the keys are being loaded."""
         self._background: Background | None = None
+        self._loaded = Signal()
+        """Set when the attempt to load the keys has ended."""
+        self._loaded_by_s = 0.0
+        """The time until which reads wait for that."""
+        if self._applying:
+            self._apply(self._applying)
+
+    @property
+    def is_current(self) -> bool:
+        """Whether the cache follows the store: false from the moment that the client notices a failure."""
+        return self._resume() and (watch := self._watch) is not None and watch.is_connected
 
     async def start(self) -> None:
         """Load all keys, and follow their changes from then on."""
         async with self._starting:
-            if self._watch is None:
+            if not self._is_started:
                 await self._load()
-
-    async def _load(self) -> None:
-        watch: AsyncWatch[Event | Reload] = AsyncWatch(self._connections, self._watched, 1, reloads=True)
-        await watch.load()
-        first = await watch.next()
-        assert first is not None, "load() has added it"
-        await self._take([first])
-        self._watch = watch
-        self._background = self._connections.workers.start(self._follow, "etcd cache")
-        note_fork(self)
-
-    def after_fork(self) -> None:
-        """Fail instead of becoming stale unnoticed: only the parent process follows the changes."""
-        if self._background is not None:
-            self.error = Closed("the cache belongs to the parent process: call client.cache() again after the fork")
+                self._background = self._connections.workers.start(self._follow, "etcd cache")
+                self._is_started = True
+        if self._resume():
+            await self._loaded.wait(0, self._loaded_by_s - now())
 
     async def close(self) -> None:
         """Stop updating the cache; its contents stay."""
-        if self._watch is not None:
-            await self._watch.close()
-        background, self._background = self._background, None
-        if background is not None and not interrupts_client():
+        self._is_closed = True
+        if (watch := self._watch) is not None:
+            await watch.close()
+        if (background := self._background) is not None and not interrupts_client():
             await background.join()
 
-    async def wait_for(self, revision: int, timeout: float | None = None) -> None:
+    async def wait_for(self, revision: int, timeout: Duration | None = None) -> None:
         """Wait until all changes up to *revision* are in the cache, such as the one that put() returned.
 
         Raises TimedOut if that takes longer than *timeout* seconds, which is the client's by default.
@@ -85,7 +103,7 @@ class AsyncCache(Startable, Mapping[str, Item]):
             seen_count = self._changed.count
             if self.error is not None:
                 raise self.error
-            if (background := self._background) is None or not background.is_running:
+            if not self._resume():
                 raise Closed("the cache is closed")
             left_s = deadline_s - now()
             if left_s <= 0:
@@ -96,7 +114,9 @@ class AsyncCache(Startable, Mapping[str, Item]):
 
     def copy(self) -> dict[str, Item]:
         """Return the contents as a dict, which later changes do not affect."""
-        return self._current().copy()
+        self._check()
+        with self._state:
+            return self._items.copy()
 
     def items(self) -> ItemsView[str, Item]:
         """Return a view of a copy, because keys may be deleted during an iteration."""
@@ -107,50 +127,99 @@ class AsyncCache(Startable, Mapping[str, Item]):
         return self.copy().values()
 
     def __getitem__(self, key: str | bytes) -> Item:
-        return self._current()[decode(key) if isinstance(key, bytes) else key]
+        self._check()
+        with self._state:
+            return self._items[decode(key) if isinstance(key, bytes) else key]
 
     def __iter__(self) -> Iterator[str]:
         return iter(self.copy())
 
     def __len__(self) -> int:
-        return len(self._current())
+        self._check()
+        with self._state:
+            return len(self._items)
 
-    def _current(self) -> dict[str, Item]:
-        if self.error is None and self._background is not None and self._background.is_aborted:
-            self.error = Closed("the cache belongs to an event loop that has ended: call client.cache() again")
-        if self.error is not None:
-            raise self.error.with_traceback(None)
+    def _check(self) -> None:
+        """Prepare a read; raises EtcdError if the contents must not be used."""
         if not self.revision:
             raise Closed("the cache is not loaded yet: it has to be awaited or entered first")
-        return self._items
+        if not self._resume() and self._is_started and not self._has_ended():
+            raise Closed("the event loop of the cache has ended: await the cache in another one")
+        if self.error is not None:
+            raise self.error.with_traceback(None)
+
+    def _has_ended(self) -> bool:
+        return self._is_closed or self._connections.is_closing
+
+    def _resume(self) -> bool:
+        """Start the task that follows the store if it is missing; return whether there is one."""
+        if not self._is_started or self._has_ended():
+            return False
+        with self._state:
+            if self._background is None or self._background.is_aborted:
+                if current() is None:  # outside of an event loop
+                    return False
+                self._watch, self._loaded, self._loaded_by_s = None, Signal(), now() + RESUME_S
+                self._background = self._connections.workers.start(self._follow, "etcd cache")
+        if not self._loaded.count:
+            wait_in_place(self._loaded, self._loaded_by_s - now())
+        return True
 
     async def _follow(self) -> None:
-        assert self._watch is not None
-        try:
-            async for changes in self._watch.revisions():
-                await self._take(changes)
-        except EtcdError as error:
-            self.error = error
-        except Exception as error:  # noqa: BLE001 - from the program's hook
-            self.error = EtcdError(f"the cache has stopped: {error!r}")
+        """Apply the watch's changes.  After an error of the watch, load the keys again."""
+        retries = Retries(self._connections.calls, f"the cache of {name_of(self._watched.key, self._watched.end)}")
+        with suppress(Closed):
+            while not self._has_ended():
+                try:
+                    async with self._watch or await self._load() as watch:
+                        if not self._is_closed:  # close() may have missed this watch
+                            async for changes in watch.revisions():
+                                retries.reset()
+                                self._apply(changes)
+                                await self._announce(changes)
+                    break
+                except Exception as error:  # noqa: BLE001 - also from the program's hook
+                    self._watch = None
+                    if isinstance(error, EtcdError) and not (retries.is_passing(error) or self._has_ended()):
+                        self.error = error
+                    self._loaded.set()
+                    self._changed.set()
+                    await retries.pause(error)
         self._changed.set()
 
-    async def _take(self, changes: list[Event | Reload]) -> None:
-        """Apply the changes of one revision."""
-        for change in changes:
-            if isinstance(change, Reload):
-                self._items = {item.key: item for item in change.items}
-                self.revision = change.revision  # the store may have been replaced by an older one
-            elif change.revision <= self.revision:
-                pass  # _catch_up() has found that later changes undo it
-            elif change.is_delete:
-                self._items.pop(change.key, None)
-            else:
-                self._items[change.key] = change.item
-        self.revision = max(self.revision, changes[-1].revision)
+    async def _load(self) -> AsyncWatch[Event | Reload]:
+        """Replace the contents by the current keys, and return the watch of later changes."""
+        watch: AsyncWatch[Event | Reload] = AsyncWatch(self._connections, self._watched, 1, reloads=True)
+        await watch.load()
+        first = await watch.next()
+        assert first is not None, "load() has added it"
+        self._apply([first])
+        self._watch = watch
+        self._loaded.set()
+        await self._announce([first])
+        return watch
+
+    async def _announce(self, changes: list[Event | Reload]) -> None:
         self._changed.set()
         for change in changes:
             await notify(self._on_change, change)
+
+    def _apply(self, changes: list[Event | Reload]) -> None:
+        """Apply the changes of one revision."""
+        with self._state:
+            self._applying = changes
+            for change in changes:
+                if isinstance(change, Reload):
+                    self._items, self.error = {item.key: item for item in change.items}, None
+                    self.revision = change.revision  # the store may have been replaced by an older one
+                elif change.revision <= self.revision:
+                    pass  # _catch_up() has found that later changes undo it
+                elif change.is_delete:
+                    self._items.pop(change.key, None)
+                else:
+                    self._items[change.key] = change.item
+            self.revision = max(self.revision, changes[-1].revision)
+            self._applying = []
 
     async def _catch_up(self) -> None:
         """Advance the revision if nothing has changed since, though the store's revision is higher."""

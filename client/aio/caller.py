@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from actcd.client.aio.line import LOST, Exchange, Line, Login
 from actcd.client.drivers.aio import Cancelled, Channel, Lock, Shield, Signal, now, run_blocking
+from actcd.client.durations import seconds_of
 from actcd.client.endpoints import Candidates, Endpoint
 from actcd.client.errors import (
     Closed,
@@ -33,6 +34,7 @@ if TYPE_CHECKING:
 
     from google.protobuf.message import Message
 
+    from actcd.client.durations import Duration
     from actcd.client.methods import Method
     from actcd.client.settings import Settings
 
@@ -88,7 +90,7 @@ class Caller:
         return line
 
     async def call(
-        self, method: Method, request: Message, key: bytes = b"", end: bytes = b"", timeout_s: float | None = None
+        self, method: Method, request: Message, key: bytes = b"", end: bytes = b"", timeout_s: Duration | None = None
     ) -> Any:
         """Return the answer to *request*, which is about the keys from *key* to *end*; raises EtcdError."""
         deadline_s = self.deadline(timeout_s)
@@ -136,15 +138,15 @@ class Caller:
                 failures_count += 1
             await self.recover(LOST, line, failures_count, deadline_s, about, repeatable=True)
 
-    def deadline(self, timeout_s: float | None) -> float:
+    def deadline(self, timeout_s: Duration | None) -> float:
         """Return the deadline of a call that begins now; without *timeout_s*, by the client's timeout."""
-        return now() + (self.settings.timeout_s if timeout_s is None else timeout_s)
+        return now() + (self.settings.timeout_s if timeout_s is None else seconds_of(timeout_s))
 
     async def recover(
         self, outcome: Outcome, line: Line, failures_count: int, deadline_s: float, about: str, repeatable: bool
     ) -> None:
         """Prepare the next attempt after *outcome*; raises EtcdError if there should be none."""
-        step = what_next(outcome, repeatable=repeatable, has_user=self.settings.logs_in)
+        step = what_next(outcome, repeatable=repeatable, has_user=self.settings.logs_in, has_token=bool(line.token))
         # Also if this call fails: the next one must not meet the same token or the same member.
         if step is Next.LOG_IN:
             if self.login.token == line.token:

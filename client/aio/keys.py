@@ -11,6 +11,7 @@ from actcd.client.aio.lease import grant, renew_once, revoke
 from actcd.client.aio.ranges import AsyncRange, Pages
 from actcd.client.aio.transaction import run
 from actcd.client.conditions import Key
+from actcd.client.durations import seconds_of
 from actcd.client.errors import Conflict, EtcdError, LeaseNotFound, PermissionDenied
 from actcd.client.items import Item, LeaseInfo, PutResult, decode, encode, interval, item_of, name_of
 from actcd.client.methods import COMPACT, DELETE, GRANT, LOCAL_RANGE, METHODS, PUT, RANGE, TIME_TO_LIVE
@@ -35,6 +36,7 @@ if TYPE_CHECKING:
     from actcd.client.aio.connections import Connections
     from actcd.client.aio.transaction import AsyncTransaction
     from actcd.client.conditions import Condition
+    from actcd.client.durations import Duration
     from actcd.client.items import Text, Value
     from actcd.client.operations import Operation, Sort
 
@@ -57,11 +59,11 @@ class AsyncKeys:
         value: Value | None = None,
         *,
         lease: SupportsIndex = 0,
-        ttl: float | None = None,
+        ttl: Duration | None = None,
         keep_lease: bool = False,
         keep_value: bool = False,
         previous: Literal[False] = False,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> int: ...
 
     @overload
@@ -71,11 +73,11 @@ class AsyncKeys:
         value: Value | None = None,
         *,
         lease: SupportsIndex = 0,
-        ttl: float | None = None,
+        ttl: Duration | None = None,
         keep_lease: bool = False,
         keep_value: bool = False,
         previous: Literal[True],
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> PutResult: ...
 
     async def put(
@@ -84,11 +86,11 @@ class AsyncKeys:
         value: Value | None = None,
         *,
         lease: SupportsIndex = 0,
-        ttl: float | None = None,
+        ttl: Duration | None = None,
         keep_lease: bool = False,
         keep_value: bool = False,
         previous: bool = False,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> int | PutResult:
         """Put *value*, and return the store's new revision; with *previous*, also the former item.
 
@@ -107,8 +109,8 @@ class AsyncKeys:
         value: Value,
         *,
         lease: SupportsIndex = 0,
-        ttl: float | None = None,
-        timeout: float | None = None,
+        ttl: Duration | None = None,
+        timeout: Duration | None = None,
     ) -> int | None:
         """Put *value* if there is no such key; return the store's new revision, or None if there is one."""
         if ttl is None:
@@ -125,7 +127,7 @@ class AsyncKeys:
 
         return await self._connections.calls.shield.start(create_or_revoke).result()
 
-    async def _expiring(self, ttl: float, timeout_s: float | None, *, has_lease: bool) -> int:
+    async def _expiring(self, ttl: Duration, timeout_s: Duration | None, *, has_lease: bool) -> int:
         if has_lease:
             raise ValueError("a key has either a ttl or a lease")
         return await self.grant_lease(ttl, timeout=timeout_s)
@@ -136,7 +138,7 @@ class AsyncKeys:
         *,
         revision: int = 0,
         local: bool = False,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> Item | None:
         """Return the item of *key*, now or at *revision*; None if the key does not exist.
 
@@ -163,7 +165,7 @@ class AsyncKeys:
         min_create_revision: int = 0,
         max_create_revision: int = 0,
         local: bool = False,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> AsyncRange:
         """Return the items of *prefix*, or those from *key* to before *end*, all as of one revision.
 
@@ -180,7 +182,7 @@ class AsyncKeys:
         *,
         prefix: Text | None = None,
         end: Text | None = None,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> int:
         """Return the number of keys."""
         start, stop = interval(key, prefix, end)
@@ -195,7 +197,7 @@ class AsyncKeys:
         prefix: Text | None = None,
         end: Text | None = None,
         previous: Literal[False] = False,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> int: ...
 
     @overload
@@ -206,7 +208,7 @@ class AsyncKeys:
         prefix: Text | None = None,
         end: Text | None = None,
         previous: Literal[True],
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> list[Item]: ...
 
     async def delete(
@@ -216,7 +218,7 @@ class AsyncKeys:
         prefix: Text | None = None,
         end: Text | None = None,
         previous: bool = False,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> int | list[Item]:
         """Delete a key, a prefix or a range; return the number of deleted keys, or with *previous* their items."""
         request = Delete(key, prefix, end, previous).request()
@@ -229,7 +231,7 @@ class AsyncKeys:
         when: Iterable[Condition | rpc.Compare] = (),
         then: Iterable[Operation] = (),
         otherwise: Iterable[Operation] = (),
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> TxnResult:
         """Do *then* if all conditions hold, else *otherwise*, at one revision."""
         txn = collected(Txn(when, then, otherwise))
@@ -241,7 +243,7 @@ class AsyncKeys:
         key: Text,
         change: Callable[[bytes | None], V],
         *,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> V:
         """Replace the value by the result of *change*, and return the new value.
 
@@ -269,13 +271,13 @@ class AsyncKeys:
         """
         return await run(self._connections, function)
 
-    async def compact(self, revision: int, *, physical: bool = False, timeout: float | None = None) -> None:
+    async def compact(self, revision: int, *, physical: bool = False, timeout: Duration | None = None) -> None:
         """Remove the history before *revision*.  *physical*: wait until the member has deleted it from its store."""
         await self._connections.call(
             COMPACT, rpc.CompactionRequest(revision=revision, physical=physical), timeout_s=timeout
         )
 
-    async def revision(self, *, timeout: float | None = None) -> int:
+    async def revision(self, *, timeout: Duration | None = None) -> int:
         """Return the store's newest revision."""
         request = rpc.RangeRequest(key=b"\0", limit=1, keys_only=True)
         try:
@@ -285,9 +287,9 @@ class AsyncKeys:
             answer = await self._connections.txn(request_of(Txn(then=[Txn()])), repeatable=True, timeout_s=timeout)
         return int(answer.header.revision)
 
-    async def grant_lease(self, ttl: float, *, lease_id: int = 0, timeout: float | None = None) -> int:
+    async def grant_lease(self, ttl: Duration, *, lease_id: int = 0, timeout: Duration | None = None) -> int:
         """Return the id of a new lease that expires after at least *ttl* seconds, unless the program renews it."""
-        seconds = float(ttl)
+        seconds = float(seconds_of(ttl))
         if not 0 < seconds < math.inf:
             raise ValueError(f"ttl must be a positive number of seconds, not {ttl!r}")
         if not lease_id:
@@ -295,15 +297,15 @@ class AsyncKeys:
         request = rpc.LeaseGrantRequest(TTL=math.ceil(seconds), ID=lease_id)
         return int((await self._connections.call(GRANT._replace(repeatable=False), request, timeout_s=timeout)).ID)
 
-    async def renew_lease(self, lease: SupportsIndex, *, timeout: float | None = None) -> int:
+    async def renew_lease(self, lease: SupportsIndex, *, timeout: Duration | None = None) -> int:
         """Renew a lease once, and return its seconds; raises LeaseNotFound."""
         return int((await renew_once(self._connections, index(lease), timeout)).TTL)
 
-    async def revoke_lease(self, lease: SupportsIndex, *, timeout: float | None = None) -> None:
+    async def revoke_lease(self, lease: SupportsIndex, *, timeout: Duration | None = None) -> None:
         """End a lease and delete its keys.  Does nothing if it has ended."""
         await revoke(self._connections, index(lease), timeout)
 
-    async def lease_info(self, lease: SupportsIndex, *, timeout: float | None = None) -> LeaseInfo | None:
+    async def lease_info(self, lease: SupportsIndex, *, timeout: Duration | None = None) -> LeaseInfo | None:
         """Return the remaining time and the keys of a lease; None if it has ended."""
         request = rpc.LeaseTimeToLiveRequest(ID=index(lease), keys=True)
         with suppress(LeaseNotFound):
@@ -313,7 +315,7 @@ class AsyncKeys:
                 return LeaseInfo(request.ID, answer.grantedTTL, max(answer.TTL, 0), keys)
         return None
 
-    async def leases(self, *, timeout: float | None = None) -> list[int]:
+    async def leases(self, *, timeout: Duration | None = None) -> list[int]:
         """Return the ids of all leases."""
         answer = await self._connections.call(METHODS["LeaseLeases"], rpc.LeaseLeasesRequest(), timeout_s=timeout)
         return [lease.ID for lease in answer.leases]

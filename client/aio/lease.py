@@ -6,12 +6,15 @@ import math
 import os
 import sys
 from contextlib import suppress
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
-from actcd.client.aio.renewer import Renewal
+from actcd.client.aio.retries import Retries
+from actcd.client.cursor import Watched
 from actcd.client.drivers.aio import Lock, Startable, now
-from actcd.client.errors import LeaseLost, LeaseNotFound
-from actcd.client.lease_clock import LeaseClock
+from actcd.client.durations import seconds_of
+from actcd.client.errors import Closed, Compacted, LeaseLost, LeaseNotFound
+from actcd.client.items import name_of
+from actcd.client.lease_clock import LeaseClock, Renewal
 from actcd.client.log import logger
 from actcd.client.methods import GRANT, KEEP_ALIVE, REVOKE
 from actcd.proto import rpc_pb2 as rpc
@@ -20,6 +23,10 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from actcd.client.aio.connections import Connections
+    from actcd.client.durations import Duration
+
+CHECK_S: Final = 1.0
+"""Seconds between checks of a lease while its holder waits for an event."""
 
 
 class AsyncLease(Startable):
@@ -29,9 +36,9 @@ class AsyncLease(Startable):
     """
 
     def __init__(
-        self, connections: Connections, ttl: float, on_lost: Callable[[], object] | None, existing_id: int = 0
+        self, connections: Connections, ttl: Duration, on_lost: Callable[[], object] | None, existing_id: int = 0
     ) -> None:
-        self.ttl = ttl
+        self.ttl = seconds_of(ttl)
         """In seconds; the server may have granted more."""
         self.id = 0
         self.clock = LeaseClock(0.0, 0.0)
@@ -112,7 +119,27 @@ class AsyncLease(Startable):
             self._connections.renewer.remove(self._renewal)
 
 
-async def grant(connections: Connections, ttl_s: int, timeout_s: float | None) -> rpc.LeaseGrantResponse:
+async def wait_for_loss(connections: Connections, lease: AsyncLease, key: bytes) -> None:
+    """Wait until *lease* has ended, its *key* is deleted, or the client is closed.  No error ends the wait."""
+    retries = Retries(connections.calls, f"the check of {name_of(key)}")
+    with suppress(Closed):
+        while not lease.lost:
+            try:
+                answer = await connections.within(lease.remaining).read(rpc.RangeRequest(key=key, keys_only=True))
+                if not answer.kvs:
+                    return
+                async with connections.watch(Watched(key, without_puts=True), answer.header.revision + 1) as watch:
+                    retries.reset()
+                    while not lease.lost:
+                        if await watch.next(min(lease.remaining, CHECK_S)) is not None:
+                            return
+            except Compacted:
+                pass  # the read shows the result
+            except Exception as error:  # noqa: BLE001 - also from the program's hook
+                await retries.pause(error)
+
+
+async def grant(connections: Connections, ttl_s: int, timeout_s: Duration | None) -> rpc.LeaseGrantResponse:
     """Request a new lease.  It is revoked if the call is cancelled, because the program never learns its id."""
     answer: rpc.LeaseGrantResponse = await connections.calls.shield.start(
         lambda: connections.call(GRANT, rpc.LeaseGrantRequest(TTL=ttl_s), timeout_s=timeout_s),
@@ -121,13 +148,13 @@ async def grant(connections: Connections, ttl_s: int, timeout_s: float | None) -
     return answer
 
 
-async def revoke(connections: Connections, lease_id: int, timeout_s: float | None) -> None:
+async def revoke(connections: Connections, lease_id: int, timeout_s: Duration | None) -> None:
     """End a lease, unless it has ended."""
     with suppress(LeaseNotFound):
         await connections.call(REVOKE, rpc.LeaseRevokeRequest(ID=lease_id), b"%x" % lease_id, b"", timeout_s)
 
 
-async def renew_once(connections: Connections, lease_id: int, timeout_s: float | None) -> rpc.LeaseKeepAliveResponse:
+async def renew_once(connections: Connections, lease_id: int, timeout_s: Duration | None) -> rpc.LeaseKeepAliveResponse:
     """Renew a lease; raises LeaseNotFound."""
     request, name = rpc.LeaseKeepAliveRequest(ID=lease_id), b"%x" % lease_id
     answer: rpc.LeaseKeepAliveResponse = await connections.call(KEEP_ALIVE, request, name, b"", timeout_s)

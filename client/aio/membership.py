@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
     from actcd.client.aio.workers import Workers
     from actcd.client.drivers.aio import Background
+    from actcd.client.durations import Duration
     from actcd.client.endpoints import Endpoint
 
 
@@ -42,7 +43,7 @@ class Membership:
         if self._caller.settings.sync_interval_s and (self._syncing is None or not self._syncing.is_running):
             self._syncing = self._workers.start(self._sync_periodically, "etcd endpoints")
 
-    async def sync(self, timeout_s: float | None) -> None:
+    async def sync(self, timeout_s: Duration | None) -> None:
         """Replace the endpoints by the addresses that the voting members announce."""
         answer = await self._caller.call(MEMBERS, rpc.MemberListRequest(linearizable=True), timeout_s=timeout_s)
         urls = [url for member in answer.members if not member.isLearner for url in member.clientURLs]
@@ -69,7 +70,7 @@ class Membership:
             SystemRandom().shuffle(endpoints)
 
 
-async def listed(caller: Caller, timeout_s: float | None) -> list[Endpoint]:
+async def listed(caller: Caller, timeout_s: Duration | None) -> list[Endpoint]:
     """Return the endpoints in their listed order.  Those from SRV records are known only after a connection."""
     if not caller.candidates.listed:
         await caller.connect(caller.deadline(timeout_s), "find the members")
@@ -88,7 +89,7 @@ async def only_at(caller: Caller, endpoint: Endpoint) -> AsyncIterator[Caller]:
         await alone.close()
 
 
-async def statuses(caller: Caller, timeout_s: float | None) -> list[MemberStatus]:
+async def statuses(caller: Caller, timeout_s: Duration | None) -> list[MemberStatus]:
     """Ask the member at each endpoint for its status."""
     found = []
     for endpoint in await listed(caller, timeout_s):

@@ -15,6 +15,7 @@ from actcd.proto import rpc_pb2 as rpc
 if TYPE_CHECKING:
     from actcd.client.aio.connections import Connections
     from actcd.client.drivers.aio import Shielded
+    from actcd.client.durations import Duration
     from actcd.client.items import Text, Value
     from actcd.proto.kv_pb2 import KeyValue
 
@@ -45,7 +46,7 @@ class AsyncQueue:
             if (await connections.txn(create(key, value), repeatable=False)).succeeded:
                 return
 
-    async def get(self, timeout: float | None = None) -> bytes | None:
+    async def get(self, timeout: Duration | None = None) -> bytes | None:
         """Take the first value, and wait for one if need be; None if there is none within *timeout* seconds.
 
         After an OutcomeUnknown, the value may be taken.

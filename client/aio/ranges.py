@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import AsyncIterator
 
     from actcd.client.aio.connections import Connections
+    from actcd.client.durations import Duration
 
 PAGE_KEYS: Final = 1000
 
@@ -31,7 +32,7 @@ class Page(NamedTuple):
 class Pages:
     """The reads of one range.  Only the ascending order of keys can be continued, so other orders have one page."""
 
-    def __init__(self, connections: Connections, request: rpc.RangeRequest, timeout_s: float | None = None) -> None:
+    def __init__(self, connections: Connections, request: rpc.RangeRequest, timeout_s: Duration | None = None) -> None:
         self._connections = connections
         self._request = request
         self._first_key = request.key

@@ -13,6 +13,7 @@ if TYPE_CHECKING:
 
     from actcd.client.aio.caller import Caller
     from actcd.client.aio.line import Exchange, Line
+    from actcd.client.durations import Duration
     from actcd.client.methods import Method
 
 
@@ -22,7 +23,7 @@ class AsyncStream(Startable):
     A repeatable call is made again, at another member or with a new token, only before its first response.
     """
 
-    def __init__(self, caller: Caller, method: Method, request: Message, timeout_s: float | None) -> None:
+    def __init__(self, caller: Caller, method: Method, request: Message, timeout_s: Duration | None) -> None:
         self._caller = caller
         self._method = method
         self._request = request

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
 
     from actcd.client.blocking.connections import Connections
     from actcd.client.blocking.lease import Lease
+    from actcd.client.durations import Duration
     from actcd.client.items import Text
 
 DELETE_REPEATABLY = DELETE._replace(repeatable=True)
@@ -39,7 +40,7 @@ class Barrier:
         # Not repeatable: another client may have closed it again.
         self._connections.call(DELETE, rpc.DeleteRangeRequest(key=self._key), self._key)
 
-    def wait(self, timeout: float | None = None) -> bool:
+    def wait(self, timeout: Duration | None = None) -> bool:
         """Wait until the barrier is open; return False if it is closed for *timeout* seconds."""
         return wait_for_deletion(self._connections.within(timeout), self._key)
 
@@ -58,7 +59,7 @@ class DoubleBarrier:
     It can be used for one round after another, and several threads can share the object.
     """
 
-    def __init__(self, connections: Connections, name: Text, count: int, ttl: float) -> None:
+    def __init__(self, connections: Connections, name: Text, count: int, ttl: Duration) -> None:
         if count < 1:
             raise ValueError(f"a double barrier needs a count of at least 1, not {count}")
         self._connections = connections
@@ -68,7 +69,7 @@ class DoubleBarrier:
         self._ttl = ttl
         self._entries: list[_Entry] = []
 
-    def enter(self, timeout: float | None = None) -> bool:
+    def enter(self, timeout: Duration | None = None) -> bool:
         """Wait until *count* clients have entered; return False after *timeout* seconds.
 
         Raises Conflict if they have entered without this one.
@@ -87,7 +88,7 @@ class DoubleBarrier:
                 lease.close()
         return ready_revision > 0
 
-    def leave(self, timeout: float | None = None) -> bool:
+    def leave(self, timeout: Duration | None = None) -> bool:
         """Wait until all clients of this round leave; return False if this one left alone, after *timeout* seconds."""
         try:
             entry = self._entries.pop(0)

@@ -15,11 +15,13 @@ from actcd.client.blocking.line import Login
 from actcd.client.blocking.lock import Lock
 from actcd.client.blocking.membership import statuses
 from actcd.client.blocking.queue import PriorityQueue, Queue
+from actcd.client.blocking.registration import Registration
 from actcd.client.blocking.stream import Stream
 from actcd.client.blocking.watch import Watch
 from actcd.client.cursor import Watched
 from actcd.client.drivers.blocking import opened
-from actcd.client.items import Event, Reload, encode, interval
+from actcd.client.items import Event, Reload, encode, interval, name_of
+from actcd.client.log import logger
 from actcd.client.methods import find_method
 from actcd.client.recipes import lock_queue, read_queue, semaphore_queue, write_queue
 from actcd.client.settings import CONNECT_TIMEOUT_S, TIMEOUT_S, read_settings
@@ -32,7 +34,8 @@ if TYPE_CHECKING:
     from google.protobuf.message import Message
 
     from actcd.client.blocking.lease import Lease
-    from actcd.client.items import Text
+    from actcd.client.durations import Duration
+    from actcd.client.items import Text, Value
     from actcd.client.members import MemberStatus
     from actcd.client.settings import Pem, Secret, Trace
 
@@ -47,8 +50,8 @@ class Client(Keys):
 
     *endpoints* are HOST:PORT or URLs, in a list or a text with commas; by default those of ETCD_ENDPOINTS or
     ETCDCTL_ENDPOINTS, else 127.0.0.1:2379.  *ca*, *cert* and *key* are PEM files, read again for each connection, or
-    their contents; *server_name* is what certificates must name in place of the host.  Times are in seconds.  Raises
-    ValueError.
+    their contents; *server_name* is what certificates must name in place of the host.  Times are seconds or
+    timedeltas.  Raises ValueError.
     """
 
     def __init__(
@@ -63,15 +66,15 @@ class Client(Keys):
         key: Pem | None = None,
         verify: bool = True,
         server_name: str = "",
-        timeout: float | None = TIMEOUT_S,
-        connect_timeout: float | None = CONNECT_TIMEOUT_S,
-        keepalive_time: float | None = None,
-        keepalive_timeout: float | None = None,
+        timeout: Duration | None = TIMEOUT_S,
+        connect_timeout: Duration | None = CONNECT_TIMEOUT_S,
+        keepalive_time: Duration | None = None,
+        keepalive_timeout: Duration | None = None,
         namespace: Text = "",
         ordered: bool = False,
         discovery_srv: str = "",
         discovery_srv_name: str = "",
-        sync_interval: float | None = None,
+        sync_interval: Duration | None = None,
         headers: Mapping[str, str] | None = None,
         trace: Trace | None = None,
     ) -> None:
@@ -120,12 +123,12 @@ class Client(Keys):
         *,
         response: type[Message] | None = None,
         repeatable: bool | None = None,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> Any:
         """Return the response of one of etcd's methods, such as ``HashKV``.  Keys are not put into the namespace.
 
         Other methods need their path, and the type of their *response*.  Only a *repeatable* call is sent again after
-        a failure; by default, those of etcd's methods that change nothing.
+        a failure; by default, those of etcd's methods that are harmless a second time.
         """
         return self._caller.call(find_method(method, response, repeatable), request, timeout_s=timeout)
 
@@ -137,7 +140,7 @@ class Client(Keys):
         response: type[Message] | None = None,
         repeatable: bool | None = None,
         sends_more: bool = False,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> Stream:
         """Return the responses of a method with several ones, which is named as for call().
 
@@ -194,7 +197,7 @@ class Client(Keys):
         Compacted, or gives a Reload with the current keys.  *fragments* lets the server split large revisions into
         several messages, for proxies that limit their size.
         """
-        start, stop = interval(key, prefix, end)
+        start, stop = _followed("watch", key, prefix, end)
         if only not in {None, "put", "delete"}:
             raise ValueError(f"only must be 'put' or 'delete', not {only!r}")
         if on_compaction not in {"raise", "reload"}:
@@ -203,7 +206,7 @@ class Client(Keys):
         watch: Watch[Event] = Watch(self._connections, watched, start_revision, reloads=on_compaction == "reload")
         return opened(watch)  # type: ignore[no-any-return]
 
-    def lease(self, ttl: float, *, on_lost: OnLost = None) -> Lease:
+    def lease(self, ttl: Duration, *, on_lost: OnLost = None) -> Lease:
         """Return a lease of at least *ttl* seconds that is renewed until it is closed.
 
         For keys that expire, use put(..., ttl=) or grant_lease().
@@ -217,6 +220,14 @@ class Client(Keys):
             raise ValueError("0 is not the id of a lease")
         return opened(self._connections.lease(0, on_lost, lease_id))  # type: ignore[no-any-return]
 
+    def register(self, key: Text, value: Value = b"", *, ttl: Duration = LOCK_TTL_S) -> Registration:
+        """Put a key that exists until the registration is closed, or for *ttl* seconds after this program has died.
+
+        It is put again after its lease was lost, the key was deleted, or the store was restored.
+        """
+        registration = Registration(self._connections, encode(key), encode(value), ttl)
+        return opened(registration)  # type: ignore[no-any-return]
+
     def cache(
         self,
         key: Text | None = None,
@@ -229,10 +240,12 @@ class Client(Keys):
 
         *on_change* is called after each change.
         """
-        start, stop = interval(key, prefix, end)
+        start, stop = _followed("cache", key, prefix, end)
         return opened(Cache(self._connections, Watched(start, stop), on_change))  # type: ignore[no-any-return]
 
-    def lock(self, name: Text, *, ttl: float = LOCK_TTL_S, on_lost: OnLost = None, raise_on_lost: bool = False) -> Lock:
+    def lock(
+        self, name: Text, *, ttl: Duration = LOCK_TTL_S, on_lost: OnLost = None, raise_on_lost: bool = False
+    ) -> Lock:
         """Return a lock that one client holds at a time.
 
         If its holder dies, the next one has it after *ttl* seconds.  *on_lost* is called as soon as another client may
@@ -241,25 +254,25 @@ class Client(Keys):
         return Lock(self._connections, lock_queue(name), ttl, on_lost, raise_on_lost)
 
     def read_lock(
-        self, name: Text, *, ttl: float = LOCK_TTL_S, on_lost: OnLost = None, raise_on_lost: bool = False
+        self, name: Text, *, ttl: Duration = LOCK_TTL_S, on_lost: OnLost = None, raise_on_lost: bool = False
     ) -> Lock:
         """Return a lock that many clients may hold while none has the write_lock() of this name."""
         return Lock(self._connections, read_queue(name), ttl, on_lost, raise_on_lost)
 
     def write_lock(
-        self, name: Text, *, ttl: float = LOCK_TTL_S, on_lost: OnLost = None, raise_on_lost: bool = False
+        self, name: Text, *, ttl: Duration = LOCK_TTL_S, on_lost: OnLost = None, raise_on_lost: bool = False
     ) -> Lock:
         """Return a lock that one client holds while none has the read_lock() of this name."""
         return Lock(self._connections, write_queue(name), ttl, on_lost, raise_on_lost)
 
     def semaphore(
-        self, name: Text, count: int, *, ttl: float = LOCK_TTL_S, on_lost: OnLost = None, raise_on_lost: bool = False
+        self, name: Text, count: int, *, ttl: Duration = LOCK_TTL_S, on_lost: OnLost = None, raise_on_lost: bool = False
     ) -> Lock:
         """Return a lock that at most *count* clients hold at a time; all give the same *count*."""
         return Lock(self._connections, semaphore_queue(name, count), ttl, on_lost, raise_on_lost)
 
     def election(
-        self, name: Text, *, ttl: float = LOCK_TTL_S, on_lost: OnLost = None, raise_on_lost: bool = False
+        self, name: Text, *, ttl: Duration = LOCK_TTL_S, on_lost: OnLost = None, raise_on_lost: bool = False
     ) -> Election:
         """Return an election, to take part in or to observe."""
         return Election(self._connections, lock_queue(name), ttl, on_lost, raise_on_lost)
@@ -268,7 +281,7 @@ class Client(Keys):
         """Return a barrier that holds up all clients that wait at it."""
         return Barrier(self._connections, name)
 
-    def double_barrier(self, name: Text, count: int, *, ttl: float = LOCK_TTL_S) -> DoubleBarrier:
+    def double_barrier(self, name: Text, count: int, *, ttl: Duration = LOCK_TTL_S) -> DoubleBarrier:
         """Return a barrier that *count* clients enter together, and leave together."""
         return DoubleBarrier(self._connections, name, count, ttl)
 
@@ -280,7 +293,7 @@ class Client(Keys):
         """Return a queue whose values have priorities."""
         return PriorityQueue(self._connections, name)
 
-    def status(self, *, timeout: float | None = STATUS_TIMEOUT_S) -> list[MemberStatus]:
+    def status(self, *, timeout: Duration | None = STATUS_TIMEOUT_S) -> list[MemberStatus]:
         """Ask the member at each endpoint for its status; one that does not answer has an `error`."""
         return statuses(self._caller, timeout)
 
@@ -289,7 +302,16 @@ class Client(Keys):
         """The endpoints in the order in which they are tried."""
         return [str(endpoint) for endpoint in self._caller.candidates.in_order()]
 
-    def sync_endpoints(self, *, timeout: float | None = None) -> list[str]:
+    def sync_endpoints(self, *, timeout: Duration | None = None) -> list[str]:
         """Use the addresses that the members themselves announce from now on, and return them."""
         self._connections.membership.sync(timeout)
         return self.endpoints
+
+
+def _followed(verb: str, key: Text | None, prefix: Text | None, end: Text | None) -> tuple[bytes, bytes]:
+    """Return the interval of a watch or a cache.  Warn of a single key that looks like a prefix."""
+    start, stop = interval(key, prefix, end)
+    if not stop and start.endswith(b"/"):
+        name = name_of(start)
+        logger().warning("%s(%r) follows only this one key; for the keys below it, use prefix=%r", verb, name, name)
+    return start, stop

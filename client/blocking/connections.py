@@ -14,6 +14,7 @@ from actcd.client.blocking.watch import Watch
 from actcd.client.blocking.watch_streams import WatchStreams
 from actcd.client.blocking.workers import Workers
 from actcd.client.drivers.blocking import Shield, now
+from actcd.client.durations import seconds_of
 from actcd.client.methods import RANGE, REPEATABLE_TXN, TXN
 
 if TYPE_CHECKING:
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
 
     from actcd.client.blocking.line import Login
     from actcd.client.cursor import Watched
+    from actcd.client.durations import Duration
     from actcd.client.items import Event
     from actcd.client.methods import Method
     from actcd.client.namespace import KeyNamespace
@@ -58,16 +60,21 @@ class Connections(NamedTuple):
 
             namespace = KeyNamespace(prefix)
         workers, calls = Workers(), Caller(settings, login)
-        watches, renewals = (Caller(settings, login, calls.candidates) for _ in range(2))
+        watches = Caller(settings, login, calls.candidates)
         membership = Membership(calls, workers)
         calls.on_connect = watches.on_connect = membership.start_syncing
-        renewer = Renewer(calls, renewals, workers)
+        renewer = Renewer(calls, workers)
         calls.on_other_cluster = renewer.check_all
         return cls(calls, watches, WatchStreams(watches, workers), renewer, membership, workers, namespace)
 
-    def within(self, timeout_s: float | None) -> Self:
+    def within(self, timeout_s: Duration | None) -> Self:
         """Return the same connections for an operation that ends after *timeout_s*; None: it has no limit."""
-        return self._replace(deadline_s=math.inf if timeout_s is None else now() + timeout_s)
+        return self._replace(deadline_s=math.inf if timeout_s is None else now() + seconds_of(timeout_s))
+
+    @property
+    def is_closing(self) -> bool:
+        """Whether close() has begun.  Calls still work while it revokes the leases."""
+        return self.renewer.is_closed
 
     @property
     def left_s(self) -> float:
@@ -80,7 +87,7 @@ class Connections(NamedTuple):
         return min(self.calls.settings.timeout_s, max(self.deadline_s - now(), CALL_S_MIN))
 
     def call(
-        self, method: Method, request: Message, key: bytes = b"", end: bytes = b"", timeout_s: float | None = None
+        self, method: Method, request: Message, key: bytes = b"", end: bytes = b"", timeout_s: Duration | None = None
     ) -> Any:
         """Return the answer to *request*, whose keys are in the client's namespace; raises EtcdError."""
         if timeout_s is None and self.deadline_s < math.inf:
@@ -100,7 +107,7 @@ class Connections(NamedTuple):
         response: rpc.RangeResponse = self.call(RANGE, request, request.key, request.range_end)
         return response
 
-    def txn(self, request: rpc.TxnRequest, *, repeatable: bool, timeout_s: float | None = None) -> rpc.TxnResponse:
+    def txn(self, request: rpc.TxnRequest, *, repeatable: bool, timeout_s: Duration | None = None) -> rpc.TxnResponse:
         """Return the response to a transaction.  One that has the same result a second time is *repeatable*."""
         method = REPEATABLE_TXN if repeatable else TXN
         key = request.compare[0].key if request.compare else b""
@@ -113,7 +120,7 @@ class Connections(NamedTuple):
         """Return a watch that has not started yet."""
         return Watch(self, watched, start_revision, reloads=False)
 
-    def lease(self, ttl: float, on_lost: Callable[[], object] | None = None, lease_id: int = 0) -> Lease:
+    def lease(self, ttl: Duration, on_lost: Callable[[], object] | None = None, lease_id: int = 0) -> Lease:
         """Return a lease that is not granted yet, or the existing lease *lease_id* that is not renewed yet."""
         return Lease(self, ttl, on_lost, lease_id)
 

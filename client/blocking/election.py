@@ -3,43 +3,114 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Self
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING, Any, Self, TypeVar
 
+from actcd.client.blocking.callbacks import notify
+from actcd.client.blocking.lease import wait_for_loss
+from actcd.client.blocking.retries import Retries
 from actcd.client.blocking.turn import Turn
 from actcd.client.cursor import Watched
-from actcd.client.drivers.blocking import for_caller
-from actcd.client.errors import Compacted, LeaseLost
+from actcd.client.drivers.blocking import Job, current, for_caller, has_ended, now
+from actcd.client.errors import Closed, Compacted, EtcdError, LeaseLost, LeaseNotFound
 from actcd.client.items import Item, encode, item_of, name_of, prefix_end
 from actcd.client.recipes import first_created, put_if_held
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
     from types import TracebackType
 
+    from actcd.client.blocking.connections import Connections
+    from actcd.client.blocking.turn import Place
+    from actcd.client.drivers.blocking import JobFunction
+    from actcd.client.durations import Duration
     from actcd.client.items import Value
+    from actcd.client.recipes import Queueing
+
+T = TypeVar("T")
 
 
 class Election(Turn):
     """An election that this client observes, or takes part in; the end of a ``with`` block resigns."""
 
+    def __init__(
+        self,
+        connections: Connections,
+        queue: Queueing,
+        ttl: Duration,
+        on_lost: Callable[[], object] | None,
+        raise_on_lost: bool = False,
+    ) -> None:
+        super().__init__(connections, queue, ttl, on_lost, raise_on_lost)
+        self._entered: list[object] = []
+        """The threads that are within a ``with`` block."""
+        self._jobs: list[Job[Any]] = []
+        """The functions that run() is running."""
+        self._resignations_count = 0
+
     @for_caller
-    def campaign(self, value: Value = b"", timeout: float | None = None) -> bool:
-        """Stand for election with *value*, and wait to lead; return False if that was not within *timeout* seconds."""
-        return self._begin(value, timeout) is not None
+    def campaign(self, value: Value = b"", timeout: Duration | None = None) -> bool:
+        """Stand for election with *value*, and wait to lead; return False if that was not within *timeout* seconds.
+
+        The leader stays in office, and takes the new value.
+        """
+        encoded = encode(value)
+        if (place := self._office(encoded)) is not None:
+            if self._stays(place, encoded):
+                self._clear_failure()
+                return True
+            place.lease.clock.end(now())  # the renewer reports the loss
+            self._forget(place)
+        return self._begin(encoded, timeout) is not None
 
     @for_caller
     def proclaim(self, value: Value) -> None:
         """Change the leader's value; raises NotHeld, and LeaseLost if the leadership is over."""
         place = self._held()
-        key = self._queue.key(place.lease.id)
-        change = put_if_held(key, place.revision, encode(value), place.lease.id)
-        if not (self._connections.txn(change, repeatable=False)).succeeded:
-            raise LeaseLost(f"{name_of(key)} no longer leads")
+        if not self._change(place, encode(value)):
+            raise LeaseLost(f"{name_of(self._queue.key(place.lease.id))} no longer leads")
 
     @for_caller
     def resign(self) -> None:
-        """Give up the leadership.  Does nothing if this client is not a candidate."""
-        self._end(self._released())
+        """Give up the leadership, and end run().  Does nothing if this client is not a candidate."""
+        self._resign(may_raise=True)
+
+    @for_caller
+    def run(self, job: JobFunction[T], value: Value = b"") -> T | None:
+        """Run *job* whenever this client leads: campaign with *value*, and again after each loss of the office.
+
+        At a loss, the job is stopped: a blocking one by the threading.Event that is its argument, a coroutine function
+        by cancellation.  If the job ends by itself, this resigns, and returns its result or raises its error; but after
+        errors of an outage it campaigns again.  It returns None after resign(), and when the client is closed.
+        """
+        encoded, resignations_count = encode(value), self._resignations_count
+        retries = Retries(self._connections.calls, f"the election {self._name}")
+
+        def is_wanted() -> bool:
+            return self._resignations_count == resignations_count and not self._connections.is_closing
+
+        has_access = False
+        while is_wanted():
+            term, place = Job(job), None
+            try:
+                if not has_access:
+                    self.leader()
+                    has_access = True
+                place = self._begin(encoded, None, partial(self._depose, term))
+                if place is not None and (done := self._serve(place, term, is_wanted)) is not None:
+                    return done[0]
+                retries.reset()
+            except EtcdError as error:
+                if not is_wanted():
+                    break
+                # A refusal of the first request, or of the job's, shows a mistake of the program.
+                is_refusal = not (retries.is_passing(error) or isinstance(error, LeaseLost | LeaseNotFound))
+                if is_refusal and (place is not None or not has_access):
+                    raise
+                with suppress(Closed):
+                    retries.pause(error)
+        return None
 
     def leader(self) -> Item | None:
         """Return the leader's key and value, or None."""
@@ -49,29 +120,97 @@ class Election(Turn):
     def observe(self) -> Iterator[Item]:
         """Yield the present leader, if there is one, then each new leader and each new value."""
         prefix = self._queue.rivals
+        read = partial(self._connections.read, first_created(prefix))
+        retries = Retries(self._connections.calls, f"the observation of {self._name}")
         shown: Item | None = None
-        while True:
-            answer = self._connections.read(first_created(prefix))
-            if answer.kvs and (leader := item_of(answer.kvs[0])) != shown:
-                shown = leader
-                yield leader
-            watched = Watched(answer.kvs[0].key) if answer.kvs else Watched(prefix, prefix_end(prefix))
-            with self._connections.watch(watched, answer.header.revision + 1) as watch:
-                try:
-                    for event in watch:
-                        if event.is_delete or not answer.kvs:
-                            break
-                        shown = event.item
-                        yield shown
-                    else:
-                        return  # the client is closed
-                except Compacted:
-                    pass  # the read shows the result
+        answer = read()
+        with suppress(Closed):
+            while True:
+                if answer.kvs and (leader := item_of(answer.kvs[0])) != shown:
+                    shown = leader
+                    yield leader
+                watched = Watched(answer.kvs[0].key) if answer.kvs else Watched(prefix, prefix_end(prefix))
+                watch = self._connections.watch(watched, answer.header.revision + 1)
+                with suppress(Compacted):  # the read shows the result
+                    retries.persist(watch.start)
+                    with watch:
+                        for event in watch:
+                            if event.is_delete or not answer.kvs:
+                                break
+                            shown = event.item
+                            yield shown
+                        else:
+                            return  # the client is closed
+                answer = retries.persist(read)
 
     def __enter__(self) -> Self:
+        self._entered.append(current())
         return self
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        self._end(self._released(), may_raise=error is None)
+        with suppress(IndexError):  # another thread may have entered the block
+            self._entered.remove(current() if current() in self._entered else self._entered[0])
+        self._resign(may_raise=error is None)
+
+    def _office(self, value: bytes) -> Place | None:
+        """Return the place that a campaign with *value* has won already.
+
+        A scheduler may run each campaign in another thread.  So the place of another thread counts if it has the same
+        value, or if that thread has ended.  But threads that have their own ``with`` blocks take turns.
+        """
+        thread = current()
+        for place in list(self._places):
+            is_same_candidate = (bool(value) and place.value == value) or has_ended(place.owner)
+            if place.revision and (place.owner is thread or (is_same_candidate and thread not in self._entered)):
+                return place
+        return None
+
+    def _stays(self, place: Place, value: bytes) -> bool:
+        """Whether *place* still leads; it then has *value*."""
+        if place.lease.lost:
+            return False
+        is_held = not self._is_lost(place) if place.value == value else self._change(place, value)
+        return is_held and not place.lease.lost
+
+    def _change(self, place: Place, value: bytes) -> bool:
+        """Set the value of the key; return False if the key is gone."""
+        change = put_if_held(self._queue.key(place.lease.id), place.revision, value, place.lease.id)
+        place.value = None
+        answer = self._connections.txn(change, repeatable=False)
+        place.value = value
+        return bool(answer.succeeded)
+
+    def _resign(self, *, may_raise: bool) -> None:
+        """End the turn.  A running job ends it when it has stopped, so that two leaders' jobs do not overlap."""
+        self._resignations_count += 1
+        jobs = list(self._jobs)
+        for job in jobs:
+            job.stop()
+        if not jobs:
+            self._end(self._released(), may_raise=may_raise)
+
+    def _serve(self, place: Place, job: Job[T], is_wanted: Callable[[], bool]) -> tuple[T | None] | None:
+        """Run *job* for one term, and end the turn.  Return its result if it has ended by itself, in office."""
+        self._jobs.append(job)
+        try:
+            if job.is_stopped or not is_wanted():  # checked afterwards, because resign() takes no lock
+                return None
+            self._connections.workers.start(partial(self._guard, place, job), "etcd election")
+            result = job.run()
+            return None if job.is_stopped or self._is_lost(place) else (result,)
+        finally:
+            self._jobs.remove(job)
+            with suppress(EtcdError):  # then the lease expires
+                self._end(place, may_raise=False)
+
+    def _guard(self, place: Place, job: Job[T]) -> None:
+        """Stop *job* when its key is deleted.  This may wait for a member, so the lease's clock stops it, too."""
+        wait_for_loss(self._connections, place.lease, self._queue.key(place.lease.id))
+        place.lease.clock.end(now())
+        job.stop()
+
+    def _depose(self, job: Job[T]) -> None:
+        job.stop()
+        notify(self._on_lost)

@@ -12,6 +12,7 @@ from actcd.client.blocking.lease import grant, renew_once, revoke
 from actcd.client.blocking.ranges import Pages, Range
 from actcd.client.blocking.transaction import run
 from actcd.client.conditions import Key
+from actcd.client.durations import seconds_of
 from actcd.client.errors import Conflict, EtcdError, LeaseNotFound, PermissionDenied
 from actcd.client.items import Item, LeaseInfo, PutResult, decode, encode, interval, item_of, name_of
 from actcd.client.methods import COMPACT, DELETE, GRANT, LOCAL_RANGE, METHODS, PUT, RANGE, TIME_TO_LIVE
@@ -36,6 +37,7 @@ if TYPE_CHECKING:
     from actcd.client.blocking.connections import Connections
     from actcd.client.blocking.transaction import Transaction
     from actcd.client.conditions import Condition
+    from actcd.client.durations import Duration
     from actcd.client.items import Text, Value
     from actcd.client.operations import Operation, Sort
 
@@ -58,11 +60,11 @@ class Keys:
         value: Value | None = None,
         *,
         lease: SupportsIndex = 0,
-        ttl: float | None = None,
+        ttl: Duration | None = None,
         keep_lease: bool = False,
         keep_value: bool = False,
         previous: Literal[False] = False,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> int: ...
 
     @overload
@@ -72,11 +74,11 @@ class Keys:
         value: Value | None = None,
         *,
         lease: SupportsIndex = 0,
-        ttl: float | None = None,
+        ttl: Duration | None = None,
         keep_lease: bool = False,
         keep_value: bool = False,
         previous: Literal[True],
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> PutResult: ...
 
     def put(
@@ -85,11 +87,11 @@ class Keys:
         value: Value | None = None,
         *,
         lease: SupportsIndex = 0,
-        ttl: float | None = None,
+        ttl: Duration | None = None,
         keep_lease: bool = False,
         keep_value: bool = False,
         previous: bool = False,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> int | PutResult:
         """Put *value*, and return the store's new revision; with *previous*, also the former item.
 
@@ -108,8 +110,8 @@ class Keys:
         value: Value,
         *,
         lease: SupportsIndex = 0,
-        ttl: float | None = None,
-        timeout: float | None = None,
+        ttl: Duration | None = None,
+        timeout: Duration | None = None,
     ) -> int | None:
         """Put *value* if there is no such key; return the store's new revision, or None if there is one."""
         if ttl is None:
@@ -126,7 +128,7 @@ class Keys:
 
         return self._connections.calls.shield.start(create_or_revoke).result()
 
-    def _expiring(self, ttl: float, timeout_s: float | None, *, has_lease: bool) -> int:
+    def _expiring(self, ttl: Duration, timeout_s: Duration | None, *, has_lease: bool) -> int:
         if has_lease:
             raise ValueError("a key has either a ttl or a lease")
         return self.grant_lease(ttl, timeout=timeout_s)
@@ -137,7 +139,7 @@ class Keys:
         *,
         revision: int = 0,
         local: bool = False,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> Item | None:
         """Return the item of *key*, now or at *revision*; None if the key does not exist.
 
@@ -164,7 +166,7 @@ class Keys:
         min_create_revision: int = 0,
         max_create_revision: int = 0,
         local: bool = False,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> Range:
         """Return the items of *prefix*, or those from *key* to before *end*, all as of one revision.
 
@@ -181,7 +183,7 @@ class Keys:
         *,
         prefix: Text | None = None,
         end: Text | None = None,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> int:
         """Return the number of keys."""
         start, stop = interval(key, prefix, end)
@@ -196,7 +198,7 @@ class Keys:
         prefix: Text | None = None,
         end: Text | None = None,
         previous: Literal[False] = False,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> int: ...
 
     @overload
@@ -207,7 +209,7 @@ class Keys:
         prefix: Text | None = None,
         end: Text | None = None,
         previous: Literal[True],
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> list[Item]: ...
 
     def delete(
@@ -217,7 +219,7 @@ class Keys:
         prefix: Text | None = None,
         end: Text | None = None,
         previous: bool = False,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> int | list[Item]:
         """Delete a key, a prefix or a range; return the number of deleted keys, or with *previous* their items."""
         request = Delete(key, prefix, end, previous).request()
@@ -230,7 +232,7 @@ class Keys:
         when: Iterable[Condition | rpc.Compare] = (),
         then: Iterable[Operation] = (),
         otherwise: Iterable[Operation] = (),
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> TxnResult:
         """Do *then* if all conditions hold, else *otherwise*, at one revision."""
         txn = collected(Txn(when, then, otherwise))
@@ -242,7 +244,7 @@ class Keys:
         key: Text,
         change: Callable[[bytes | None], V],
         *,
-        timeout: float | None = None,
+        timeout: Duration | None = None,
     ) -> V:
         """Replace the value by the result of *change*, and return the new value.
 
@@ -270,11 +272,11 @@ class Keys:
         """
         return run(self._connections, function)
 
-    def compact(self, revision: int, *, physical: bool = False, timeout: float | None = None) -> None:
+    def compact(self, revision: int, *, physical: bool = False, timeout: Duration | None = None) -> None:
         """Remove the history before *revision*.  *physical*: wait until the member has deleted it from its store."""
         self._connections.call(COMPACT, rpc.CompactionRequest(revision=revision, physical=physical), timeout_s=timeout)
 
-    def revision(self, *, timeout: float | None = None) -> int:
+    def revision(self, *, timeout: Duration | None = None) -> int:
         """Return the store's newest revision."""
         request = rpc.RangeRequest(key=b"\0", limit=1, keys_only=True)
         try:
@@ -284,9 +286,9 @@ class Keys:
             answer = self._connections.txn(request_of(Txn(then=[Txn()])), repeatable=True, timeout_s=timeout)
         return int(answer.header.revision)
 
-    def grant_lease(self, ttl: float, *, lease_id: int = 0, timeout: float | None = None) -> int:
+    def grant_lease(self, ttl: Duration, *, lease_id: int = 0, timeout: Duration | None = None) -> int:
         """Return the id of a new lease that expires after at least *ttl* seconds, unless the program renews it."""
-        seconds = float(ttl)
+        seconds = float(seconds_of(ttl))
         if not 0 < seconds < math.inf:
             raise ValueError(f"ttl must be a positive number of seconds, not {ttl!r}")
         if not lease_id:
@@ -294,15 +296,15 @@ class Keys:
         request = rpc.LeaseGrantRequest(TTL=math.ceil(seconds), ID=lease_id)
         return int((self._connections.call(GRANT._replace(repeatable=False), request, timeout_s=timeout)).ID)
 
-    def renew_lease(self, lease: SupportsIndex, *, timeout: float | None = None) -> int:
+    def renew_lease(self, lease: SupportsIndex, *, timeout: Duration | None = None) -> int:
         """Renew a lease once, and return its seconds; raises LeaseNotFound."""
         return int((renew_once(self._connections, index(lease), timeout)).TTL)
 
-    def revoke_lease(self, lease: SupportsIndex, *, timeout: float | None = None) -> None:
+    def revoke_lease(self, lease: SupportsIndex, *, timeout: Duration | None = None) -> None:
         """End a lease and delete its keys.  Does nothing if it has ended."""
         revoke(self._connections, index(lease), timeout)
 
-    def lease_info(self, lease: SupportsIndex, *, timeout: float | None = None) -> LeaseInfo | None:
+    def lease_info(self, lease: SupportsIndex, *, timeout: Duration | None = None) -> LeaseInfo | None:
         """Return the remaining time and the keys of a lease; None if it has ended."""
         request = rpc.LeaseTimeToLiveRequest(ID=index(lease), keys=True)
         with suppress(LeaseNotFound):
@@ -312,7 +314,7 @@ class Keys:
                 return LeaseInfo(request.ID, answer.grantedTTL, max(answer.TTL, 0), keys)
         return None
 
-    def leases(self, *, timeout: float | None = None) -> list[int]:
+    def leases(self, *, timeout: Duration | None = None) -> list[int]:
         """Return the ids of all leases."""
         answer = self._connections.call(METHODS["LeaseLeases"], rpc.LeaseLeasesRequest(), timeout_s=timeout)
         return [lease.ID for lease in answer.leases]

@@ -7,12 +7,15 @@ import math
 import os
 import sys
 from contextlib import suppress
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
-from actcd.client.blocking.renewer import Renewal
+from actcd.client.blocking.retries import Retries
+from actcd.client.cursor import Watched
 from actcd.client.drivers.blocking import Lock, Startable, now
-from actcd.client.errors import LeaseLost, LeaseNotFound
-from actcd.client.lease_clock import LeaseClock
+from actcd.client.durations import seconds_of
+from actcd.client.errors import Closed, Compacted, LeaseLost, LeaseNotFound
+from actcd.client.items import name_of
+from actcd.client.lease_clock import LeaseClock, Renewal
 from actcd.client.log import logger
 from actcd.client.methods import GRANT, KEEP_ALIVE, REVOKE
 from actcd.proto import rpc_pb2 as rpc
@@ -21,6 +24,10 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from actcd.client.blocking.connections import Connections
+    from actcd.client.durations import Duration
+
+CHECK_S: Final = 1.0
+"""Seconds between checks of a lease while its holder waits for an event."""
 
 
 class Lease(Startable):
@@ -30,9 +37,9 @@ class Lease(Startable):
     """
 
     def __init__(
-        self, connections: Connections, ttl: float, on_lost: Callable[[], object] | None, existing_id: int = 0
+        self, connections: Connections, ttl: Duration, on_lost: Callable[[], object] | None, existing_id: int = 0
     ) -> None:
-        self.ttl = ttl
+        self.ttl = seconds_of(ttl)
         """In seconds; the server may have granted more."""
         self.id = 0
         self.clock = LeaseClock(0.0, 0.0)
@@ -113,7 +120,27 @@ class Lease(Startable):
             self._connections.renewer.remove(self._renewal)
 
 
-def grant(connections: Connections, ttl_s: int, timeout_s: float | None) -> rpc.LeaseGrantResponse:
+def wait_for_loss(connections: Connections, lease: Lease, key: bytes) -> None:
+    """Wait until *lease* has ended, its *key* is deleted, or the client is closed.  No error ends the wait."""
+    retries = Retries(connections.calls, f"the check of {name_of(key)}")
+    with suppress(Closed):
+        while not lease.lost:
+            try:
+                answer = connections.within(lease.remaining).read(rpc.RangeRequest(key=key, keys_only=True))
+                if not answer.kvs:
+                    return
+                with connections.watch(Watched(key, without_puts=True), answer.header.revision + 1) as watch:
+                    retries.reset()
+                    while not lease.lost:
+                        if watch.next(min(lease.remaining, CHECK_S)) is not None:
+                            return
+            except Compacted:
+                pass  # the read shows the result
+            except Exception as error:  # noqa: BLE001 - also from the program's hook
+                retries.pause(error)
+
+
+def grant(connections: Connections, ttl_s: int, timeout_s: Duration | None) -> rpc.LeaseGrantResponse:
     """Request a new lease.  It is revoked if the call is cancelled, because the program never learns its id."""
     answer: rpc.LeaseGrantResponse = connections.calls.shield.start(
         lambda: connections.call(GRANT, rpc.LeaseGrantRequest(TTL=ttl_s), timeout_s=timeout_s),
@@ -122,13 +149,13 @@ def grant(connections: Connections, ttl_s: int, timeout_s: float | None) -> rpc.
     return answer
 
 
-def revoke(connections: Connections, lease_id: int, timeout_s: float | None) -> None:
+def revoke(connections: Connections, lease_id: int, timeout_s: Duration | None) -> None:
     """End a lease, unless it has ended."""
     with suppress(LeaseNotFound):
         connections.call(REVOKE, rpc.LeaseRevokeRequest(ID=lease_id), b"%x" % lease_id, b"", timeout_s)
 
 
-def renew_once(connections: Connections, lease_id: int, timeout_s: float | None) -> rpc.LeaseKeepAliveResponse:
+def renew_once(connections: Connections, lease_id: int, timeout_s: Duration | None) -> rpc.LeaseKeepAliveResponse:
     """Renew a lease; raises LeaseNotFound."""
     request, name = rpc.LeaseKeepAliveRequest(ID=lease_id), b"%x" % lease_id
     answer: rpc.LeaseKeepAliveResponse = connections.call(KEEP_ALIVE, request, name, b"", timeout_s)

@@ -13,13 +13,14 @@ if TYPE_CHECKING:
     from types import TracebackType
 
     from actcd.client.blocking.turn import Place
+    from actcd.client.durations import Duration
 
 
 class Lock(Turn):
     """A lock that is held from acquire() to release(), or in a ``with`` block, as long as its lease lives."""
 
     @for_caller
-    def acquire(self, timeout: float | None = None) -> bool:
+    def acquire(self, timeout: Duration | None = None) -> bool:
         """Wait for the lock; return False if it was not free within *timeout* seconds."""
         if timeout is None and self._queue.is_exclusive and any(self._is_mine(place) for place in list(self._blocks)):
             raise RuntimeError(f"{self._name}: this object is in use by the same thread, which would wait for itself")

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 
     from actcd.client.blocking.workers import Workers
     from actcd.client.drivers.blocking import Background
+    from actcd.client.durations import Duration
     from actcd.client.endpoints import Endpoint
 
 
@@ -43,7 +44,7 @@ class Membership:
         if self._caller.settings.sync_interval_s and (self._syncing is None or not self._syncing.is_running):
             self._syncing = self._workers.start(self._sync_periodically, "etcd endpoints")
 
-    def sync(self, timeout_s: float | None) -> None:
+    def sync(self, timeout_s: Duration | None) -> None:
         """Replace the endpoints by the addresses that the voting members announce."""
         answer = self._caller.call(MEMBERS, rpc.MemberListRequest(linearizable=True), timeout_s=timeout_s)
         urls = [url for member in answer.members if not member.isLearner for url in member.clientURLs]
@@ -70,7 +71,7 @@ class Membership:
             SystemRandom().shuffle(endpoints)
 
 
-def listed(caller: Caller, timeout_s: float | None) -> list[Endpoint]:
+def listed(caller: Caller, timeout_s: Duration | None) -> list[Endpoint]:
     """Return the endpoints in their listed order.  Those from SRV records are known only after a connection."""
     if not caller.candidates.listed:
         caller.connect(caller.deadline(timeout_s), "find the members")
@@ -89,7 +90,7 @@ def only_at(caller: Caller, endpoint: Endpoint) -> Iterator[Caller]:
         alone.close()
 
 
-def statuses(caller: Caller, timeout_s: float | None) -> list[MemberStatus]:
+def statuses(caller: Caller, timeout_s: Duration | None) -> list[MemberStatus]:
     """Ask the member at each endpoint for its status."""
     found = []
     for endpoint in listed(caller, timeout_s):

@@ -16,6 +16,7 @@ from actcd.proto import rpc_pb2 as rpc
 if TYPE_CHECKING:
     from actcd.client.blocking.connections import Connections
     from actcd.client.drivers.blocking import Shielded
+    from actcd.client.durations import Duration
     from actcd.client.items import Text, Value
     from actcd.proto.kv_pb2 import KeyValue
 
@@ -46,7 +47,7 @@ class Queue:
             if (connections.txn(create(key, value), repeatable=False)).succeeded:
                 return
 
-    def get(self, timeout: float | None = None) -> bytes | None:
+    def get(self, timeout: Duration | None = None) -> bytes | None:
         """Take the first value, and wait for one if need be; None if there is none within *timeout* seconds.
 
         After an OutcomeUnknown, the value may be taken.

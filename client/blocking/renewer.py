@@ -3,52 +3,49 @@
 
 from __future__ import annotations
 
+import math
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from actcd.client.blocking.callbacks import notify
+from actcd.client.blocking.caller import Caller
+from actcd.client.blocking.retries import Retries
 from actcd.client.drivers.blocking import Background, Cancelled, Lock, Signal, now
-from actcd.client.errors import Closed, EtcdError, LeaseNotFound, Unavailable
+from actcd.client.errors import Closed, EtcdError, LeaseNotFound, is_passing
 from actcd.client.forks import note_fork
+from actcd.client.lease_clock import Unanswered
 from actcd.client.log import logger, report
 from actcd.client.methods import KEEP_ALIVE, REVOKE
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from actcd.client.blocking.caller import Caller
+    from actcd.client.blocking.line import Exchange, Line
     from actcd.client.blocking.workers import Workers
-    from actcd.client.lease_clock import LeaseClock
+    from actcd.client.lease_clock import Renewal
 
 REVOKE_TIMEOUT_S: Final = 3.0
 """Seconds that the program waits for a revocation.  After that, it is retried in the background."""
 ATTEMPT_SHARE: Final = 1 / 3
-"""The share of a lease's remaining time that one connection gets to renew it, before a new one is opened."""
+"""The share of a lease's remaining time for which a connection may be silent, before a further one is opened."""
+SILENT_S_MAX: Final = 5.0
+"""The limit of that time for long leases, in seconds.  It doubles with each further connection."""
+TICK_S: Final = 0.1
+"""Seconds between checks for due leases while a response is awaited."""
 POLL_S: Final = 1.0
 """Seconds between checks whether the server has closed the idle connection."""
-
-
-class Renewal:
-    """A lease that is being renewed."""
-
-    def __init__(self, lease_id: int, ttl_s: float, clock: LeaseClock, on_lost: Callable[[], object] | None) -> None:
-        self.id = lease_id
-        self.ttl_s = ttl_s
-        self.clock = clock
-        self.on_lost = on_lost
 
 
 class Renewer:
     """Renews all leases of a client in the background, on a connection that has no other calls.
 
-    The reports have a thread of their own, because a renewal may wait for its answer.
+    A silent connection may be dead or only slow, so it stays open while a further one tries the next member.  The
+    first one that gets a response is kept.  Each connection has a thread, and another one reports the losses.
     """
 
-    def __init__(self, calls: Caller, renewals: Caller, workers: Workers) -> None:
+    def __init__(self, calls: Caller, workers: Workers) -> None:
         self._workers = workers
         self._calls = calls
-        self._caller = renewals
+        self.is_closed = False
         self.after_fork()
         note_fork(self)
 
@@ -56,9 +53,12 @@ class Renewer:
         """Start without leases: they belong to the parent process."""
         self._leases: set[Renewal] = set()
         self._changed = Signal()
-        self._starting = Lock()
-        self._renewing: Background | None = None
-        self._is_closed = self._must_check = False
+        self._callers: list[Caller] = []
+        """One for each connection that renews the leases, the newest last."""
+        self._choosing = Lock()
+        """Guards `_callers`."""
+        self._reporting: Background | None = None
+        self._must_check = False
 
     def check_all(self) -> None:
         """Renew all leases now.  A restore of the cluster may have ended them before their time."""
@@ -68,21 +68,27 @@ class Renewer:
     def add(self, lease: Renewal) -> None:
         """Renew *lease* from now on."""
         self._leases.add(lease)
-        if self._is_closed:  # checked afterwards, because close() takes no lock
+        if self.is_closed:  # checked afterwards, because close() takes no lock
             self.remove(lease)
             raise Closed("the client is closed")
         self._changed.set()
-        with self._starting:
-            if self._renewing is None or not self._renewing.is_running:
-                self._renewing = self._workers.start(self._renew_all, "etcd leases")
-                self._workers.start(self._report, "etcd lost leases")
+        with self._choosing:
+            if self._reporting is None or not self._reporting.is_running:
+                self._reporting = self._workers.start(self._report, "etcd lost leases")
+                self._close_callers()  # those of a former event loop
+                self._add_caller()
 
     def remove(self, lease: Renewal) -> None:
-        """Stop renewing *lease*.  It counts as lost, and is not reported."""
-        lease.on_lost = None
+        """Stop renewing *lease*, which then counts as lost.  Report it only if it was lost before."""
+        on_lost, lease.on_lost = lease.on_lost, None
+        was_lost = lease in self._leases and lease.clock.is_over(now())
         self._leases.discard(lease)
-        lease.clock.renewed(0.0, now())
+        lease.clock.end(now())
         self._changed.set()
+        if was_lost:
+            report(f"lease {lease.id:x} is lost", is_failure=True)
+            if on_lost is not None:  # in a thread of its own: a slow callback must not delay those of other leases
+                self._workers.start(lambda: notify(on_lost), "etcd on_lost")
 
     def revoke(self, lease: Renewal) -> None:
         """Revoke *lease*.  If that takes long, continue in the background: others may wait for it, as for a lock."""
@@ -92,10 +98,10 @@ class Renewer:
     def _revoke_now_or_later(self, lease: Renewal) -> None:
         try:
             self._revoke(lease, REVOKE_TIMEOUT_S)
-        except Unavailable:
+        except EtcdError as error:
+            if not is_passing(error, logs_in=self._calls.settings.logs_in):
+                raise
             self._revoke_later(lease)
-        except EtcdError:
-            raise
         except Cancelled:
             self._revoke_later(lease)
             raise
@@ -106,16 +112,17 @@ class Renewer:
 
     def _revoke_later(self, lease: Renewal) -> None:
         def revoke() -> None:
+            retries, ends_s = Retries(self._calls, f"the revocation of lease {lease.id:x}"), now() + lease.ttl_s
             with suppress(EtcdError):  # then it expires
-                self._revoke(lease, lease.ttl_s)
+                retries.persist(lambda: self._revoke(lease, ends_s - now()), lambda: ends_s)
 
-        if not self._is_closed:
+        if not self.is_closed:
             self._workers.start(revoke, "etcd ended lease")
 
     def close(self) -> None:
         """Revoke all leases; those that cannot be revoked in time expire."""
         try:
-            self._is_closed = True
+            self.is_closed = True
             self._changed.set()
             deadline_s = now() + REVOKE_TIMEOUT_S
             for lease in self._leases.copy():
@@ -125,32 +132,80 @@ class Renewer:
                 else:
                     self.remove(lease)
         finally:
-            self._caller.close()
+            self._close_callers()
 
-    def _renew_all(self) -> None:
-        while not self._is_closed:
+    def _report(self) -> None:
+        while not self.is_closed:
             seen_count, now_s = self._changed.count, now()
-            leases = [lease for lease in self._leases.copy() if not lease.clock.is_over(now_s)]
+            leases = self._leases.copy()
+            for lease in leases:
+                if lease.clock.is_over(now_s):
+                    self.remove(lease)
+            next_s = min((lease.clock.ends_s for lease in leases if not lease.clock.is_over(now_s)), default=None)
+            self._changed.wait(seen_count, None if next_s is None else next_s - now_s)
+
+    # -- connections ---------------------------------------------------------------------------------------------------
+
+    def _add_caller(self) -> None:
+        """Renew on a further connection.  It sends no PINGs, whose timeout would discard late responses."""
+        calls = self._calls
+        limits = calls.settings.limits._replace(ping_after_s=math.inf)
+        caller = Caller(calls.settings._replace(limits=limits), calls.login, calls.candidates)
+        self._callers = [*self._callers, caller]
+        if not self.is_closed:  # checked afterwards, because close() takes no lock
+            self._workers.start(lambda: self._renew_all(caller), "etcd leases")
+
+    def _try_another(self, caller: Caller, line: Line) -> None:
+        """Add a connection to the next endpoint, if that of *caller* is the newest."""
+        with self._choosing:
+            if self._callers[-1:] == [caller]:
+                report(f"renew leases at {line.channel.endpoint}: no answer yet, trying another", is_failure=True)
+                if len(self._callers) > 1:  # two connections are silent, so the token may be the cause
+                    caller.login.doubt(line)
+                caller.candidates.skip(line.channel.endpoint)
+                self._add_caller()
+
+    def _keep_only(self, caller: Caller) -> None:
+        if len(self._callers) > 1:
+            with self._choosing:
+                if caller in self._callers:
+                    self._close_callers(but=caller)
+
+    def _close_callers(self, but: Caller | None = None) -> None:
+        callers, self._callers = self._callers, [] if but is None else [but]
+        for caller in callers:
+            if caller is not but:
+                caller.close()
+        self._changed.set()
+
+    # -- renewals on one connection ------------------------------------------------------------------------------------
+
+    def _alive(self) -> list[Renewal]:
+        now_s = now()
+        return [lease for lease in self._leases.copy() if not lease.clock.is_over(now_s)]
+
+    def _renew_all(self, caller: Caller) -> None:
+        while True:
+            seen_count, leases = self._changed.count, self._alive()
+            if self.is_closed or caller.closing.count:
+                return
             if self._must_check:
                 self._must_check = False
                 for lease in leases:
-                    lease.clock.due_s = now_s
-            due = [lease for lease in leases if lease.clock.due_s <= now_s]
-            next_s = min((lease.clock.due_s for lease in leases), default=None)
-            if due:
-                self._renew(due)
-                continue
-            if next_s is not None and self._caller.line is None:  # the renewal may have too little time to connect
-                with suppress(Exception):  # it meets the same error, and reports it
-                    self._caller.connect(min(next_s, now() + 1.0), "renew leases")
-            self._pause(seen_count, next_s)
+                    lease.clock.due_s = now()
+            if not leases:
+                self._keep_only(caller)
+                self._changed.wait(seen_count, None)
+            elif (next_s := min(lease.clock.due_s for lease in leases)) <= now():
+                self._renew(caller, min(lease.clock.ends_s for lease in leases))
+            else:
+                if caller.line is None:  # the renewal may have too little time to connect
+                    with suppress(Exception):  # it meets the same error, and reports it
+                        caller.connect(min(next_s, now() + 1.0), "renew leases")
+                self._pause(caller.line, seen_count, next_s)
 
-    def _pause(self, seen_count: int, until_s: float | None) -> None:
+    def _pause(self, line: Line | None, seen_count: int, until_s: float) -> None:
         """Wait until a renewal is due, the leases change, or the server closes the connection, as a restore does."""
-        line = self._caller.line
-        if until_s is None:
-            self._changed.wait(seen_count, None)
-            return
         while True:
             has_changed = self._changed.wait(seen_count, min(until_s - now(), POLL_S))
             if line is not None and not line.channel.poll():
@@ -159,59 +214,50 @@ class Renewer:
             if has_changed or now() >= until_s:
                 return
 
-    def _report(self) -> None:
-        while not self._is_closed:
-            seen_count, now_s = self._changed.count, now()
-            leases = self._leases.copy()
-            for lease in leases:
-                if lease.clock.is_over(now_s) and lease in self._leases:
-                    self._report_loss(lease)
-            next_s = min((lease.clock.ends_s for lease in leases if not lease.clock.is_over(now_s)), default=None)
-            self._changed.wait(seen_count, None if next_s is None else next_s - now_s)
-
-    def _report_loss(self, lease: Renewal) -> None:
-        """Call on_lost in a thread of its own: a slow callback must not delay those of other leases."""
-        on_lost = lease.on_lost
-        self.remove(lease)
-        report(f"lease {lease.id:x} is lost", is_failure=True)
-        if on_lost is not None:
-            self._workers.start(lambda: notify(on_lost), "etcd on_lost")
-
-    def _renew(self, leases: list[Renewal]) -> None:
-        """Renew *leases* with one call.  Failed renewals are repeated soon, on a new connection if need be."""
-        sent_s = now()
-        left_s = min(lease.clock.ends_s for lease in leases) - sent_s
-        deadline_s = sent_s + max(left_s * ATTEMPT_SHARE, 0.1)
-        waiting: dict[int, list[Renewal]] = {}
-        for lease in leases:
-            waiting.setdefault(lease.id, []).append(lease)
-        line = None
+    def _renew(self, caller: Caller, deadline_s: float) -> None:
+        """Renew the due leases with one call.  Failed renewals are repeated soon, on a new connection if need be."""
         try:
-            first, *others = (rpc.LeaseKeepAliveRequest(ID=lease_id) for lease_id in waiting)
-            line, exchange = self._caller.open(KEEP_ALIVE, first, deadline_s, "renew leases")
+            line, exchange = caller.open(KEEP_ALIVE, None, deadline_s, "renew leases")
             try:
-                for request in others:
-                    exchange.send(request)
-                while waiting and (answer := exchange.receive(deadline_s)) is not None:
-                    response = rpc.LeaseKeepAliveResponse.FromString(answer)
-                    for lease in waiting.pop(response.ID, ()):
-                        if not lease.clock.is_over(now()):  # a loss is final
-                            lease.clock.renewed(response.TTL, sent_s)
-                    if response.TTL <= 0:
-                        self._changed.set()
-                exchange.end()
+                if self._exchange(caller, line, exchange):
+                    exchange.end()
+                    return
             finally:
                 exchange.cancel()
-            if waiting:
-                self._caller.recover(exchange.outcome, line, 1, deadline_s, "renew leases", repeatable=True)
+            caller.recover(exchange.outcome, line, 1, deadline_s, "renew leases", repeatable=True)
         except EtcdError as error:  # repeated until the lease's clock runs out
-            if not isinstance(error, Closed):
+            if not caller.closing.count:
                 report(str(error), is_failure=True)
-        except TimeoutError:
-            if line is not None:
-                self._caller.avoid(line, "renew leases: no answer in time")
         except Exception:  # noqa: BLE001 - from the program's hook
             logger().exception("a renewal has failed")
-        for unanswered in waiting.values():
-            for lease in unanswered:
+        for lease in self._alive():
+            if lease.clock.due_s <= now():
                 lease.clock.failed(now())
+
+    def _exchange(self, caller: Caller, line: Line, exchange: Exchange) -> bool:
+        """Send renewals as they become due; return True when all are answered, and False if the call is of no use."""
+        unanswered, tick_s, silent_since_s = Unanswered(), 0.0, now()
+        while True:
+            if (now_s := now()) >= tick_s:
+                tick_s = now_s + TICK_S
+                for lease in unanswered.add_due(self._alive(), now_s):
+                    exchange.send(rpc.LeaseKeepAliveRequest(ID=lease.id))
+            if not unanswered:
+                return True
+            try:
+                answer = exchange.receive(tick_s)
+            except TimeoutError:
+                if not unanswered.left_s(now()):
+                    return False
+                share_s = ATTEMPT_SHARE * unanswered.left_s(silent_since_s)
+                if now() >= silent_since_s + min(share_s, SILENT_S_MAX * 2 ** (len(self._callers) - 1)):
+                    self._try_another(caller, line)
+                continue
+            if answer is None:
+                return False
+            response = rpc.LeaseKeepAliveResponse.FromString(answer)
+            line.has_answered, silent_since_s = True, now()
+            unanswered.answer(response.ID, response.TTL, silent_since_s)
+            if response.TTL <= 0:
+                self._changed.set()
+            self._keep_only(caller)

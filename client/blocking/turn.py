@@ -4,14 +4,15 @@
 from __future__ import annotations
 
 import os
-from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
 
+from actcd.client.blocking.lease import CHECK_S
+from actcd.client.blocking.retries import Retries
 from actcd.client.conditions import Condition
 from actcd.client.cursor import Watched
-from actcd.client.drivers.blocking import current
-from actcd.client.errors import Closed, Compacted, LeaseLost, NotHeld, Unavailable
+from actcd.client.drivers.blocking import current, now
+from actcd.client.errors import Closed, Compacted, EtcdError, LeaseLost, NotHeld, is_passing
 from actcd.client.items import encode, name_of, prefix_end
 from actcd.client.log import logger
 from actcd.client.recipes import created_at, is_first, revision_of
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
 
     from actcd.client.blocking.connections import Connections
     from actcd.client.blocking.lease import Lease
+    from actcd.client.durations import Duration
     from actcd.client.items import Value
     from actcd.client.recipes import Queueing
 
@@ -29,8 +31,10 @@ if TYPE_CHECKING:
 class Place:
     """The key of one acquire() or campaign() in the queue."""
 
-    def __init__(self, lease: Lease) -> None:
+    def __init__(self, lease: Lease, value: bytes) -> None:
         self.lease = lease
+        self.value: bytes | None = value
+        """None while it is unknown whether a change has had its effect."""
         self.owner: Any = current()
         self.process_id = os.getpid()
         self.revision = 0
@@ -50,7 +54,7 @@ class Turn:
         self,
         connections: Connections,
         queue: Queueing,
-        ttl: float,
+        ttl: Duration,
         on_lost: Callable[[], object] | None,
         raise_on_lost: bool = False,
     ) -> None:
@@ -144,10 +148,12 @@ class Turn:
     def _is_in_queue(self, place: Place) -> rpc.Compare:
         return created_at(self._queue.key(place.lease.id), place.revision)
 
-    def _begin(self, value: Value, timeout_s: float | None) -> Place | None:
-        """Join the queue, and wait for the turn; return None after a timeout."""
+    def _begin(
+        self, value: Value, timeout_s: Duration | None, on_lost: Callable[[], object] | None = None
+    ) -> Place | None:
+        """Join the queue, and wait for the turn; return None after a timeout.  *on_lost* replaces the object's."""
         connections = self._connections.within(timeout_s)
-        place = Place(connections.lease(self._ttl, self._on_lost))
+        place = Place(connections.lease(self._ttl, on_lost or self._on_lost), encode(value))
         lease, thread = place.lease, place.owner
         for old in list(self._places):
             if old.process_id != place.process_id or (old.owner is thread and old.revision and old.lease.lost):
@@ -159,7 +165,10 @@ class Turn:
             lease.start()
             answer = connections.txn(self._queue.enqueue(lease.id, encode(value)), repeatable=True)
             revision = revision_of(answer)
-            is_served = is_first(answer) or self._wait(connections, lease, revision)
+            is_served = is_first(answer) or Retries(connections.calls, f"the wait for {self._name}").persist(
+                lambda: self._wait(connections, lease, revision),
+                lambda: min(connections.deadline_s, now() + lease.remaining),
+            )
             lease.check()
             if is_served and place in self._places:  # another thread may have ended it before its lease existed
                 place.revision = revision
@@ -196,10 +205,13 @@ class Turn:
         """Whether the lease may have expired, or another client has revoked it or deleted the key."""
         if place.lease.lost:
             return True
-        with suppress(Unavailable, Closed):  # the lease has lasted until now
-            request = rpc.TxnRequest(compare=[self._is_in_queue(place)])
+        request = rpc.TxnRequest(compare=[self._is_in_queue(place)])
+        try:
             return not (self._connections.within(0).txn(request, repeatable=True)).succeeded
-        return False
+        except EtcdError as error:
+            if isinstance(error, Closed) or is_passing(error, logs_in=self._connections.calls.settings.logs_in):
+                return False  # the lease has lasted until now
+            raise
 
     def _wait(self, connections: Connections, lease: Lease, revision: int) -> bool:
         queue = self._queue
@@ -216,7 +228,7 @@ class Turn:
                 watched = Watched(queue.rivals, prefix_end(queue.rivals), without_puts=True)
             with connections.watch(watched, older.header.revision + 1) as watch:
                 try:
-                    while watch.next(min(lease.remaining, connections.left_s)) is None:
+                    while watch.next(min(lease.remaining, connections.left_s, CHECK_S)) is None:
                         lease.check()
                         if not connections.left_s:
                             return False

@@ -9,10 +9,21 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final, Generic, Self, TypeVar
 
 from actcd.client.blocking.ranges import read_pages
+from actcd.client.blocking.retries import Retries
 from actcd.client.columns import RESPONSE_BYTES_MIN, uniform_batches
 from actcd.client.cursor import Cursor, Watched, ended
-from actcd.client.drivers.blocking import Cancelled, Lock, Startable, now
-from actcd.client.errors import Closed, Compacted, HistoryLost, InvalidRequest, Unavailable, error_of
+from actcd.client.drivers.blocking import Lock, Startable, now
+from actcd.client.durations import seconds_of
+from actcd.client.errors import (
+    Closed,
+    Compacted,
+    EtcdError,
+    HistoryLost,
+    InvalidRequest,
+    Unavailable,
+    error_of,
+    is_outage,
+)
 from actcd.client.items import Event, Reload, decode, encode, events_of, name_of
 from actcd.client.outcome import Outcome
 from actcd.client.watch_router import RESUME
@@ -23,12 +34,16 @@ if TYPE_CHECKING:
 
     from actcd.client.blocking.connections import Connections
     from actcd.client.blocking.watch_streams import Subscription
+    from actcd.client.durations import Duration
     from actcd.client.namespace import KeyNamespace
 
 E = TypeVar("E", Event, Event | Reload)
 
 ATTEMPT_S: Final = 3.0
 """Seconds that a disconnected watch looks for a member before it checks whether it was closed."""
+SLOW_ATTEMPT_S_MAX: Final = 12.0
+"""Attempts that time out grow to this length, so that a slow member can greet the client and log it in.  Those of
+next() grow only within its timeout."""
 GRACE_S: Final = 0.05
 """Minimum seconds for an attempt to resume, so that next(timeout=0) resumes, too.  Doubled while it is too short."""
 TURN_S_MAX: Final = 1e6
@@ -43,8 +58,8 @@ _parse: Final = rpc.WatchResponse.FromString
 class Watch(Startable, Generic[E]):
     """An iterator over the changes of a key or a prefix, until close().
 
-    It survives lost connections, restarted members and changes of endpoint.  The client buffers a few megabytes of
-    unread events; the server keeps the rest.  If several threads read, each event goes to one of them.
+    Once it has started, it outlasts outages, failed handshakes and failed logins.  The client buffers a few megabytes
+    of unread events; the server keeps the rest.  If several threads read, each event goes to one of them.
     """
 
     def __init__(self, connections: Connections, watched: Watched, start_revision: int, *, reloads: bool) -> None:
@@ -62,6 +77,9 @@ class Watch(Startable, Generic[E]):
         self._is_closed = False
         self._is_denied = False
         self._needs_load = False
+        self._is_interrupted = False
+        self._cluster_id = 0
+        self._retries = Retries(self._caller, self._about)
         self._grace_s = GRACE_S
         self._failures_count = 0
         """Failures since the last event or progress notification."""
@@ -70,6 +88,11 @@ class Watch(Startable, Generic[E]):
     def revision(self) -> int:
         """The last revision whose changes have all been returned.  Another watch may start at the next one."""
         return self._events[0].revision - 1 if self._events else self._cursor.next_revision - 1
+
+    @property
+    def is_connected(self) -> bool:
+        """Whether a member serves the watch.  A failure shows only while the watch is being read."""
+        return self._is_started and not (self._is_interrupted or self._is_closed)
 
     def start(self) -> None:
         """Create the watch, which reports all later changes.  Raises EtcdError if no member answers in time."""
@@ -128,9 +151,9 @@ class Watch(Startable, Generic[E]):
             self._receive_in_turn(None)
         return self._events.popleft()
 
-    def next(self, timeout: float | None = None) -> E | None:
+    def next(self, timeout: Duration | None = None) -> E | None:
         """Return the next event; None if there is none within *timeout* seconds, or the watch is closed."""
-        deadline_s = None if timeout is None else now() + timeout
+        deadline_s = None if timeout is None else now() + seconds_of(timeout)
         while not self._events:
             if self._is_closed:
                 return None
@@ -156,12 +179,28 @@ class Watch(Startable, Generic[E]):
                 if wait_s < TURN_S_MAX:
                     raise TimeoutError
             elif not (self._events or self._is_closed):
-                self._receive(deadline_s)
+                try:
+                    self._receive(deadline_s)
+                except EtcdError as error:
+                    self._outlast(error, math.inf if deadline_s is None else deadline_s)
         finally:
             try:  # noqa: SIM105 - suppress() could be interrupted before the release
                 self._reading.release()
             except RuntimeError:  # not acquired
                 pass
+
+    def _outlast(self, error: EtcdError, deadline_s: float) -> None:
+        """Pause before the next attempt; raises *error* if it will not pass, and TimeoutError after *deadline_s*."""
+        self._is_interrupted, self._is_denied = True, False
+        may_pass = self._retries.is_passing(error) if self._is_started else is_outage(error)
+        if not (may_pass or isinstance(error, Closed)):
+            raise error
+        try:
+            self._retries.pause(error, deadline_s)
+        except Closed:
+            self._is_closed = True
+        if now() >= deadline_s:
+            raise TimeoutError from error
 
     def _receive(self, deadline_s: float | None) -> None:
         """Process one response, or one batch of its events, or reconnect; raises TimeoutError."""
@@ -206,27 +245,25 @@ class Watch(Startable, Generic[E]):
     def _take(self, subscription: Subscription, response: rpc.WatchResponse, deadline_s: float) -> None:
         """Process the watch's status in *response*: created, progress, compacted or cancelled."""
         try:
-            if self._cursor.has_gone_back(response):
-                self._check_history()
+            if response.created:
+                self._check_history(response)
             self._cursor.take(response)
-        except Unavailable:
-            self._drop()  # the history is checked again after the next creation
-            return
         except Compacted:
             self._drop()
             if not self._reloads:
                 self._is_closed = True
                 raise
-            self._needs_load = True
+            self._needs_load = self._is_interrupted = True
             return
-        except Cancelled:
-            self._drop()  # the history has not been checked
+        except BaseException:
+            self._drop()  # the history is checked again after the next creation
             raise
         self._is_denied = self._is_denied and response.canceled
         if response.canceled:
             self._recover(subscription, ended(response), deadline_s)
         elif response.created:
-            self._is_started = True
+            self._is_started, self._is_interrupted, self._grace_s = True, False, GRACE_S
+            self._retries.reset()
         else:
             self._failures_count = 0
 
@@ -242,30 +279,25 @@ class Watch(Startable, Generic[E]):
         return subscription
 
     def _resume(self, deadline_s: float | None) -> None:
-        """Make one attempt to continue at a member; raises TimeoutError if it fails after *deadline_s*."""
-        left_s = ATTEMPT_S if deadline_s is None else deadline_s - now()
-        until_s = now() + min(max(left_s, self._grace_s), ATTEMPT_S)
+        """Make one attempt to continue at a member; raises EtcdError."""
+        left_s = math.inf if deadline_s is None else deadline_s - now()
+        attempt_s = min(max(left_s, min(self._grace_s, ATTEMPT_S)), max(self._grace_s, ATTEMPT_S))
+        until_s = now() + attempt_s
         try:
             if self._needs_load:
                 self.load()
             else:
                 self._subscribe(until_s)
-        except Closed:
-            self._is_closed = True
-        except Unavailable as error:
-            if not error.may_pass:
-                raise
-            self._grace_s = min(2 * self._grace_s, ATTEMPT_S) if now() >= until_s else GRACE_S
-            if deadline_s is not None and now() >= deadline_s:
-                raise TimeoutError from error
-            self._caller.closing.wait(0, GRACE_S)
+        except Unavailable:
+            self._grace_s = min(2 * attempt_s, SLOW_ATTEMPT_S_MAX) if now() >= until_s else GRACE_S
+            raise
 
     def _recover(self, subscription: Subscription, outcome: Outcome, deadline_s: float) -> None:
         """Drop the watcher that ended with *outcome*; raises EtcdError if the watch cannot continue."""
         self._drop()
         if self._is_closed or outcome is RESUME:
             return
-        line = subscription.line
+        line, self._is_interrupted = subscription.line, True
         if outcome.code == PERMISSION_DENIED and self._caller.settings.logs_in and not self._is_denied:
             # etcd 3.5.1 denies a watch with an expired token in the same words: a new token decides.
             self._is_denied = True
@@ -284,8 +316,16 @@ class Watch(Startable, Generic[E]):
         if subscription is not None:
             subscription.cancel()
 
-    def _check_history(self) -> None:
-        """Raise HistoryLost if the whole cluster, not only one member, is older than events that were delivered."""
+    def _check_history(self, created: rpc.WatchResponse) -> None:
+        """Raise HistoryLost if the whole cluster, not only one member, is older than events that were delivered.
+
+        Another cluster id may mean the same history, as after a migration.  A reload is right in both cases.
+        """
+        known_id, self._cluster_id = self._cluster_id, created.header.cluster_id or self._cluster_id
+        if self._reloads and known_id not in {0, self._cluster_id}:
+            raise HistoryLost(f"{self._about}: another cluster has taken the place of the former one")
+        if not self._cursor.has_gone_back(created):
+            return
         key = self._cursor.watched.key  # the user may be allowed to read no other
         answer = self._connections.read(rpc.RangeRequest(key=key, count_only=True))
         if answer.header.revision < self._cursor.seen_revision:
@@ -305,7 +345,7 @@ class Watch(Startable, Generic[E]):
         reload = Reload([item for page in pages for item in page.items], pages[0].revision)
         self._cursor = Cursor(watched, reload.revision + 1)
         self._cursor.seen_revision = reload.revision
-        self._needs_load, self._batches = False, None
+        self._is_started, self._needs_load, self._batches = True, False, None
         self._events.append(reload)  # type: ignore[arg-type]  # only watches that reload get here
 
 

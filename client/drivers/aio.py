@@ -7,10 +7,12 @@ import inspect
 import sys
 from collections import OrderedDict
 from contextlib import suppress
+from contextvars import Context
 from functools import wraps
 from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, cast
 
 from actcd.client.drivers.aio_channel import Channel
+from actcd.client.drivers.aio_job import Job, JobFunction
 from actcd.client.drivers.aio_shield import Shield, Shielded
 from actcd.client.drivers.system import now
 
@@ -22,6 +24,8 @@ __all__ = [
     "Background",
     "Cancelled",
     "Channel",
+    "Job",
+    "JobFunction",
     "Lock",
     "Shield",
     "Shielded",
@@ -30,10 +34,12 @@ __all__ = [
     "complete",
     "current",
     "for_caller",
+    "has_ended",
     "interrupts_client",
     "now",
     "opened",
     "run_blocking",
+    "wait_in_place",
 ]
 
 T = TypeVar("T")
@@ -54,6 +60,11 @@ def current() -> object:
     except RuntimeError:
         return None
     return _callers.get(task, task)
+
+
+def has_ended(task: object) -> bool:
+    """Whether *task*, a result of current(), has returned."""
+    return isinstance(task, asyncio.Future) and task.done()
 
 
 def for_caller(method: F) -> F:
@@ -90,6 +101,10 @@ def interrupts_client() -> bool:
 async def run_blocking(function: Callable[[], T]) -> T:
     """Call *function*, which waits for the disk or for DNS, on another thread."""
     return await asyncio.to_thread(function)
+
+
+def wait_in_place(signal: Signal, timeout_s: float) -> None:
+    """Return at once: a function that is not awaited must not block the loop."""
 
 
 def opened(thing: Startable) -> Any:
@@ -213,10 +228,10 @@ class Lock:
 
 
 class Background:
-    """A coroutine function that runs as a task."""
+    """A coroutine function that runs as a task.  It outlives its caller, so it inherits no context variables."""
 
     def __init__(self, function: Callable[[], Awaitable[None]], name: str) -> None:
-        self._task = asyncio.ensure_future(function())
+        self._task = Context().run(asyncio.ensure_future, function())
         self._task.set_name(name)
         _tasks.add(self._task)
         self._task.add_done_callback(_tasks.discard)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, Self
 
 from actcd.client.drivers.system import READ_BYTES, READS_MAX, now, unix_family
 from actcd.client.forks import note_fork
@@ -15,7 +15,7 @@ from actcd.net.http_proxy import DIRECT, Proxies, tunnel_async
 
 if TYPE_CHECKING:
     import ssl
-    from collections.abc import Callable, Generator
+    from collections.abc import Callable
     from contextvars import Context
 
     from actcd.client.call import Call, Inbox
@@ -26,55 +26,30 @@ IDLE_S: Final = 0.1
 """Seconds without a call after which the next one first reads the socket."""
 
 
-class _Turn:
-    """A future that resumes its task in the callback that completes it, not in the loop's next round.
+class _Turn(asyncio.Future[None]):
+    """A future that can resume its task in the callback that completes it, not in the loop's next round."""
 
-    asyncio accepts such objects as futures (`asyncio.isfuture`).
-    """
+    __slots__ = ("_wakeup",)
 
-    __slots__ = ("_asyncio_future_blocking", "_callback", "_context", "_error", "_is_done", "_loop")
+    def add_done_callback(self, fn: Callable[[Self], object], /, *, context: Context | None = None) -> None:
+        self._wakeup: tuple[Callable[[Any], object], Context | None] = fn, context
+        super().add_done_callback(fn, context=context)
 
-    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
-        self._loop = loop
-        self._asyncio_future_blocking = False
-        self._callback: Callable[[_Turn], object] | None = None
-        self._context: Context | None = None
-        self._error: BaseException | None = None
-        self._is_done = False
+    def end(self, *, at_once: bool = False) -> None:
+        """Resume the task, unless that has happened; *at_once* only from a callback of the loop."""
+        if self.done():
+            return
+        wakeup, context = self._wakeup
+        if at_once and context is not None:
+            self.remove_done_callback(wakeup)
+            self.set_result(None)
+            context.run(wakeup, self)
+        else:
+            self.set_result(None)
 
-    def __await__(self) -> Generator[_Turn, None, None]:
-        if not self._is_done:
-            self._asyncio_future_blocking = True
-            yield self
-        self.result()
-
-    def end(self, error: BaseException | None = None, *, at_once: bool = False) -> bool:
-        """Resume the task; *at_once* only from a callback of the loop.  Return False if it was already resumed."""
-        if self._is_done:
-            return False
-        self._is_done, self._error = True, error
-        callback, self._callback = self._callback, None
-        if callback is not None and self._context is not None:
-            if at_once:
-                self._context.run(callback, self)
-            else:
-                self._loop.call_soon(callback, self, context=self._context)
-        return True
-
-    # -- called by asyncio's tasks -------------------------------------------------------------------------------------
-
-    def get_loop(self) -> asyncio.AbstractEventLoop:
-        return self._loop
-
-    def add_done_callback(self, callback: Callable[[_Turn], object], *, context: Context) -> None:
-        self._callback, self._context = callback, context
-
-    def result(self) -> None:
-        if self._error is not None:
-            raise self._error
-
-    def cancel(self, msg: object = None) -> bool:
-        return self.end(asyncio.CancelledError() if msg is None else asyncio.CancelledError(msg))
+    def time_out(self) -> None:
+        if not self.done():
+            self.set_exception(TimeoutError())
 
 
 class Channel:
@@ -182,10 +157,10 @@ class Channel:
         while not call.messages and call.outcome is None:
             if self._resumes_at_once and hasattr(self._loop, "_nest_patched"):
                 self._allow_nested_runs()
-            turn = self._waiting[call] = _Turn(self._loop)
+            turn = self._waiting[call] = _Turn(loop=self._loop)
             timer = None
             if deadline_s is not None:
-                timer = self._loop.call_later(deadline_s - now(), turn.end, TimeoutError())
+                timer = self._loop.call_later(deadline_s - now(), turn.time_out)
             try:
                 await turn
             finally:

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import sys
 import threading
+from contextvars import Context
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
 from actcd.client.drivers.blocking_channel import WAIT_S_MAX, Channel
+from actcd.client.drivers.blocking_job import Job, JobFunction
 from actcd.client.drivers.blocking_shield import Shield, Shielded
 from actcd.client.drivers.system import now
 
@@ -19,6 +21,8 @@ __all__ = [
     "Background",
     "Cancelled",
     "Channel",
+    "Job",
+    "JobFunction",
     "Lock",
     "Shield",
     "Shielded",
@@ -27,10 +31,12 @@ __all__ = [
     "complete",
     "current",
     "for_caller",
+    "has_ended",
     "interrupts_client",
     "now",
     "opened",
     "run_blocking",
+    "wait_in_place",
 ]
 
 T = TypeVar("T")
@@ -44,6 +50,11 @@ Cancelled = BaseException
 def current() -> object:
     """Return the calling thread."""
     return threading.current_thread()
+
+
+def has_ended(thread: object) -> bool:
+    """Whether *thread*, a result of current(), has returned."""
+    return isinstance(thread, threading.Thread) and thread not in threading.enumerate()
 
 
 def for_caller(method: T) -> T:
@@ -67,6 +78,11 @@ def interrupts_client() -> bool:
 def run_blocking(function: Callable[[], T]) -> T:
     """Call *function*, which waits for the disk or for DNS."""
     return function()
+
+
+def wait_in_place(signal: Signal, timeout_s: float) -> None:
+    """Wait until *signal* has been set, within a function that the asyncio client does not await."""
+    signal.wait(0, timeout_s)
 
 
 def opened(thing: Startable) -> Any:
@@ -130,10 +146,10 @@ class Signal:
 
 
 class Background:
-    """A function on a daemon thread."""
+    """A function on a daemon thread.  It outlives its caller, so it inherits no context variables."""
 
     def __init__(self, function: Callable[[], None], name: str) -> None:
-        self._thread = threading.Thread(target=function, name=name, daemon=True)
+        self._thread = threading.Thread(target=Context().run, args=(function,), name=name, daemon=True)
         self._thread.start()
 
     @property

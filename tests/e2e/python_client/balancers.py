@@ -6,6 +6,8 @@ import shutil
 import socket
 import subprocess
 import threading
+import time
+from collections import deque
 from contextlib import ExitStack, closing, contextmanager, suppress
 
 import pytest
@@ -62,13 +64,17 @@ def balancer(kind, folder, targets, idle_s=60):
 
 
 class Relay:
-    """A second endpoint of a member, whose connections can fall silent as behind a firewall."""
+    """A second endpoint of a member, whose connections can be slow, or fall silent as behind a firewall."""
 
     def __init__(self, member):
         self.target = member
         """The member of new connections."""
         self.cuts_answer_to = None
         """A connection ends instead of forwarding the first answer after a request with these bytes."""
+        self.delay_s = 0.0
+        """The time for which the member's bytes are held back."""
+        self._held = deque()
+        self._fars = set()
         self._listener = socket.create_server(("127.0.0.1", 0))
         self.endpoint = f"127.0.0.1:{self._listener.getsockname()[1]}"
         self._partners = {}
@@ -94,6 +100,10 @@ class Relay:
     def _run(self):
         with self._listener, ExitStack() as sockets:
             while not self._is_over:
+                while self._held and self._held[0][0] <= time.monotonic():
+                    _, sink, data = self._held.popleft()
+                    with suppress(OSError):
+                        sink.sendall(data)
                 ends = {each.fileno(): each for each in (self._listener, *self._partners.copy())}
                 poll = select.poll()
                 for number in ends:
@@ -105,6 +115,7 @@ class Relay:
                         far = sockets.enter_context(socket.create_connection((host, int(port))))
                         for each in (near, far):
                             each.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                        self._fars.add(far)
                         self._partners.update({near: far, far: near})
                     else:
                         self._forward(ends[number])
@@ -118,7 +129,10 @@ class Relay:
                 if self.cuts_answer_to is not None and self.cuts_answer_to in data:
                     self.cuts_answer_to = None
                     self._doomed.add(sink)
-                sink.sendall(data)
+                if source in self._fars and (self.delay_s or self._held):
+                    self._held.append((time.monotonic() + self.delay_s, sink, data))
+                else:
+                    sink.sendall(data)
                 return
         self._partners.pop(source, None)
 

@@ -7,6 +7,7 @@ from collections.abc import Callable, Coroutine, Iterator
 from typing import Any
 
 from actcd.client import AsyncClient, Client
+from tests.e2e.harness import wait_for
 
 
 class Loop:
@@ -126,3 +127,26 @@ class Forms:
             client.close()
         if self._loop is not None:
             self._loop.close()
+
+
+class Terms:
+    """A job for Election.run() in the form of *client*.  It logs when it begins, and when it is stopped."""
+
+    def __init__(self, client: Any) -> None:
+        self.log: list[str] = []
+        self.job = self._blocking if isinstance(client, Client) else self._awaiting
+
+    def wait_for(self, *log: str) -> None:
+        wait_for(lambda: self.log == list(log), 60, f"the job's log is {log}")
+
+    def _blocking(self, stop: threading.Event) -> None:
+        self.log.append("began")
+        stop.wait()
+        self.log.append("stopped")
+
+    async def _awaiting(self) -> None:
+        self.log.append("began")
+        try:
+            await asyncio.Event().wait()
+        finally:
+            self.log.append("stopped")

@@ -98,6 +98,7 @@ async def writes(client, run):
 
 async def leases(client, run):
     await run(block(client.lease(TTL_S)))
+    await run(block(client.register("a", ttl=TTL_S)))
     lease = await run.repeating(lambda: client.grant_lease(TTL_S))
     await run(client.renew_lease(lease))
     await run(client.lease_info(lease))
@@ -160,12 +161,14 @@ async def elections(client, run):
     election = client.election("election", ttl=TTL_S)
     assert await run.repeating(election.campaign)
     await run(election.proclaim("me"))
+    await run(election.campaign("me"))
     await run(election.leader())
     async with aclosing(election.observe()) as leaders:
         await run(anext(leaders))
         await election.proclaim("still me")
         await run(anext(leaders, None))
     await run(election.resign())
+    await run(election.run(lambda: client.get("a")))
 
 
 async def barriers(client, run):

@@ -284,20 +284,25 @@ client = Client(sys.argv[1])
 client.put("parent", "1")
 with client.lease(60) as lease, client.watch("parent") as watch, client.cache("parent") as cache:
     client.put("leased", "1", lease=lease)
+    registration = client.register("registered")
     child = os.fork()
     if not child:
         client.put("child", "1")
         with client.lease(5) as own:
             client.put("own", "1", lease=own)
         assert lease.lost and client.get("leased")
-        assert "after the fork" in str(cache.error)
+        cache.wait_for(client.put("parent", "by the child"))
+        assert cache["parent"].text == "by the child" and cache.is_current
+        assert not registration.is_registered
+        registration.close()
         lease.close()
         client.close()
         os._exit(0)
     assert os.waitpid(child, 0)[1] == 0
     assert client.get("leased") and client.get("child") and not client.get("own")
-    client.put("parent", "2")
-    assert next(watch).text == "2"
+    assert client.get("registered")
+    cache.wait_for(client.put("parent", "2"))
+    assert [next(watch).text for _ in range(2)] == ["by the child", "2"]
 client.close()
 """
 

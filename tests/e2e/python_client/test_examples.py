@@ -1,15 +1,18 @@
-"""examples/worker.py and worker_asyncio.py go on while the members die one after the other."""
+"""The services in examples/ go on while members die."""
 
+import json
 import os
 import subprocess
 import sys
 import threading
+from contextlib import ExitStack, closing, contextmanager, suppress
+from http.client import HTTPConnection
 
 import pytest
 
 from actcd import Client
 from tests.e2e.cluster import cluster_of
-from tests.e2e.harness import ROOT, wait_for
+from tests.e2e.harness import ROOT, reserve_port, wait_for
 
 pytestmark = pytest.mark.e2e
 
@@ -65,3 +68,78 @@ def test_workers_continue_while_members_are_killed(tmp_path):
                     worker.stdout.close()
     numbers = numbers_in(lines["ann"] + lines["bob"])
     assert len(numbers) == len(set(numbers))
+
+
+class Instance:
+    """examples/web_service.py under gunicorn, with two workers that are forks of its main process."""
+
+    def __init__(self, address, process):
+        self.address, self.process = address, process
+
+    def get(self, path):
+        with closing(HTTPConnection(self.address, timeout=40)) as connection:
+            connection.request("GET", path)
+            response = connection.getresponse()
+            return response.getheader("X-Worker"), response.status, response.read()
+
+    def wait_for(self, path, status, body):
+        """Wait until both workers give this answer.  None may fail meanwhile."""
+        workers = set()
+
+        def both_have_answered():
+            with suppress(ConnectionRefusedError):
+                worker, *answer = self.get(path)
+                assert answer[0] != 500
+                if answer == [status, json.dumps(body).encode()]:
+                    workers.add(worker)
+            return len(workers) == 2
+
+        wait_for(both_have_answered, 60, f"{path} is {body}")
+
+
+@contextmanager
+def gunicorn(endpoint, folder):
+    with closing(reserve_port()) as reservation:
+        address = f"127.0.0.1:{reservation.getsockname()[1]}"
+        command = [sys.executable, "-m", "gunicorn", "--preload", "--workers=2", f"--bind={address}"]
+        command += [f"--chdir={ROOT / 'examples'}", "web_service:app"]
+        variables = {"ADDRESS": address, "ETCD_ENDPOINTS": endpoint, "PYTHONPATH": str(ROOT / "build" / "green")}
+        folders = dict.fromkeys(("HOME", "XDG_RUNTIME_DIR"), str(folder))  # for gunicorn's control socket
+        folder.mkdir()
+        with subprocess.Popen(command, env=os.environ | variables | folders) as process:
+            try:
+                yield Instance(address, process)
+            finally:
+                process.terminate()
+
+
+@pytest.mark.client
+def test_the_web_service_works_under_gunicorn_with_preload(member, make_server, tmp_path):
+    """Flags reach each worker and outlast an outage.  The job moves on when its instance ends."""
+    server = make_server(member.program)
+    with Client(server.endpoint, timeout=40) as client, ExitStack() as stack:
+
+        def wait_for_report(by, instances):
+            def is_written():
+                report = client.get("/report")
+                return report and (report.json()["by"], report.json()["instances"]) == (by.address, instances)
+
+            wait_for(is_written, 60, f"a report by {by.address}")
+
+        client.put("/flags/color", '"blue"')
+        first = stack.enter_context(gunicorn(server.endpoint, tmp_path / "first"))
+        wait_for_report(first, 1)
+        first.wait_for("/", 200, {"color": "blue"})
+        second = stack.enter_context(gunicorn(server.endpoint, tmp_path / "second"))
+        wait_for_report(first, 2)
+        client.put("/flags/color", '"green"')
+        for instance in (first, second):
+            instance.wait_for("/", 200, {"color": "green"})
+        server.kill()
+        second.wait_for("/ready", 503, "stale flags")
+        second.wait_for("/", 200, {"color": "green"})
+        server.start()
+        second.wait_for("/ready", 200, "ready")
+        first.process.terminate()
+        assert first.process.wait(60) == 0
+        wait_for_report(second, 1)

@@ -17,7 +17,7 @@ from actcd.client.errors import (
     what_next,
 )
 from actcd.client.items import encode, events_of, interval, name_of
-from actcd.client.lease_clock import LeaseClock
+from actcd.client.lease_clock import LeaseClock, Renewal, Unanswered
 from actcd.client.outcome import Outcome
 from actcd.proto import kv_pb2, rpc_pb2
 
@@ -96,6 +96,16 @@ def test_only_calls_without_effect_are_repeated(outcome: Outcome, read: Next, wr
     """A write whose outcome is unknown is not repeated."""
     assert what_next(outcome, repeatable=True, has_user=True) is read
     assert what_next(outcome, repeatable=False, has_user=True) is write
+
+
+@pytest.mark.parametrize("text", ["etcdserver: revision of auth store is old", "auth: revision in header is old"])
+def test_a_call_is_repeated_after_a_change_of_roles_unless_its_token_is_fixed(text):
+    def step(**login):
+        return what_next(Outcome(3, text), repeatable=False, **login)
+
+    assert step(has_user=True, has_token=True) is Next.LOG_IN
+    assert step(has_user=False, has_token=False) is Next.PAUSE
+    assert step(has_user=False, has_token=True) is Next.FAIL
 
 
 def test_errors_are_classes_by_cause() -> None:
@@ -189,6 +199,17 @@ def test_a_lease_expires_by_the_clients_clock() -> None:
     assert 106.0 < clock.due_s < 107.0
     clock.renewed(0.0, sent_s=107.0)
     assert clock.is_over(107.0)
+
+
+def test_a_late_response_counts_from_its_own_request():
+    """Renewals continue at their interval meanwhile."""
+    lease, unanswered = Renewal(7, 9.0, LeaseClock(9.0, sent_s=100.0), None), Unanswered()
+    assert [now_s for now_s in range(100, 108) if unanswered.add_due([lease], now_s)] == [103, 106]
+    assert unanswered.left_s(108.0) == 1.0
+    unanswered.answer(7, 9.0, 108.5)
+    assert (lease.clock.ends_s, bool(unanswered)) == (112.0, True)
+    unanswered.answer(7, 9.0, 112.0)
+    assert (lease.clock.ends_s, bool(unanswered)) == (112.0, False), "a loss is final"
 
 
 def test_keys_and_ranges() -> None:

@@ -1,0 +1,69 @@
+"""Retries of work that lasts as long as the program, such as a watch: the pauses between them, and their log."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, TypeVar
+
+from actcd.client.drivers.aio import now
+from actcd.client.errors import Closed, EtcdError, is_outage, is_passing, pause_after
+from actcd.client.log import logger, report
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+
+    from actcd.client.aio.caller import Caller
+
+T = TypeVar("T")
+
+
+class Retries:
+    """The failures of one piece of work since its last success."""
+
+    def __init__(self, caller: Caller, about: str) -> None:
+        self._caller = caller
+        self._about = about
+        self._failures_count = 0
+        self._logged: set[tuple[type[Exception], bool]] = set()
+
+    def is_passing(self, error: EtcdError) -> bool:
+        """Whether *error* may end without a change of the program or of its permissions."""
+        return is_passing(error, logs_in=self._caller.settings.logs_in)
+
+    async def pause(self, error: Exception, deadline_s: float = math.inf) -> None:
+        """Log the first error of each kind, and wait before the next attempt; raises Closed.
+
+        Errors other than outages may need a person, so they are printed even if logging is not configured.
+        """
+        if isinstance(error, Closed) or self._caller.closing.count:
+            raise Closed("the client is closed") from error
+        if (kind := (type(error), is_outage(error))) not in self._logged:
+            self._logged.add(kind)
+            text = f"{self._about} keeps trying after {type(error).__name__}: {error}"
+            if is_outage(error):
+                report(text, is_failure=True)
+            else:
+                logger().warning("%s", text)
+        self._failures_count += 1
+        await self._caller.pause(pause_after(self._failures_count - 1), deadline_s)
+
+    def reset(self) -> None:
+        """Record a success."""
+        if self._failures_count:
+            report(f"{self._about} works again", is_failure=False)
+            self._failures_count = 0
+            self._logged.clear()
+
+    async def persist(self, attempt: Callable[[], Awaitable[T]], deadline_s: Callable[[], float] | None = None) -> T:
+        """Return the result of *attempt*, which is repeated after passing errors until *deadline_s*."""
+        while True:
+            try:
+                result = await attempt()
+            except EtcdError as error:
+                until_s = math.inf if deadline_s is None else deadline_s()
+                if not self.is_passing(error) or now() >= until_s:
+                    raise
+                await self.pause(error, until_s)
+            else:
+                self.reset()
+                return result

@@ -1,0 +1,289 @@
+"""What services need of the client: caches across forks and loops, registrations, and jobs of a leader."""
+
+import asyncio
+import contextvars
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from datetime import timedelta
+
+import anyio
+import pytest
+
+from actcd.client import AsyncClient, Client, Closed, InvalidRequest, Put, TimedOut
+from tests.e2e.harness import wait_for
+from tests.e2e.python_client.forms import Terms
+
+pytestmark = pytest.mark.e2e
+
+WAIT_S = 40
+
+
+@pytest.fixture
+def other(member):
+    with Client(member.endpoint, timeout=WAIT_S) as made:
+        yield made
+
+
+# -- elections ---------------------------------------------------------------------------------------------------------
+
+
+def test_a_leader_that_campaigns_again_stays_in_office(client, other):
+    with client.election("e") as election:
+        assert election.campaign("ann")
+        first = election.leader()
+        assert election.campaign("ann", timeout=0)
+        assert election.leader() == first, "nothing is written"
+        assert election.campaign("anne", timeout=WAIT_S)
+        assert [(item.key, item.text) for item in other.range(prefix="e/")] == [(first.key, "anne")]
+    assert other.count(prefix="e/") == 0
+
+
+def test_a_leader_whose_key_was_deleted_queues_again(client, other):
+    lost = threading.Event()
+    with client.election("e", on_lost=lost.set) as election, other.election("e") as theirs:
+        assert election.campaign("ann")
+        other.delete(prefix="e/")
+        assert theirs.campaign("bob")
+        assert not election.campaign("ann", timeout=0)
+        assert election.lost
+        assert lost.wait(WAIT_S)
+
+
+def test_threads_with_one_value_are_one_candidate_unless_they_have_blocks(other):
+    """A scheduler runs each round of a job on any thread of its pool."""
+
+    def campaign_in_block():
+        with election:
+            return election.campaign("ann", timeout=0)
+
+    with other.election("threads") as election, ThreadPoolExecutor(1) as second:
+        with ThreadPoolExecutor(1) as first:
+            assert all(pool.submit(election.campaign, "ann", 0).result() for pool in (first, second, first))
+            assert not second.submit(election.campaign, "bob", 0).result()
+            assert not second.submit(campaign_in_block).result()
+            assert election.leader().text == "ann"
+        assert second.submit(election.campaign, "bob", 0).result(), "the thread that has won has ended"
+
+
+def job_of(client, function):
+    """Return *function* as a job in the form of *client*."""
+
+    async def awaiting():
+        return function()
+
+    return (lambda _: function()) if isinstance(client, Client) else awaiting
+
+
+def test_a_job_that_ends_by_itself_ends_the_run(client):
+    def fail(error):
+        raise error
+
+    election = client.election("e")
+    assert election.run(job_of(client, lambda: election.lost), "ann") is False
+    for error in (KeyError("a"), InvalidRequest("a")):
+        with pytest.raises(type(error)):
+            election.run(job_of(client, lambda error=error: fail(error)))
+    errors = [TimedOut("an outage")]
+    assert election.run(job_of(client, lambda: fail(errors.pop()) if errors else "again")) == "again"
+    assert client.count(prefix="e/") == 0
+
+
+def test_a_job_moves_to_the_next_candidate_and_back(client, other):
+    ours, theirs, lost = Terms(client), Terms(other), threading.Event()
+    election, their_election = client.election("e", on_lost=lost.set), other.election("e")
+    with ThreadPoolExecutor() as pool, other:
+        try:
+            running = pool.submit(election.run, ours.job, "ann")
+            ours.wait_for("began")
+            waiting = pool.submit(their_election.run, theirs.job, "bob")
+            wait_for(lambda: other.count(prefix="e/") == 2, WAIT_S, "the other candidate stands")
+            assert theirs.log == []
+            other.revoke_lease(election.leader().lease)
+            ours.wait_for("began", "stopped")
+            theirs.wait_for("began")
+            assert lost.wait(WAIT_S)
+            their_election.resign()
+            assert waiting.result(WAIT_S) is None
+            ours.wait_for("began", "stopped", "began")
+        finally:
+            client.close()
+        assert running.result(WAIT_S) is None
+    assert ours.log == ["began", "stopped"] * 2
+
+
+def test_resigning_ends_a_run_that_waits(client, other):
+    terms, election = Terms(client), client.election("e", ttl=1000)
+    other.put("e/leader", "")
+    with ThreadPoolExecutor() as pool:
+        running = pool.submit(election.run, terms.job)
+        wait_for(lambda: other.count(prefix="e/") == 2, WAIT_S, "the candidate stands")
+        election.resign()
+        assert running.result(WAIT_S) is None
+    assert (terms.log, other.count(prefix="e/")) == ([], 1)
+
+
+@pytest.mark.extended
+def test_an_outage_stops_the_job_and_ends_the_registration_only_until_it_is_over(make_client, make_server):
+    """It is longer than their ttl, so the client's clock has to decide."""
+    server = make_server()
+    client = make_client(server.endpoint)
+    terms, election = Terms(client), client.election("e", ttl=4)
+    registration, cache = client.register("service", "here", ttl=4), client.cache("service")
+    first_lease = client.get("service").lease
+    with ThreadPoolExecutor() as pool:
+        try:
+            pool.submit(election.run, terms.job)
+            terms.wait_for("began")
+            server.kill()
+            terms.wait_for("began", "stopped")
+            wait_for(lambda: not (registration.is_registered or cache.is_current), WAIT_S, "both report the outage")
+            assert cache["service"].text == "here"
+            server.start()
+            terms.wait_for("began", "stopped", "began")
+            wait_for(lambda: registration.is_registered and cache.is_current, WAIT_S, "both work again")
+            assert client.get("service").lease != first_lease
+        finally:
+            client.close()
+
+
+# -- registrations -----------------------------------------------------------------------------------------------------
+
+
+def test_a_registration_comes_back_until_it_is_closed(client, other):
+    with client.register("service", "here", ttl=1000) as registration:
+        assert (registration.key, registration.is_registered) == ("service", True)
+        for remove in (lambda: other.delete("service"), lambda: other.revoke_lease(other.get("service").lease)):
+            remove()
+            wait_for(lambda: other.get("service"), WAIT_S, "the key is put again")
+            assert other.get("service").text == "here"
+    assert (other.get("service"), registration.is_registered) == (None, False)
+
+
+def test_two_registrations_of_one_key_do_not_fight(client, other):
+    """As during a rolling restart of a service."""
+    with client.register("service", "old"):
+        with other.register("service", "new"), other.watch("service") as watch:
+            assert watch.next(timeout=0.3) is None
+        wait_for(lambda: other.get("service"), WAIT_S, "the remaining registration puts the key")
+        assert other.get("service").text == "old"
+
+
+# -- caches ------------------------------------------------------------------------------------------------------------
+
+
+def test_no_copy_of_a_cache_has_half_a_transaction(client, other):
+    interval_s, copies = sys.getswitchinterval(), set()
+    sys.setswitchinterval(1e-5)
+    try:
+        with client.cache(prefix="") as cache, ThreadPoolExecutor() as pool:
+            writing = pool.submit(lambda: [other.txn(then=[Put(f"{key}", n) for key in range(100)]) for n in range(30)])
+            copy = getattr(cache, "_wrapped", cache).copy  # on this thread, also with asyncio
+            while not writing.done():
+                copies.add(frozenset(item.value for item in copy().values()))
+            writing.result()
+    finally:
+        sys.setswitchinterval(interval_s)
+    assert max(map(len, copies)) == 1
+
+
+def test_a_cache_follows_in_one_loop_after_another(member, other):
+    client = AsyncClient(member.endpoint, timeout=WAIT_S)
+    cache = client.cache("looped")
+    asyncio.run(cache.start())
+    with pytest.raises(Closed, match="await the cache in another"):
+        cache.get("looped")
+    assert not cache.is_current
+
+    async def awaited():
+        await cache
+        await cache.wait_for(revision)
+        return cache["looped"].text, cache.is_current
+
+    async def only_read():
+        async with asyncio.timeout(WAIT_S), client:
+            while cache["looped"].text != "2":  # noqa: ASYNC110 - as requests read it
+                await asyncio.sleep(0.01)
+
+    revision = other.put("looped", 1)
+    assert asyncio.run(awaited()) == ("1", True)
+    other.put("looped", 2)
+    asyncio.run(only_read())
+
+
+@pytest.mark.parametrize("method", ["cache", "watch"])
+def test_a_key_that_looks_like_a_prefix_gets_a_warning(client, method, caplog):
+    for options in ({"prefix": "flags/"}, {"key": "flags"}, {"key": "flags/", "end": "flags0"}, {"key": "flags/"}):
+        getattr(client, method)(**options).close()
+    assert caplog.messages == [
+        f"{method}('flags/') follows only this one key; for the keys below it, use prefix='flags/'"
+    ]
+
+
+# -- arguments and results ---------------------------------------------------------------------------------------------
+
+
+def test_values_are_parsed_as_json(client):
+    with client.watch("a") as watch:
+        client.put("a", '{"on": true}')
+        assert client.get("a").json() == watch.next().json() == {"on": True}
+    client.put("a", "on")
+    with pytest.raises(ValueError, match="Expecting value"):
+        client.get("a").json()
+
+
+def test_durations_may_be_timedeltas(make_client, member):
+    minute, moment = timedelta(minutes=1), timedelta(milliseconds=1)
+    names = ("timeout", "connect_timeout", "keepalive_time", "keepalive_timeout", "sync_interval")
+    client = make_client(member.endpoint, namespace="durations/", **dict.fromkeys(names, minute))
+    revision = client.put("a", 1, ttl=minute, timeout=minute)
+    with client.lock("lock", ttl=minute) as lock, client.register("b", ttl=minute), client.lease(minute) as lease:
+        leases = (client.get("a").lease, client.get("b").lease, lock.lease.id, lease.id, client.grant_lease(minute))
+        assert {client.lease_info(each, timeout=minute).ttl for each in leases} == {60}
+        assert not client.lock("lock").acquire(moment)
+    assert client.election("e", ttl=minute).campaign(timeout=minute)
+    assert not client.double_barrier("d", 2, ttl=minute).enter(moment)
+    assert client.queue("q").get(moment) is client.watch("a").next(moment) is None
+    client.cache("a").wait_for(revision, minute)
+    assert [item.key for item in client.range("a", timeout=minute)] == ["a"]
+    assert all(client.status(timeout=minute))
+    client.admin.defragment(timeout=minute)
+
+
+# -- asyncio -----------------------------------------------------------------------------------------------------------
+
+
+def test_anyio_sees_that_the_tasks_of_a_client_are_blocked(member):
+    async def main():
+        async with AsyncClient(member.endpoint) as client, client.watch("blocked") as watch:
+            async with anyio.create_task_group() as group:
+                group.start_soon(watch.next)
+                with anyio.fail_after(WAIT_S):
+                    await anyio.wait_all_tasks_blocked()
+                await client.put("blocked", 1)
+            assert watch.revision == (await client.get("blocked")).mod_revision
+
+    anyio.run(main)
+
+
+def test_background_calls_have_no_context_of_a_request(member, monkeypatch):
+    monkeypatch.setattr("actcd.client.lease_clock.RENEWALS", 1000)
+    request, parents = contextvars.ContextVar("request", default=None), {}
+
+    async def main():
+        renewed = asyncio.Event()
+
+        @contextmanager
+        def trace(call):
+            parents[call.method.rpartition("/")[2]] = request.get()
+            if "LeaseKeepAlive" in parents:
+                renewed.set()
+            yield
+
+        request.set("first")
+        async with asyncio.timeout(WAIT_S), AsyncClient(member.endpoint, trace=trace) as client, client.lease(60):
+            await renewed.wait()
+
+    asyncio.run(main())
+    assert parents == {"LeaseGrant": "first", "LeaseKeepAlive": None, "LeaseRevoke": "first"}
