@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, NamedTuple, Self
 
 from actcd.client.cursor import Watched
@@ -114,7 +115,8 @@ class DoubleBarrier:
         while True:
             read = [rpc.RangeRequest(key=self._ready), self._entered()]
             request = rpc.TxnRequest(success=[rpc.RequestOp(request_range=each) for each in read])
-            answer = connections.txn(request, repeatable=True)
+            # Shielded, because etcd 3.5.1 panics if a transaction is cancelled while it reads.
+            answer = connections.calls.shield.start(partial(connections.txn, request, repeatable=True)).result()
             ready, entered = (each.response_range.kvs for each in answer.responses)
             ready_revision = ready[0].mod_revision if ready else 0
             revision = next((kv.create_revision for kv in entered if kv.key == mine), None)
