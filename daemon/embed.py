@@ -3,14 +3,16 @@
     with Node() as node:
         client = connect(node.endpoint)
 
-The program's signals, exit, garbage collector and other loggers remain as they are; only a low limit of open files is
-raised.  Errors that prevent the start are raised by start().  After a later crash, `failed` contains the exception, and
-stop() raises it.
+The program's signals, garbage collector, other loggers and Pykka's registry remain as they are; only a low limit of
+open files is raised.  Nodes that still run when the program exits are closed then.  Errors that prevent the start are
+raised by start().  After a later crash, `failed` contains the exception, and stop() raises it.
 """
 
 from __future__ import annotations
 
+import atexit
 import json
+import os
 import shutil
 import tempfile
 import threading
@@ -20,11 +22,13 @@ from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 from secrets import token_hex
-from typing import TYPE_CHECKING, Self
+from typing import TYPE_CHECKING, Any, Self
 
+from actcd.actors.extensions.directory import Directory
 from actcd.config.errors import ConfigError, Fault
 from actcd.config.file import NOT_FOR_FILES, UNKNOWN_KEY
 from actcd.config.load import load_file
+from actcd.daemon.embedded_settings import actor_classes, plain_settings
 from actcd.daemon.logging.logger import make_logger
 from actcd.daemon.process.actor_system import ThreadActorSystem
 from actcd.daemon.process.rlimit import raise_limit_to
@@ -37,6 +41,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
     from types import TracebackType
 
+    import pykka
     import structlog
 
     from actcd.config.schema import Config, Logging
@@ -62,6 +67,18 @@ class _Left(BaseException):
 
 def _leave(code: int) -> None:
     raise _Left(code)
+
+
+_launched: dict[Node, int] = {}
+"""The nodes that have not been stopped, each with the id of its process: a forked child must leave them alone."""
+
+
+@atexit.register  # at the import, so that the program's later functions run first, and can still use their nodes
+def _close_launched() -> None:
+    with ExitStack() as nodes:
+        for node, process_id in list(_launched.items()):
+            if process_id == os.getpid():
+                nodes.callback(node.close)
 
 
 class ManagedServer(ABC):
@@ -115,8 +132,9 @@ class Node(ManagedServer):
     ) -> None:
         """Create it without starting it.
 
-        *settings* are those of a configuration file, and *extensions* the entries below that key.  Clients reach it at
-        *port*; 0 selects a free one, which stays the same after restarts.  Raises OSError if the port is in use.
+        *settings* are those of a configuration file, and *extensions* the entries below that key.  They can also
+        contain paths, dataclasses, and a class as `actor`.  Clients reach it at *port*; 0 selects a free one, which
+        stays the same after restarts.  Raises OSError if the port is in use.
         """
         raise_limit_to(OPEN_FILES_MIN)
         if port:
@@ -133,6 +151,7 @@ class Node(ManagedServer):
         self.peer_url = f"http://127.0.0.1:{self.peer_port}"
         """URL for other members: that of the node, or of a proxy in front of it."""
         self._initial_cluster = ""
+        self._directory = Directory()
         self._running: RunningMember | None = None
         self._host: ThreadActorSystem | None = None
         self._thread: threading.Thread | None = None
@@ -157,6 +176,14 @@ class Node(ManagedServer):
         """The exception of the actor that has crashed; None if none has.  After a crash, the node no longer serves."""
         return self._error
 
+    def extension(self, name: str) -> pykka.ActorRef[Any]:
+        """Return a reference to the extension *name*, which any thread can use.
+
+        It stays valid across restarts of the extension and of the node, and its calls raise ActorDeadError while the
+        extension does not run.  Raises LookupError unless the node was started with such an extension.
+        """
+        return self._directory.find(name)
+
     def config(self) -> Config:
         """Return its configuration.  Raises ConfigError."""
         values = self.settings()
@@ -168,7 +195,7 @@ class Node(ManagedServer):
         return loaded.config
 
     def settings(self) -> dict[str, object]:
-        """Return the contents of its configuration file."""
+        """Return the contents of its configuration file.  Raises ConfigError."""
         return {
             "name": self.name,
             "data-dir": str(self.data_dir),
@@ -178,7 +205,7 @@ class Node(ManagedServer):
             "initial-advertise-peer-urls": self.peer_url,
             "initial-cluster": self._initial_cluster or f"{self.name}={self.peer_url}",
             **QUICK,
-            **self._settings,
+            **plain_settings(self._settings),
         }
 
     def start(self, timeout_s: float = READY_TIMEOUT_S) -> Self:
@@ -204,9 +231,16 @@ class Node(ManagedServer):
         launched: Future[RunningMember] = Future()
         try:
             # On this thread: the module that starts the node may contain the extensions, and be only partly imported.
-            extensions = find_extensions(config.own.extensions)
-            begin = partial(launch, config, logger, host, self._stop_wanted.is_set, self._faults, extensions)
-            self._thread = threading.Thread(target=self._run, args=(begin, launched), name=f"Node {self.name}")
+            extensions = find_extensions(config.own.extensions, classes=actor_classes(self._settings.get("extensions")))
+            given_up, directory = self._stop_wanted.is_set, self._directory
+            begin = partial(
+                launch, config, logger, host, given_up, self._faults, extensions, extension_directory=directory
+            )
+            # A daemon, like the threads that it starts: Python waits for all others before it calls atexit's functions.
+            self._thread = threading.Thread(
+                target=self._run, args=(begin, launched), name=f"Node {self.name}", daemon=True
+            )
+            _launched[self] = os.getpid()
             self._thread.start()
             self._running = launched.result()
         except BaseException as error:
@@ -274,6 +308,7 @@ class Node(ManagedServer):
         # during join(), Python considers the thread dead, so the event is checked, too.
         is_over = not thread.is_alive() or self._over.wait(STOP_TIMEOUT_S)
         self._thread = None
+        _launched.pop(self, None)
         if not is_over:
             raise TimeoutError(f"the node {self.name} does not stop within {STOP_TIMEOUT_S} s")
         if thread.is_alive():
@@ -303,6 +338,8 @@ class Node(ManagedServer):
         try:
             try:
                 if running.open(self._stop_wanted.is_set):
+                    if self._directory.classes:
+                        host.settle()  # the extensions get their mailboxes before start() returns
                     self._ready.set()
                 host.wait()
             except REFUSALS as refused:  # an error that appears only after the actors have started

@@ -68,6 +68,7 @@ if TYPE_CHECKING:
 
     import structlog
 
+    from actcd.actors.extensions.directory import Directory
     from actcd.actors.runtime.address import Address
     from actcd.config.schema import Config
     from actcd.config.urls import Url
@@ -238,6 +239,7 @@ def launch(
     extensions: Sequence[Extension] | None = None,
     config_file: ConfigFile | None = None,
     seat: SeatEnv | None = None,
+    extension_directory: Directory | None = None,
 ) -> RunningMember:
     """Start a member's actors on *host*.  Raises one of REFUSALS, after releasing all resources.
 
@@ -322,6 +324,7 @@ def launch(
             seat=seat,
             root_password_hash=root_hash,
             certificates=partial(expiries, transport),
+            directory=extension_directory,
         )
         if seat is not None:
             history = KeptHistory(config.member.data_dir)
@@ -394,6 +397,7 @@ def stop_extensions(node: MemberActors, *, patient: bool) -> None:
         actors.supervisor.tell(StopExtensions(Delivery(FutureRef(stopped), None)))
         with suppress(FutureTimeoutError):
             stopped.result(timeout=STOP_TIMEOUT_S + 1.0 if patient else 1.0)
+        actors.directory.abandon()
         close_listeners([actors.inside], 0.0)
 
 

@@ -99,7 +99,9 @@ class WebhookActor(ExtensionActor):
         self._unsent: tuple[Subject, Message, Iterator[Message]] | None = None
         """The message that has failed, and the pages after it."""
         cursor = options.cursor or digest(options.url)
-        self._follower = self.node.follow(options.prefix, self._deliver, cursor=cursor, reload_keys=False)
+        self._follower = self.node.follow(
+            options.prefix, self._deliver, cursor=cursor, reload_keys=False, previous=False
+        )
         registry = self.node.registry
         self._deliveries = Counter("actcd_webhook_deliveries", "Requests that were accepted.", registry=registry)
         self._failures = Counter("actcd_webhook_failures", "Requests that have to be repeated.", registry=registry)

@@ -180,6 +180,13 @@ class Cluster(ManagedServer):
         """Skip *duration* for all members, as Node.advance does."""
         self.nodes[0].advance(duration, keep_leases=keep_leases)
 
+    def catch_up(self, timeout_s: float = READY_TIMEOUT_S) -> None:
+        """Do as Node.catch_up, for each member that runs and can reach the leader."""
+        leader = self.leader
+        for node in next(part for part in self._parts if leader in part):
+            if node.is_running and not node.is_paused:
+                node.catch_up(timeout_s)
+
     def heal(self) -> None:
         """Undo all faults of the network and of the nodes, and wait for a leader."""
         self._connect([set(self.nodes)])

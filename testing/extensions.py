@@ -1,12 +1,14 @@
-"""The extensions of a node in a test: their start, their errors, and their part in skipped time."""
+"""The extensions of a node in a test: their start, errors and log, and their part in skipped time."""
 
 from __future__ import annotations
 
 import json
+import logging
 from math import inf
 from queue import SimpleQueue
 from typing import TYPE_CHECKING, Any, Final
 
+from actcd.actors.extensions.jobs import Job
 from actcd.actors.messages.metrics import Collect
 
 if TYPE_CHECKING:
@@ -21,6 +23,10 @@ BLOCKED_AFTER_S: Final = 3.0
 """Real seconds for one message, after which skipped time goes on without its extension: it may wait for an election."""
 TIMEOUT_S: Final = 60.0
 
+LOGGER: Final = logging.getLogger("actcd.extension")
+LOGGER.addHandler(logging.NullHandler())  # outside pytest, logging would print warnings
+_RECORD_NAMES: Final = frozenset((*vars(logging.makeLogRecord({})), "message", "asctime"))
+
 
 class ExtensionError(Exception):
     """An extension has crashed, or one of its routes or guards has raised an unexpected exception."""
@@ -33,6 +39,15 @@ def is_failure(line: bytes) -> bool:
 def failure_of(node: str, line: bytes) -> ExtensionError:
     fields = json.loads(line)
     return ExtensionError(f"the extension {fields['extension']} of the node {node} has failed:\n{fields['stacktrace']}")
+
+
+def pass_to_logging(line: bytes) -> None:
+    """Log a line about an extension with the standard library, for caplog. Its fields are attributes of the record."""
+    if not line.startswith(b"{") or b'"extension":' not in line or "extension" not in (fields := json.loads(line)):
+        return
+    level = logging.getLevelNamesMapping()[fields.pop("level").upper()]
+    extra = {name: value for name, value in fields.items() if name not in _RECORD_NAMES}
+    LOGGER.getChild(str(fields["extension"])).log(level, fields["msg"], extra=extra)
 
 
 class Lives:
@@ -66,6 +81,16 @@ class Lives:
         for each in self._running():
             if self._blocked_at.get(each) != each.inbox.taken_count and not each.inbox.wait_until_idle(BLOCKED_AFTER_S):
                 self._blocked_at[each] = each.inbox.taken_count
+
+    def behind(self, revision: int) -> list[str]:
+        """Return the extensions with a `follow` that has not reached *revision*, and let each report its progress."""
+        names = []
+        for each in self._running():
+            if followers := [follower for follower in each.node.followers if follower.revision < revision]:
+                names.append(each.node.name)
+            for follower in followers if each.inbox.empty() else ():
+                each.tell(Job(follower.request_progress))
+        return names
 
     def _running(self) -> list[ExtensionDispatcher]:
         return [each for each in self._dispatchers if not each.node.links.is_cut_off]

@@ -8,7 +8,7 @@ from collections import deque
 from itertools import groupby
 from typing import TYPE_CHECKING, Final
 
-from actcd.testing.extensions import is_failure
+from actcd.testing.extensions import is_failure, pass_to_logging
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -40,6 +40,7 @@ class LogTail:
         self.count += 1
         if is_failure(line):
             self.extension_failures.append(line)
+        pass_to_logging(line)
 
     def flush(self) -> None:
         """Do nothing: lines are not buffered."""

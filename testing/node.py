@@ -182,6 +182,25 @@ class Node(embed.Node):
                 raise TimeoutError(f"an extension of the node {self.name} has not started within {timeout_s} s")
             time.sleep(POLL_S)
 
+    def catch_up(self, timeout_s: float = embed.READY_TIMEOUT_S) -> None:
+        """Wait until each `follow` of its extensions has handled all writes that were acknowledged before this call.
+
+        Raises TimeoutError, or ExtensionError as check_extensions does.
+        """
+        lives, deadline_s = self._inside("waiting for extensions").extensions, time.monotonic() + timeout_s
+        self._store.check()
+        revision = self.revision
+        while True:
+            is_starting = not set(lives.states()).isdisjoint((*NOT_STARTED, "backing off"))
+            behind = lives.behind(revision)
+            self.check_extensions()
+            if not is_starting and not behind:
+                return
+            if time.monotonic() > deadline_s:
+                late = ", ".join(behind) or "an extension"
+                raise TimeoutError(f"{late} of the node {self.name} has not caught up within {timeout_s} s")
+            time.sleep(POLL_S)
+
     def check_extensions(self) -> None:
         """Raise ExtensionError if an extension has failed since the last check.
 
@@ -219,6 +238,20 @@ class Node(embed.Node):
         if self._own_client is None or self._own_client.is_closed:
             self._own_client = Client(self.url, ca=self.cacert, user=self.user or None, timeout=CALL_TIMEOUT_S)
         return self._own_client
+
+    def end_test(self) -> None:
+        """End the activities of a test that could reach into the next one: those of `client`, and the extensions.
+
+        wipe() makes the node ready for the next test.
+        """
+        self._lift_faults()
+        self._close_client()
+        if self._settings.get("extensions"):
+            self.abandon()
+
+    def _close_client(self) -> None:
+        while self._own_client is not None and not self._own_client.is_closed:  # a callback may have got a new one
+            self._own_client.close()
 
     def dump(self, prefix: str = "") -> dict[str, str]:
         """Return the keys below *prefix* with their values."""
@@ -273,10 +306,11 @@ class Node(embed.Node):
         Revisions continue from the current one.  A node with extensions is renewed instead, so that they start anew.
         """
         self._recording.close()
-        self.heal()
         if self._settings.get("extensions"):
+            self._lift_faults()
             self.renew()
             return
+        self.heal()
         try:
             users_changed = self._store.wipe() != self._auth_revision
         except CallError:  # a test has replaced the users
@@ -292,15 +326,14 @@ class Node(embed.Node):
         """Restart without any data, on the same ports."""
         self.kill()
         shutil.rmtree(self.data_dir)
-        self._auth_revision = 0
+        self._auth_revision, self._is_full = 0, False
         self.start()
 
     def close(self) -> None:
         """Stop it, release its ports, and remove the data of a temporary node."""
         try:
             self._recording.close()
-            if self._own_client is not None:
-                self._own_client.close()
+            self._close_client()
             self.abandon()
         finally:
             super().close()
@@ -406,13 +439,16 @@ class Node(embed.Node):
 
     def heal(self) -> None:
         """Undo all faults: restart it if it was killed, resume it, and accept all calls."""
+        self._lift_faults()
+        self._start_again()
+        if self._is_full:
+            self._empty_disk()
+
+    def _lift_faults(self) -> None:
         self.resume()
         self._interception.refused = {}
         self._interception.lost_share = 0.0
         self._interception.points.disable("walBeforeSync")
-        self._start_again()
-        if self._is_full:
-            self._empty_disk()
 
     def _inside(self, what: str) -> Interception:  # noqa: ARG002 - for ProcessNode, which supports none
         """Return the faults inside the node.  *what* names the one that the caller needs."""

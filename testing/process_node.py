@@ -20,6 +20,7 @@ from urllib.request import HTTPSHandler, ProxyHandler, build_opener
 
 from actcd.cli.client.errors import CallError
 from actcd.daemon.embed import READY_TIMEOUT_S, STOP_TIMEOUT_S, StartError
+from actcd.override import override
 from actcd.testing.extensions import STATE
 from actcd.testing.fault import Fault, UnsupportedError
 from actcd.testing.log_tail import LogFile
@@ -108,6 +109,11 @@ class ProcessNode(Node):
         os.waitpid(self._process.pid, os.WUNTRACED)  # its threads may continue for a moment
         self._resume = lambda: self._signal(signal.SIGCONT)
         return Fault(self.resume)
+
+    @override
+    def extension(self, name: str) -> NoReturn:
+        """Raise UnsupportedError: the extension is in another process."""
+        self._inside("references to extensions")
 
     def _extension_states(self) -> list[str]:
         trust = HTTPSHandler(context=ssl.create_default_context(cafile=self.cacert))

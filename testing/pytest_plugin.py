@@ -85,7 +85,7 @@ class SharedNodes:
 
     def __init__(self) -> None:
         self.running = ExitStack()
-        self.by_options: dict[str, Node] = {}
+        self.with_options: list[tuple[dict[str, Any], Node]] = []
 
 
 @pytest.fixture(scope="session")
@@ -103,23 +103,25 @@ def etcd(etcd_shared: Node) -> Node:
 
 
 @pytest.fixture
-def etcd_shared(request: pytest.FixtureRequest, _etcd_nodes: SharedNodes, monkeypatch: pytest.MonkeyPatch) -> Node:
+def etcd_shared(
+    request: pytest.FixtureRequest, _etcd_nodes: SharedNodes, monkeypatch: pytest.MonkeyPatch
+) -> Iterator[Node]:
     """Provide an etcd that all tests of this process share.  It is empty at the start of each test."""
     from actcd.testing.seed import read_data
 
     options = _options(request, "settings", "extensions", "data", "tls", "auth")
     data = options.pop("data", {})
-    kind = repr(sorted(options.items()))
-    node = _etcd_nodes.by_options.get(kind)
+    node = next((each for its_options, each in _etcd_nodes.with_options if its_options == options), None)
     if node is None:
         port = 0 if options else request.config.getoption("--etcd-port")  # only the node without options can have it
         node = _etcd_nodes.running.enter_context(_make_node(request)(port=port, **options))
-        _etcd_nodes.by_options[kind] = node
+        _etcd_nodes.with_options.append((options, node))
     else:
         node.wipe()
     node.put(read_data(data))
     _watch(request, monkeypatch, [node])
-    return node
+    yield node
+    node.end_test()
 
 
 @pytest.fixture

@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar, Final, NoReturn
 
+import pykka
+
+from actcd.actors.extensions.mailbox import ReplyFuture
 from actcd.actors.extensions.options import NoOptions
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
+    from typing import Protocol, TypeVar
 
     from actcd.actors.extensions.api import NodeApi
     from actcd.actors.extensions.founding import Founding
@@ -18,12 +22,34 @@ if TYPE_CHECKING:
     from actcd.client import Client
     from actcd.core.seats.recovery import Predecessor
 
+    O_co = TypeVar("O_co", covariant=True)
+
+    class _HasOptions(Protocol[O_co]):
+        @property
+        def Options(self) -> Callable[..., O_co]: ...  # noqa: N802 - a nested class
+
+    class _TypedNode:
+        """Lets type checkers infer the type of ``self.node.options`` from the class's Options."""
+
+        def __get__(self, actor: _HasOptions[O_co], owner: object = None) -> NodeApi[O_co]: ...
+
+        def __set__(self, actor: object, node: NodeApi) -> None: ...
+
+
+STARTED_BY_MEMBER: Final = (
+    "only a member starts an extension: list it in `extensions`, with the arguments of its constructor as `options`, "
+    "and find it by node.extension(name). For a worker, inherit from pykka.ThreadingActor"
+)
+
 
 class ExtensionActor(NodeActor[Any]):
-    """Base class of extensions. All its methods run on a thread of its own, one at a time, and may block.
+    """Base class of extensions: a Pykka actor that its member starts, restarts and stops.
+
+    All its methods run on a thread of its own, one at a time, and may block. Unless they are overridden, Pykka's hooks
+    on_start, on_receive and on_stop call setup, handle and teardown.
 
     Owns: its own state. Tells: the member, through *client* and *node*. Fails when: an exception escapes, except from a
-    route or a guard. Then teardown runs, and a new object is created after a back-off.
+    route, a guard or an ask. Then on_failure and teardown run, and a new object is created after a back-off.
     """
 
     Options: ClassVar[type[Any]] = NoOptions
@@ -43,10 +69,33 @@ class ExtensionActor(NodeActor[Any]):
     public_routes: ClassVar[Sequence[str]] = ()
     """The paths in these three lists that are open on purpose. The log warns of the others."""
 
-    def __init__(self, dispatcher: Dispatcher, node: NodeApi, /) -> None:
+    node: _TypedNode
+    """The interface to its member, a NodeApi."""
+
+    def __init__(self, dispatcher: Dispatcher | None = None, node: NodeApi | None = None, /) -> None:
+        """Call it without arguments, as in Pykka."""
+        if dispatcher is not None and node is not None:
+            self._attach(dispatcher, node)
+        elif "actor_inbox" not in vars(self):
+            raise TypeError(STARTED_BY_MEMBER)
+
+    def _attach(self, dispatcher: Dispatcher, node: NodeApi) -> None:
         super().__init__(dispatcher)
+        if type(self).handle is ExtensionActor.handle:  # classes with `handle` rely on late messages being dropped
+            self.actor_ref = pykka.ActorRef(self)  # type: ignore[assignment]
         self.node = node
-        node.set_address(self.actor_ref)
+        node.set_address(self.actor_inbox)
+
+    @classmethod
+    @override
+    def start(cls, *_args: Any, **_kwargs: Any) -> NoReturn:
+        """Raise TypeError: only a member starts an extension."""
+        raise TypeError(STARTED_BY_MEMBER)
+
+    @staticmethod
+    @override
+    def _create_future() -> pykka.Future[Any]:
+        return ReplyFuture()
 
     @cached_property  # not a property, so that subclasses can have an attribute of this name
     def client(self) -> Client:
@@ -62,5 +111,20 @@ class ExtensionActor(NodeActor[Any]):
         """Return the cluster that a new one on the seats of *cluster_ids* succeeds, if any. Raises FoundingRefused."""
 
     @override
-    def handle(self, message: ExtensionMessage | Any) -> None:
-        """Process a message that no declared method takes. By default, it is ignored."""
+    def on_start(self) -> None:
+        """Run before the first message. By default, call setup."""
+        self.setup()
+
+    @override
+    def on_receive(self, message: Any) -> Any:
+        """Process a message, and return the reply to an ask. By default, call handle."""
+        return self.handle(message)
+
+    @override
+    def on_stop(self) -> None:
+        """Run after the last message, unless the extension has crashed. By default, call teardown."""
+        self.teardown()
+
+    @override
+    def handle(self, message: ExtensionMessage | Any) -> Any:
+        """Process a message that no declared method takes, and return the reply to an ask. By default, do nothing."""

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from random import Random
 from threading import Event
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, Generic, cast
 
 from actcd.actors.extensions.actor import ExtensionActor as ExtensionActor  # noqa: PLC0414 - its former place
 from actcd.actors.extensions.checks import (
@@ -24,6 +24,7 @@ from actcd.actors.extensions.checks import (
     ticket_of,
 )
 from actcd.actors.extensions.cursors import Origin
+from actcd.actors.extensions.directory import Directory
 from actcd.actors.extensions.jobs import Job, Timers, attempt
 from actcd.actors.extensions.links import Links
 from actcd.actors.extensions.log import ExtensionLogger
@@ -81,9 +82,11 @@ from actcd.proto.rpc_pb2 import (
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
+    import pykka
     import structlog
     from google.protobuf.message import Message
     from prometheus_client import CollectorRegistry
+    from typing_extensions import TypeVar
 
     from actcd.actors.extensions.following import Follower
     from actcd.actors.extensions.values import Changes
@@ -91,6 +94,12 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.clock import Clock
     from actcd.core.metrics import Sample
+
+    O_co = TypeVar("O_co", covariant=True, default=Any)  # Python's own TypeVar has no default before 3.13
+else:
+    from typing import TypeVar
+
+    O_co = TypeVar("O_co", covariant=True)
 
 CALLS_MAX = 1000
 """Maximum number of an extension's calls that are pending or have a response that it has not processed yet."""
@@ -110,13 +119,14 @@ class ExtensionInfo:
     member_name: str
     origin: Origin = field(default_factory=Origin, kw_only=True)
     random: Random = field(default_factory=Random, kw_only=True)
+    directory: Directory = field(default_factory=Directory, kw_only=True)
     logger: structlog.stdlib.BoundLogger
     clock: Clock
     later: Callable[[float, AnyDelivery], None]
     is_restored: bool = False
 
 
-class NodeApi:
+class NodeApi(Generic[O_co]):
     """The member's interface for one instance of an extension, from a start to its end.
 
     Use its methods only on the extension's thread.
@@ -162,9 +172,9 @@ class NodeApi:
         return self._info.name
 
     @property
-    def options(self) -> Any:  # the extension's own type
+    def options(self) -> O_co:
         """The extension's options, an instance of its Options."""
-        return self._info.options
+        return cast("O_co", self._info.options)
 
     @property
     def member_id(self) -> MemberId:
@@ -182,9 +192,9 @@ class NodeApi:
         return self._info.is_restored
 
     @property
-    def logger(self) -> structlog.stdlib.BoundLogger:
+    def logger(self) -> ExtensionLogger:
         """The member's log. The lines contain the extension's name, and can have an ``event`` of their own."""
-        return cast("structlog.stdlib.BoundLogger", self._logger)
+        return self._logger
 
     @property
     def registry(self) -> CollectorRegistry:
@@ -195,6 +205,14 @@ class NodeApi:
     def clock(self) -> Clock:
         """The member's clock."""
         return self._info.clock
+
+    def extension(self, name: str) -> pykka.ActorRef[Any]:
+        """Return a reference to the extension *name* of this member. For any thread.
+
+        It stays valid across restarts, and its calls raise ActorDeadError while the extension does not run.
+        Raises LookupError if no such extension is configured.
+        """
+        return self._info.directory.find(name)
 
     # -- the leader: each change arrives as SoftState, the first one soon after the start ----------------------------
 
@@ -328,6 +346,7 @@ class NodeApi:
         *,
         cursor: str | None = "",
         reload_keys: bool = True,
+        previous: bool = True,
     ) -> Follower:
         """Call *handler* with the changes of each revision below *prefix*: in order, and at least once.
 
@@ -337,12 +356,17 @@ class NodeApi:
         A restore causes one, too. With ``reload_keys=False`` a reload has no events, and *handler* can read the keys of
         a large prefix gradually, by ``keys_at(changes.revision)`` of the result.
 
-        After an OSError or an error of the client, *handler* gets the same changes again, with growing pauses.
+        The event of a changed or deleted key has its `previous` item. If that is compacted, a reload takes its place.
+        ``previous=False`` saves the cost of reading it.
+
+        After an error that `every` would only log, *handler* gets the same changes again, with growing pauses.
         """
         from actcd.actors.extensions.following import Follower  # imports the client
 
         check_blocking(handler)
-        return Follower(self, self._info, prefix, handler, cursor, reload_keys=bool(reload_keys))
+        return Follower(
+            self, self._info, prefix, handler, cursor, reload_keys=bool(reload_keys), previous=bool(previous)
+        )
 
     def snapshot(self) -> int:
         """Request the store as a file. StreamMessages with a SnapshotResponse each arrive until StreamEnded."""
@@ -414,7 +438,7 @@ class NodeApi:
     def every(self, interval_s: float, job: Callable[[], object]) -> None:
         """Call *job* on the extension's thread, with a pause of *interval_s* seconds before each call.
 
-        An OSError or an error of the client is logged, and the calls go on.
+        An OSError, an error of the client or a missing reply of an actor is logged, and the calls go on.
         """
         if not (isinstance(interval_s, int | float) and interval_s > 0):
             raise ValueError(f"an interval must be a positive number of seconds, not {interval_s!r}")

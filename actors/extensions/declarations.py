@@ -22,6 +22,7 @@ F = TypeVar("F", bound=Callable[..., Any])
 Prefixes = str | bytes | Iterable[str | bytes]
 
 MARKS: Final = "_actcd_declarations"
+HOOKS: Final = ("setup", "handle", "teardown", "on_start", "on_receive", "on_stop")
 RPC: Final = "rpc"
 STREAM: Final = "stream"
 HTTP_METHODS: Final = ("GET", "POST", "PUT", "PATCH", "DELETE")
@@ -128,13 +129,13 @@ def read_declarations(make: type[ExtensionActor], options: object) -> Declared:
     }
     routes: dict[tuple[str, str], Route] = {}
     guards: list[tuple[bytes, str]] = []
-    for name in ("setup", "handle", "teardown", *marked):
+    for name in (*HOOKS, *marked):
         try:
             check_blocking(getattr(make, name))
         except TypeError as error:
             raise DeclarationError(str(error)) from None
     for name, mark in ((name, mark) for name, marks in marked.items() for mark in marks):
-        if name in {"setup", "handle", "teardown", "node", "on_start", "on_receive", "on_stop"}:
+        if name in {*HOOKS, "node"}:
             raise DeclarationError(f"a route or guard needs another name than {name}")
         if not isinstance(mark, Route):
             guards += [(prefix, name) for prefix in _prefixes(mark(options))]

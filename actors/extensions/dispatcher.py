@@ -1,7 +1,8 @@
 """The dispatcher of an extension: one thread for each of its lives, isolated from the rest of the member.
 
-The thread creates the actor, runs its setup, delivers its messages, and runs its teardown, also after a crash. Crashes
-include exceptions such as SystemExit, which Pykka would treat as a request to stop all actors of the process.
+The thread creates the actor, calls its hooks, and delivers its messages through Pykka's own code. Only the loop is not
+Pykka's, which would report no crash, and treat an exception such as SystemExit as a request to stop all actors of the
+process.
 """
 
 from __future__ import annotations
@@ -10,15 +11,20 @@ import threading
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
+from pykka import ActorDeadError
+from pykka.messages import _ActorStop
+
 from actcd.actors.extensions.handlers import Handlers
 from actcd.actors.extensions.jobs import Job
-from actcd.actors.extensions.log import describe
+from actcd.actors.extensions.log import describe, log_failure
 from actcd.actors.extensions.mailbox import ExtensionMailbox, Stop
 from actcd.actors.extensions.turns import Turns
+from actcd.actors.messages.common import SoftState
 from actcd.actors.messages.extension import (
     Ack,
     ExtensionCrashed,
     ExtensionEnded,
+    ExtensionQuits,
     ExtensionStarted,
     SendResponse,
     TrackedMessage,
@@ -47,7 +53,7 @@ class ExtensionDispatcher(Dispatcher):
     """Runs one life of an extension."""
 
     def __init__(self, kind: ExtensionSpec, node: NodeApi, life: int, supervisor: Address[SupervisorMessage]) -> None:
-        self.inbox = ExtensionMailbox()
+        self.inbox = ExtensionMailbox(node.name)
         self.node = node
         self._kind = kind
         self._life = life
@@ -55,7 +61,8 @@ class ExtensionDispatcher(Dispatcher):
         self._actor: ExtensionActor | None = None
         self._handlers: Handlers
         self._turns = Turns(node.clock.monotonic_s)
-        self._has_failed = False
+        self._error: BaseException | None = None
+        """The first exception of this life."""
 
     def launch(self) -> None:
         """Start the thread."""
@@ -79,7 +86,7 @@ class ExtensionDispatcher(Dispatcher):
         self.node.links.is_cut_off = True
         self.node.stopping.set()
         self.node.own_metrics.close()
-        self.inbox.close()
+        self.inbox.abandon()
 
     @property
     def depth(self) -> int:
@@ -89,9 +96,11 @@ class ExtensionDispatcher(Dispatcher):
     @override
     def fatal(self, _actor: str, error: BaseException) -> None:
         """Report the first exception, unless it only shows that this life was cut off."""
-        if not self._has_failed and not (self.node.links.is_cut_off and isinstance(error, EtcdError)):
+        if self._error is not None:
+            return
+        self._error = error
+        if not (self.node.links.is_cut_off and isinstance(error, EtcdError | ActorDeadError)):
             self._supervisor.tell(ExtensionCrashed(self._life, type(error).__name__, *describe(error)))
-        self._has_failed = True
 
     @override
     def make_mailbox(self, _actor: NodeActor[Any]) -> Mailbox:
@@ -107,7 +116,7 @@ class ExtensionDispatcher(Dispatcher):
 
     def deliver_next(self) -> bool:
         """Wait for the next message and deliver it. Return False if this life has ended."""
-        return self._guarded(self._deliver_next) or self._end()
+        return self._guarded(self._deliver_next) or self._end(has_started=True)
 
     def _run(self) -> None:
         living = self.begin()
@@ -122,36 +131,56 @@ class ExtensionDispatcher(Dispatcher):
             return False
 
     def _begin(self) -> bool:
+        self.inbox.reader = threading.current_thread()
         self._actor = self._kind.make(self, self.node)
+        self.inbox.set_actor(self._actor)
         self._handlers = Handlers(self._actor, self.node, self._kind.declared)
         self._actor.on_start()
         self._supervisor.tell(ExtensionStarted(self._life))
         return True
 
-    def _end(self) -> bool:
+    def _end(self, *, has_started: bool = False) -> bool:
         self.node.stopping.set()
+        self.inbox.close()
+        if has_started:
+            self._call_on_failure()
         self._guarded(self._tear_down)
         self._guarded(self.node.links.close)
         self._supervisor.tell(ExtensionEnded(self._life))
+        self.inbox.abandon()  # replies to a stop
         return False
 
+    def _call_on_failure(self) -> None:
+        if self._actor is not None and (error := self._error) is not None:
+            try:
+                self._actor.on_failure(type(error), error, error.__traceback__)
+            except BaseException as failure:  # noqa: BLE001 - teardown has to follow
+                log_failure(self.node.logger, "on_failure", failure)
+
     def _tear_down(self) -> None:
-        if self._actor is not None:
-            self._actor.actor_stopped.set()
+        if self._actor is not None and self._error is None:
             self._actor.on_stop()
+        elif self._actor is not None:
+            self._actor.teardown()
         for follower in self.node.followers:
             follower.flush()
 
     def _deliver_next(self) -> bool:
         actor = self._actor
         assert actor is not None
-        message = self.inbox.get().message
+        envelope = self.inbox.get()
+        message = envelope.message
         if type(message) is Stop:
             return False
-        if type(message) is Job:
+        if type(message) is _ActorStop:
+            self._supervisor.tell(ExtensionQuits(self._life))
+            return False
+        if envelope.reply_to is not None:
+            self._reply(actor, message)
+        elif type(message) is Job:
             message.run()
         elif type(message) is not TrackedMessage:
-            actor.on_receive(message)
+            actor._handle_receive(message)  # noqa: SLF001 - Pykka's delivery, which knows the messages of proxies
         elif isinstance(write := message.message, WriteRequest):
             if not self._turns:
                 self.tell(Job(self._check_writes))
@@ -160,10 +189,24 @@ class ExtensionDispatcher(Dispatcher):
             opened = self.node.decode(message.message)
             if opened is not None:
                 self.node.note(opened)
-                if not self._handlers.take(opened):
+                if type(opened) is SoftState:  # it comes unasked, and a class written for Pykka does not expect it
+                    actor.handle(opened)
+                elif not self._handlers.take(opened):
                     actor.on_receive(opened)
             self._supervisor.tell(Ack(self._life, message.token, message.size_bytes, type(opened)))
         return True
+
+    def _reply(self, actor: ExtensionActor, message: object) -> None:
+        """Deliver an ask. Its exception goes to the caller, and the extension keeps running."""
+        try:
+            response = actor._handle_receive(message)  # noqa: SLF001 - as in _deliver_next
+        except Exception as error:  # noqa: BLE001 - raised by the caller's future
+            self.node.logger.info("an extension has returned an exception to a caller", error=describe(error)[0])
+            if (future := self.inbox.take_reply()) is not None:
+                future.set_exception()
+        else:
+            if (future := self.inbox.take_reply()) is not None:
+                future.set(response)
 
     def _check_writes(self) -> None:
         self._turns.run(CHECKS_SLICE_S)

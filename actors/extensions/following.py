@@ -48,6 +48,7 @@ class Follower:
         cursor: str | None,
         *,
         reload_keys: bool,
+        previous: bool,
     ) -> None:
         self.revision = 0
         """All changes up to this revision are handled."""
@@ -58,6 +59,7 @@ class Follower:
         """
         self._info = info
         self._reload_keys = reload_keys
+        self._with_previous = previous
         self._reload_revision = 0
         """The revision of a reload that the handler has not finished; 0 without one."""
         self._node = node
@@ -123,7 +125,8 @@ class Follower:
             self._load()
         if not self.revision or self._reload_revision:
             self._reload()
-        self._watch = self._node.watch(*interval(None, self._prefix), start_revision=self.revision + 1)
+        start, end = interval(None, self._prefix)
+        self._watch = self._node.watch(start, end, start_revision=self.revision + 1, prev_kv=self._with_previous)
 
     def _load(self) -> None:
         if not self.cursor_key or (stored := self._client.get(self.cursor_key)) is None:
@@ -152,6 +155,9 @@ class Follower:
     def _recover(self, ended: StreamEnded) -> None:
         if not ended.compact_revision:
             raise Unavailable(f"the watch of {self._prefix} has ended: {ended.status.message}")
+        self._replace_compacted()
+
+    def _replace_compacted(self) -> None:
         self._node.logger.warning(
             "changes were compacted before an extension had followed them; it reloads the prefix",
             prefix=self._prefix,
@@ -163,12 +169,17 @@ class Follower:
     def _deliver(self, response: WatchResponse) -> None:
         if not response.events and not response.created:
             self.revision = max(self.revision, response.header.revision)
-        events = [each for each in events_of(response.events, with_previous=False) if not each.key.startswith(CURSORS)]
-        for revision, together in groupby(events, lambda event: event.revision):
+        events = events_of(response.events, with_previous=self._with_previous)
+        wanted = [each for each in events if not each.key.startswith(CURSORS)]
+        for revision, together in groupby(wanted, lambda event: event.revision):
             if self._node.stopping.is_set():
                 return
-            self.revision = revision - 1
-            self._handle(Changes(revision, list(together)))
+            self.revision, changes = revision - 1, Changes(revision, list(together))
+            if self._with_previous and any(each.previous is None and not each.is_create for each in changes.events):
+                self._node.close(self._watch)
+                self._replace_compacted()
+                return
+            self._handle(changes)
 
     def _handle(self, changes: Changes) -> None:
         self._is_behind = True
@@ -193,10 +204,14 @@ class Follower:
             self._client.put(self.cursor_key, cursor.encode())
         self._stored, self._store_at_s = self.revision, None
 
+    def request_progress(self) -> None:
+        """Let `revision` advance to that of the store, also if the prefix has no changes."""
+        self._node.send(self._watch, WatchRequest(progress_request=WatchProgressRequest()).SerializeToString())
+
     def _keep_up(self) -> None:
         """Move the cursor of a quiet prefix past a compaction, which would cause a needless reload in the next life."""
         self.flush()
-        self._node.send(self._watch, WatchRequest(progress_request=WatchProgressRequest()).SerializeToString())
+        self.request_progress()
         if self.cursor_key and self.revision > self._stored and self._is_compacted(self._stored + 1):
             self._store()
 

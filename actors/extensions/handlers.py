@@ -15,6 +15,7 @@ from google.protobuf.message import DecodeError, Message
 
 from actcd.actors.extensions.checks import checked_status
 from actcd.actors.extensions.declarations import HTTP_METHODS, RPC, STREAM
+from actcd.actors.extensions.jobs import NO_REPLY
 from actcd.actors.extensions.log import log_failure
 from actcd.actors.extensions.values import Refused, Request, Response, Write
 from actcd.actors.messages.extension import (
@@ -182,6 +183,8 @@ class Handlers:
         if isinstance(error, EtcdError):
             code = Code.UNAUTHENTICATED if isinstance(error, Unauthenticated) else Code(error.code or Code.UNAVAILABLE)
             return checked_status(Status(code, error.server_text or str(error)))
+        if isinstance(error, NO_REPLY):
+            return checked_status(Status(Code.UNAVAILABLE, f"{self._node.name}.{handler} got no reply: {error}"))
         log_failure(self._node.logger, handler, error)
         return Status(Code.INTERNAL, f"{self._node.name}.{handler} raised {type(error).__name__}; see the member's log")
 

@@ -5,7 +5,9 @@ from __future__ import annotations
 from heapq import heappop, heappush
 from math import inf
 from threading import Lock
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+import pykka
 
 from actcd.client.errors import EtcdError
 
@@ -14,6 +16,9 @@ if TYPE_CHECKING:
 
     from actcd.actors.extensions.api import ExtensionInfo, NodeApi
     from actcd.actors.runtime.address import AnyDelivery
+
+NO_REPLY: Final = (pykka.ActorDeadError, pykka.Timeout)
+"""The errors of an ask whose receiver does not run, or is too slow."""
 
 
 class Job(NamedTuple):
@@ -59,10 +64,10 @@ class RetryLater(OSError):
 
 
 def attempt(node: NodeApi, work: Callable[[], object], wait_s: float) -> float | None:
-    """Call *work*. After an error of the store or of another system, return the time to wait: *wait_s* or more."""
+    """Call *work*. After an error of the store, another actor or system, return the time to wait: *wait_s* or more."""
     try:
         work()
-    except (OSError, EtcdError) as error:
+    except (OSError, EtcdError, *NO_REPLY) as error:
         wait_s = max(wait_s, error.wait_s) if isinstance(error, RetryLater) else wait_s
         if wait_s < inf and not node.stopping.is_set():
             node.logger.warning("an extension's work has failed and will be repeated", error=error, wait_s=wait_s)

@@ -22,6 +22,11 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.actor import Dispatcher
 
 BACK_OFF_FIRST_S: Final = 0.5
+WELL_AFTER_S: Final = 60.0
+"""After running this long, an extension no longer counts as failing, and restarts with the shortest back-off."""
+
+START_SLOW_S: Final = 10.0
+"""An extension that takes longer to start is logged, and counts as failing."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,6 +91,10 @@ class Extension:
     last_error: str = ""
     """Type of the exception that caused the latest crash. The log contains the details."""
     back_off_s: float = BACK_OFF_FIRST_S
+    follows_crash: bool = False
+    """Whether its previous life has ended with a crash."""
+    quit_term: int | None = None
+    """After Pykka's `stop`: the `led_term` of that life, for which it is not started again."""
     audit: AuditQueue = field(default_factory=AuditQueue)
     is_removed: bool = False
     """Whether its entry has left the configuration."""
@@ -96,6 +105,14 @@ class Extension:
     def serving(self) -> Life | None:
         """The life that takes requests."""
         return self.life if self.state == "running" else None
+
+    def is_failing(self, now_s: float) -> bool:
+        """Whether it should run, but does not, or has only just started again after a crash."""
+        if self.life is None:
+            return self.state == "backing off" or (self.state == "stopped" and self.quit_term is not None)
+        age_s = now_s - self.life.since_s
+        is_stuck = not self.life.started and age_s >= START_SLOW_S
+        return is_stuck or self.life.has_crashed or (self.follows_crash and age_s < WELL_AFTER_S)
 
     def flush_audit(self) -> None:
         """Send the observed calls to the extension if it is running."""
@@ -116,10 +133,11 @@ def extension_status(extension: Extension) -> dict[str, object]:
     }
 
 
-def extension_samples(extension: Extension) -> list[Sample]:
+def extension_samples(extension: Extension, now_s: float) -> list[Sample]:
     name, life = extension.kind.info.name, extension.life
     return [
         Sample("actcd_extension_state", 1, (name, extension.state)),
+        Sample("actcd_extension_failing", int(extension.is_failing(now_s)), (name,)),
         Sample("actcd_extension_restarts_total", extension.restarts, (name,)),
         Sample("actcd_extension_mailbox_depth", 0 if life is None else life.dispatcher.depth, (name,)),
         Sample("actcd_extension_calls_lost_total", extension.audit.lost_in_all, (name,)),

@@ -8,10 +8,20 @@ from typing import TYPE_CHECKING, Any, Final
 if TYPE_CHECKING:
     import structlog
 
+    class _TypedLogger(structlog.stdlib.BoundLogger):
+        """structlog's logger, as type checkers see it with a message that is not named ``event``."""
+
+        def info(self, message: object = None, /, *args: Any, **fields: Any) -> None: ...
+
+        debug = warning = warn = error = exception = critical = fatal = info
+
+else:
+    _TypedLogger = object
+
 LEVELS: Final = frozenset(("debug", "info", "warning", "warn", "error", "exception", "critical", "fatal"))
 
 
-class ExtensionLogger:
+class ExtensionLogger(_TypedLogger):
     """A logger that accepts the field ``event`` beside a message. structlog uses that name for the message itself."""
 
     def __init__(self, logger: structlog.stdlib.BoundLogger) -> None:

@@ -14,6 +14,8 @@ from actcd.actors.extensions.dispatcher import ExtensionDispatcher
 from actcd.actors.extensions.incoming_requests import ASKED_MAX, IncomingRequests, unavailable
 from actcd.actors.extensions.lives import (
     BACK_OFF_FIRST_S,
+    START_SLOW_S,
+    WELL_AFTER_S,
     Extension,
     ExtensionSpec,
     Life,
@@ -35,6 +37,7 @@ from actcd.actors.messages.extension import (
     Describe,
     ExtensionCrashed,
     ExtensionEnded,
+    ExtensionQuits,
     ExtensionStarted,
     GatherMetrics,
     HttpRequestReceived,
@@ -89,14 +92,9 @@ if TYPE_CHECKING:
     from actcd.services.interceptors.slow_requests import SlowRequest
 
 BACK_OFF_MAX_S: Final = 60.0
-WELL_AFTER_S: Final = 60.0
-"""After running this long, an extension restarts with the shortest back-off."""
 
 STOP_TIMEOUT_S: Final = 5.0
 """Time for one life to end, and for all together when the member stops. Those that take longer are abandoned."""
-
-START_SLOW_S: Final = 10.0
-"""An extension that takes longer to start is logged."""
 
 SLOW_MAX: Final = 100
 """Number of recent slow requests that are kept for extensions."""
@@ -235,6 +233,8 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
                 self._note_start(message.life)
             case ExtensionCrashed():
                 self._note_crash(message)
+            case ExtensionQuits():
+                self._note_quit(message.life)
             case ExtensionEnded():
                 self._end(message.life)
             case StillStopping():
@@ -257,7 +257,8 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
             case Describe():
                 message.requester.respond(self._statuses())
             case Collect():
-                samples = [sample for each in self._configured() for sample in extension_samples(each)]
+                now_s = self._clock.monotonic_s()
+                samples = [sample for each in self._configured() for sample in extension_samples(each, now_s)]
                 self._scrapes.begin(message, samples, self._connected_lives())
             case RegistryRead() | ScrapeTimeout():
                 self._scrapes.take(message)
@@ -278,7 +279,7 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
         for number, extension in self._extensions.items():
             extension.is_removed = number not in kinds
             if extension.is_removed or any(extension is each for each in changed):
-                extension.state = "waiting"
+                extension.state, extension.follows_crash, extension.quit_term = "waiting", False, None
                 self._stop_life(extension)
         self._warn_of_open_routes(changed)
         self._reconcile()
@@ -298,6 +299,7 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
     def _reconcile(self) -> None:
         """End the lives whose terms are over, and start the extensions that should run."""
         led_term = self._role.term if self._role is not None and self._role.is_leader else 0
+        new: list[ExtensionDispatcher] = []
         for extension in self._extensions.values():
             life, kind = extension.life, extension.kind
             if life is not None:
@@ -306,24 +308,27 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
                     self._stop_life(extension)
             elif self._may_start and self._member and not extension.is_removed and extension.state != "backing off":
                 if (kind.leader_only and not led_term) or (self._member.is_learner and not kind.runs_on_learners):
-                    extension.state = "standby"
-                else:
-                    self._start(extension, led_term if kind.leader_only else 0)
+                    extension.state, extension.follows_crash = "standby", False
+                elif (term := led_term if kind.leader_only else 0) != extension.quit_term:
+                    new.append(self._begin_life(extension, term))
+        for dispatcher in new:  # last, so that extensions that start together can reach each other at once
+            self._launch(dispatcher)
 
-    def _start(self, extension: Extension, led_term: int) -> None:
+    def _begin_life(self, extension: Extension, led_term: int) -> ExtensionDispatcher:
         self._last_life += 1
         number, kind = self._last_life, extension.kind
         metadata = {AUTHOR: str(extension.number), **({LED_TERM: str(led_term)} if led_term else {})}
         node = NodeApi(kind.info, number, self.actor_ref, metadata)
         dispatcher = ExtensionDispatcher(kind, node, number, self.actor_ref)
         extension.life = Life(number, dispatcher, self._clock.monotonic_s(), led_term)
-        extension.state = "starting"
+        extension.state, extension.quit_term = "starting", None
+        kind.info.directory.publish(kind.info.name, dispatcher.inbox)
         self._lives[number] = extension
         if self._role is not None:
             extension.life.tell_role(self._role)
         self._listener.tell(FromExtensions(LifeBegan(number, dispatcher, metadata)))
-        self._launch(dispatcher)
         self._later(START_SLOW_S, Delivery(self.actor_ref, StillStarting(number)))
+        return dispatcher
 
     def _note_slow_start(self, life: int) -> None:
         extension = self._lives.get(life)
@@ -349,6 +354,12 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
             self._logger.error("an extension crashed", extension=name, error=crash.error, stacktrace=crash.stacktrace)
             extension.life.has_crashed = not extension.life.is_stopping
             extension.life.incoming.reject_all("the extension has stopped")
+            self._stop_life(extension)
+
+    def _note_quit(self, life: int) -> None:
+        extension = self._lives.get(life)
+        if extension is not None and extension.life is not None and not extension.life.is_stopping:
+            extension.quit_term = extension.life.led_term
             self._stop_life(extension)
 
     def _stop_life(self, extension: Extension) -> None:
@@ -378,7 +389,7 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | _Flush]):
             return
         life, name = extension.life, extension.kind.info.name
         assert life is not None, name
-        extension.life = None
+        extension.life, extension.follows_crash = None, life.has_crashed
         self._cut_off(life)
         extension.audit.end_life()
         if self._stopped is not None or not life.has_crashed:

@@ -337,6 +337,12 @@ class ExtensionCrashed(NamedTuple):
     stacktrace: str
 
 
+class ExtensionQuits(NamedTuple):
+    """Pykka's `stop` ends this life; its on_stop follows. The extension is not restarted."""
+
+    life: int
+
+
 class ExtensionEnded(NamedTuple):
     """The extension's thread has ended."""
 
@@ -517,6 +523,7 @@ SupervisorMessage = (
     | Ack
     | SendResponse
     | ExtensionStarted
+    | ExtensionQuits
     | ExtensionEnded
     | RestartExtension
     | StillStarting

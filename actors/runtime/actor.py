@@ -4,6 +4,9 @@ Pykka alone keeps an actor running in a half-changed state after an exception in
 one in on_start, and ignores one in on_stop. Therefore all three hooks run under one guard here. Any exception that
 escapes ends the process, because recovery from disk is the only repair path.
 
+The actors are not in Pykka's registry. It belongs to the whole process, and a program that embeds a member may stop all
+actors in it, or send them a broadcast.
+
 An actor does not know whether messages are delivered by a thread of its own, a shared loop or a simulator. Its
 dispatcher decides: see loop_dispatcher.py and thread_dispatcher.py. docs/internals/library-internals.md lists the
 private names of Pykka that they use.
@@ -14,7 +17,7 @@ from __future__ import annotations
 from abc import abstractmethod
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, ClassVar, Generic, Protocol, TypeVar, cast, final
+from typing import TYPE_CHECKING, Any, ClassVar, Generic, Protocol, Self, TypeVar, cast
 
 import pykka
 from pykka._envelope import Envelope  # Pykka does not export this class
@@ -110,6 +113,14 @@ class NodeActor(pykka.ThreadingActor, Generic[M]):
 
     needs_loop: ClassVar[bool] = False
     """Whether the actor uses the running asyncio loop, for sockets or other descriptors."""
+    use_daemon_thread = True  # the member stops its actors; they must not keep a program from reaching its exit
+
+    @classmethod
+    def start(cls, *args: Any, **kwargs: Any) -> pykka.ActorRef[Self]:
+        """Create and start an actor, without registering it."""
+        actor = cls(*args, **kwargs)
+        actor._start_actor_loop()
+        return actor.actor_ref
 
     def __init__(self, dispatcher: Dispatcher, /) -> None:
         self._dispatcher = dispatcher
@@ -126,17 +137,14 @@ class NodeActor(pykka.ThreadingActor, Generic[M]):
     def teardown(self) -> None:
         """Clean up after the last message. Runs on the actor's thread."""
 
-    @final
     def on_start(self) -> None:
         """Run setup. Called by Pykka."""
         self._guard(self.setup)
 
-    @final
     def on_stop(self) -> None:
         """Run teardown. Called by Pykka."""
         self._guard(self.teardown)
 
-    @final
     def on_receive(self, message: Any) -> None:  # Pykka's signature
         """Pass *message* to handle. Called by Pykka."""
         kind = type(message)
@@ -154,6 +162,9 @@ class NodeActor(pykka.ThreadingActor, Generic[M]):
         except Exception as error:
             self._dispatcher.fatal(type(self).__name__, error)
             raise
+        except SystemExit as error:  # Pykka would stop all actors of the program
+            self._dispatcher.fatal(type(self).__name__, error)
+            raise RuntimeError(error) from error
 
     def _guard(self, step: Callable[[], None]) -> None:
         try:
@@ -211,5 +222,4 @@ def deliver(actor: NodeActor[Any], envelope: Envelope[Any]) -> None:
 
 def mark_stopped(actor: NodeActor[Any]) -> None:
     """Deliver no more messages to *actor*, which has crashed or stops."""
-    pykka.ActorRegistry.unregister(actor.actor_ref)
     actor.actor_stopped.set()

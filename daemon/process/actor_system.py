@@ -189,9 +189,7 @@ class ThreadActorSystem:
         """Stop all threads after a crash, without the teardown of actors, as far as that is possible from outside."""
         loops = self._loops.values()
         for ref in reversed(self._refs):
-            if any(ref.actor_inbox in dispatcher for dispatcher in loops):
-                pykka.ActorRegistry.unregister(ref)  # otherwise the registry would keep the actor's data in memory
-            else:
+            if not any(ref.actor_inbox in dispatcher for dispatcher in loops):
                 with suppress(pykka.Timeout):
                     ref.stop(timeout=ABANDON_TIMEOUT_S)
         for dispatcher in self._dispatchers():

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 
     import structlog
 
+    from actcd.actors.extensions.directory import Directory
     from actcd.actors.messages.seat import Decided, Waiting
     from actcd.actors.messages.worker import Work
     from actcd.actors.runtime.actor import Dispatcher, NodeActor
@@ -113,6 +114,8 @@ class Environment(NamedTuple):
     """With `initial-root-password-file`."""
     certificates: Callable[[], tuple[Expiry, ...]] = tuple
     """Returns when the certificates in its files expire.  Called on any thread."""
+    directory: Directory | None = None
+    """Where a program that embeds the member finds its extensions."""
 
     def log_of(self, actor: str) -> structlog.stdlib.BoundLogger:
         """Return the logger of one actor."""

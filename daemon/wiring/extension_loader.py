@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from types import ModuleType
 
     from actcd.actors.extensions.actor import ExtensionActor
+    from actcd.actors.extensions.constructors import Constructor
     from actcd.actors.extensions.declarations import Declared
     from actcd.config.config_warnings import ConfigWarning
     from actcd.config.extensions import ExtensionEntry
@@ -40,6 +41,7 @@ class Extension(NamedTuple):
     actor: str
     """Name in the configuration."""
     make: type[ExtensionActor]
+    create: Constructor
     options: Any
     declared: Declared
     entry: ExtensionEntry
@@ -56,11 +58,13 @@ EARLIER_NAMES: Final = {"extensions.audit": "actcd.extensions.audit", "extension
 """Former names of modules, which older configurations contain."""
 
 
-def find_extensions(entries: Sequence[ExtensionEntry], running: Sequence[Extension] = ()) -> list[Extension]:
+def find_extensions(
+    entries: Sequence[ExtensionEntry], running: Sequence[Extension] = (), classes: Sequence[type | None] = ()
+) -> list[Extension]:
     """Return the extensions of *entries*, in their order.  Raises ExtensionLoadError with all errors.
 
     Those of *running* whose entries are unchanged keep their names. If their files are unchanged, too, they are
-    returned as they are.
+    returned as they are. *classes* has the class of each entry for which a program has passed one, in place of a name.
     """
     kept: dict[int, Extension] = {}
     for each in running:
@@ -73,9 +77,10 @@ def find_extensions(entries: Sequence[ExtensionEntry], running: Sequence[Extensi
         try:
             extension = kept.get(number)
             if extension is None:
-                extension = _found(entry, {each.name for each in (*found, *kept.values())})
+                given = classes[number - 1] if classes else None
+                extension = _found(entry, given or _class_of(entry), {each.name for each in (*found, *kept.values())})
             elif extension.current_files() != extension.files:
-                extension = _found(entry, ())._replace(name=extension.name)
+                extension = _found(entry, _class_of(entry), ())._replace(name=extension.name)
             _claim(extension, taken)
         except ExtensionLoadError as refused:
             faults.append(f"extension {number} ({entry.actor}): {refused}")
@@ -113,12 +118,7 @@ def _imported(name: str, folder: str) -> ModuleType:
     return importlib.import_module(name)
 
 
-def _found(entry: ExtensionEntry, taken_names: Container[str]) -> Extension:
-    from actcd.actors.extensions.actor import ExtensionActor  # these are only needed with extensions
-    from actcd.actors.extensions.declarations import DeclarationError, read_declarations
-    from actcd.actors.extensions.option_files import recording
-    from actcd.actors.extensions.options import OptionsError, read_options
-
+def _class_of(entry: ExtensionEntry) -> type:
     module_name, _, class_name = entry.actor.partition(":")
     module_name = EARLIER_NAMES.get(module_name, module_name)
     try:
@@ -128,13 +128,24 @@ def _found(entry: ExtensionEntry, taken_names: Container[str]) -> Extension:
     make = getattr(module, class_name, None)
     if not isinstance(make, type):
         raise ExtensionLoadError(f"{module_name} has no class {class_name}")
+    return make
+
+
+def _found(entry: ExtensionEntry, make: type, taken_names: Container[str]) -> Extension:
+    from actcd.actors.extensions.actor import ExtensionActor  # these are only needed with extensions
+    from actcd.actors.extensions.constructors import read_constructor
+    from actcd.actors.extensions.declarations import DeclarationError, read_declarations
+    from actcd.actors.extensions.option_files import recording
+    from actcd.actors.extensions.options import OptionsError
+
+    class_name = entry.actor.partition(":")[2]
     if not issubclass(make, ExtensionActor) or make is ExtensionActor or inspect.isabstract(make):
         raise ExtensionLoadError(
             f"{class_name} is not an extension: it must inherit from actcd.extension.ExtensionActor"
         )
     try:
         with recording() as recorded:
-            options = read_options(make.Options, entry.options)
+            options, create = read_constructor(make, entry.options)
         declared = read_declarations(make, options)
     except (OptionsError, DeclarationError) as refused:
         raise ExtensionLoadError(str(refused)) from refused
@@ -145,7 +156,7 @@ def _found(entry: ExtensionEntry, taken_names: Container[str]) -> Extension:
     names = chain([make.__name__], (f"{make.__name__}-{number}" for number in count(2)))
     name = next(name for name in names if name not in taken_names)
     notes = tuple(doubt(key="extensions", actor=entry.actor, reason=reason) for reason in recorded.warnings)
-    return Extension(name, entry.actor, make, options, declared, entry, recorded.files, notes)
+    return Extension(name, entry.actor, make, create, options, declared, entry, recorded.files, notes)
 
 
 def _claim(extension: Extension, taken: dict[str, str]) -> None:

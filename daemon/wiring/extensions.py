@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from actcd.actors.extensions.api import ExtensionInfo
 from actcd.actors.extensions.cursors import Origin
+from actcd.actors.extensions.directory import Directory
 from actcd.actors.extensions.dispatcher import ExtensionDispatcher
 from actcd.actors.extensions.lives import ExtensionSpec
 from actcd.actors.extensions.supervisor import ExtensionSupervisor
@@ -40,6 +41,7 @@ class ExtensionActors:
         env = wiring.env
         self._wiring = wiring
         self._clients = clients
+        self.directory = env.directory or Directory()
         self._numbers: dict[str, int] = {}
         """By name. An extension keeps its number when its entry changes, so that requests in flight find it."""
         self.supervisor: Address[SupervisorMessage] = wiring.spawn(
@@ -59,6 +61,7 @@ class ExtensionActors:
     def configure(self, extensions: Sequence[Extension]) -> None:
         """Run *extensions* in place of the earlier ones."""
         is_first = not self._numbers
+        self.directory.classes = {each.name: each.make for each in extensions}
         numbered = [(self._numbers.setdefault(each.name, len(self._numbers)), each) for each in extensions]
         additions = ExtensionRoutes(
             methods={path: number for number, each in numbered for path in each.declared.methods},
@@ -94,6 +97,7 @@ class ExtensionActors:
                 name=extension.name,
                 origin=Origin(wiring.booted.metadata.cluster_id, restored_revision(wiring.config.member.data_dir)),
                 random=Random(env.random.getrandbits(64)),
+                directory=self.directory,
                 options=extension.options,
                 member_id=wiring.member_id,
                 member_name=wiring.config.member.name,
@@ -102,7 +106,7 @@ class ExtensionActors:
                 clock=env.clock,
                 later=env.ticker.after,
             ),
-            make=make,
+            make=extension.create,
             actor=extension.actor,
             observes=bool(make.observes_calls),
             declared=extension.declared,

@@ -20,7 +20,7 @@ class Mirror(ExtensionActor):
     def setup(self):
         self.options = self.node.options
         self.target = Client(self.options.to)
-        self.node.follow(self.options.prefix, self.copy, cursor=",".join(self.options.to))
+        self.node.follow(self.options.prefix, self.copy, cursor=",".join(self.options.to), previous=False)
 
     def teardown(self):
         self.target.close()

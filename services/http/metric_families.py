@@ -83,6 +83,9 @@ FAMILIES: dict[str, Family] = {
     "actcd_extension_calls_lost_total": Family(
         "counter", "Calls that were not reported to an extension because it was too slow.", ("extension",)
     ),
+    "actcd_extension_failing": Family(
+        "gauge", "1 if an extension should run and does not, and for a minute after a restart.", ("extension",)
+    ),
     "actcd_extension_guarded_writes_total": Family(
         "counter", "Requests that a guard has accepted, refused, reported, or failed to check.", ("extension", "result")
     ),

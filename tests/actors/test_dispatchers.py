@@ -130,9 +130,9 @@ def house(request: pytest.FixtureRequest) -> Iterator[House]:
 
         yield House(test_dispatcher, test_dispatcher.crashes, run)
     for thread in threading.enumerate():
-        if thread.name in {Recorder.__name__, Forgetful.__name__}:
+        if thread.name.startswith((Recorder.__name__, Forgetful.__name__)):
             thread.join(WAIT_S)
-    assert len(pykka.ActorRegistry.get_all()) == 0, "an actor was left running"
+            assert not thread.is_alive(), "an actor was left running"
 
 
 def test_setup_comes_first_and_messages_keep_their_order(house: House) -> None:

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import pytest
+from pykka import ActorDeadError
 
 from actcd.actors.extensions.api import CALLS_MAX, ExtensionActor, ExtensionInfo
 from actcd.actors.extensions.audit_queue import QUEUED_MAX
 from actcd.actors.extensions.backend import SupervisorBackend
+from actcd.actors.extensions.declarations import Declared
 from actcd.actors.extensions.incoming_requests import ASKED_MAX
 from actcd.actors.extensions.inprocess import InternalTokenProvider
 from actcd.actors.extensions.supervisor import (
@@ -49,6 +52,7 @@ from actcd.actors.runtime.address import Delivery
 from actcd.core.auth.rules import ANONYMOUS, NO_RULES, AuthInfo
 from actcd.core.errors import AuthOldRevision, TooManyRequests
 from actcd.core.metrics import Sample
+from actcd.core.seats.failing_extensions import failing_extensions
 from actcd.core.types import MemberId, Term
 from actcd.net.rpc import OK, Code, HttpRequest, Routes, Status
 from actcd.proto.rpc_pb2 import LeaseKeepAliveResponse, PutRequest, PutResponse, WatchRequest, WatchResponse
@@ -166,7 +170,7 @@ class House:
         self.streams: list[Streaming] = []
         self.raft = FakeMailbox()
         self.metrics = FakeMailbox()
-        kinds = [
+        self.kinds = kinds = [
             ExtensionSpec(
                 ExtensionInfo(
                     f"probe{number}",
@@ -183,6 +187,8 @@ class House:
             )
             for number, script in enumerate(self.scripts)
         ]
+        for kind in kinds:
+            kind.info.directory.classes = {kind.info.name: Probe}
         self.gate = self.dispatcher.spawn(
             ExtensionSupervisor,
             raft=self.raft,
@@ -658,10 +664,81 @@ def test_metrics_show_the_state_of_extensions() -> None:
     samples = {(sample.family, *sample.labels): sample.value for sample in numbers.last(Collected).samples}
     assert samples == {
         ("actcd_extension_state", "probe0", "backing off"): 1,
+        ("actcd_extension_failing", "probe0"): 1,
         ("actcd_extension_restarts_total", "probe0"): 1,
         ("actcd_extension_mailbox_depth", "probe0"): 0,
         ("actcd_extension_calls_lost_total", "probe0"): 0,
     }
+
+
+def failing(house: House) -> list[tuple[str, int]]:
+    """Return the state and the restarts of each extension that the status would show."""
+    numbers = FakeMailbox()
+    house.tell(Collect(1, numbers))
+    return [each[1:] for each in failing_extensions(numbers.last(Collected).samples)]
+
+
+def test_an_extension_counts_as_failing_until_it_has_run_for_a_minute() -> None:
+    """Otherwise an alert would never fire for one that starts well, and crashes at its first message."""
+    house = House()
+    assert failing(house) == []
+    house.crash(RuntimeError("end"))
+    assert failing(house) == [("backing off", 1)]
+    for wait_s, expected in ((0.5, [("running", 1)]), (WELL_AFTER_S - 1, [("running", 1)]), (1, [])):
+        house.dispatcher.later.advance(wait_s)
+        house.run()
+        assert failing(house) == expected
+
+
+def test_a_hanging_setup_counts_as_failing_and_standby_does_not() -> None:
+    house = House(is_learner=True)
+    house.dispatcher.later.advance(START_SLOW_S)
+    assert failing(house) == []
+    house.slow_starts = True
+    house.backend.report(is_learner=False, has_auth=False)
+    assert failing(house) == []
+    house.dispatcher.later.advance(START_SLOW_S)
+    assert failing(house) == [("starting", 0)]
+
+
+def test_an_extension_that_was_stopped_stays_so_until_its_entry_changes() -> None:
+    house = House()
+    house.probe().stop()
+    house.run()
+    house.dispatcher.later.advance(BACK_OFF_MAX_S)
+    house.tell(SoftState(Term(2), MemberId(1), is_leader=True))
+    house.run()
+    assert (failing(house), house.journal) == ([("stopped", 0)], ["probe0 teardown"])
+    house.tell(Configure({0: replace(house.kinds[0], declared=Declared())}))
+    house.run()
+    assert (failing(house), house.state()["state"]) == ([], "running")
+
+
+def test_a_stopped_extension_of_the_leader_starts_again_in_the_next_term() -> None:
+    house = House()
+    house.tell(Configure({0: replace(house.kinds[0], declared=Declared(), leader_only=True)}))
+    for term in (2, 3):
+        house.tell(SoftState(Term(term), MemberId(1), is_leader=True))
+        house.run()
+        house.run()
+        assert house.state()["state"] == "running"
+        house.probe().stop()
+        house.run()
+        assert house.state()["state"] == "stopped"
+
+
+def test_asks_fail_when_their_extension_is_abandoned() -> None:
+    """Its thread may never return, and the callers must not wait for it."""
+    house = House()
+    (hanging,), ref = house.running, house.probe().node.extension("probe0")
+    handled, waiting = (ref.ask(number, block=False) for number in range(2))
+    hanging.inbox.get()
+    house.tell(Configure({}))
+    house.dispatcher.later.advance(STOP_TIMEOUT_S)
+    house.tell()
+    for future in (handled, waiting):
+        with pytest.raises(ActorDeadError, match="probe0 has stopped"):
+            future.get(timeout=0)
 
 
 def test_an_extension_waits_for_the_promotion_of_its_learner() -> None:

@@ -11,12 +11,12 @@ import sys
 import tempfile
 import threading
 import urllib.request
+import weakref
 from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
-from pykka import ActorRegistry
 
 from actcd import testing
 from actcd.actors.extensions.api import ExtensionActor
@@ -245,7 +245,10 @@ def test_a_crash_is_reported_to_the_program() -> None:
         node.close()
     assert isinstance(failed.value.__cause__, OSError)
     assert not node.data_dir.exists()
-    assert not ActorRegistry.get_by_class(WalActor), "the crashed actor is still registered"
+    wal = weakref.ref(next(ref for ref in host._refs if ref.actor_class is WalActor).actor_inbox.actor)
+    del host, node, failed
+    gc.collect()
+    assert wal() is None, "the crashed actor is still in memory"
 
 
 class Greeter(ExtensionActor):

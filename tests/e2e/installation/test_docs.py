@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import os
 import re
 import subprocess
@@ -35,8 +36,55 @@ TUTORIAL = "adding-an-extension.md"
 
 
 def test_the_documents_show_the_tested_examples_of_extensions() -> None:
-    for document, name in (("../README.md", "counter.py"), (TUTORIAL, "counter.py"), (TUTORIAL, "janitor.py")):
+    in_tutorial = [(TUTORIAL, name) for name in ("counter.py", "janitor.py", "teams.py")]
+    for document, name in (("../README.md", "counter.py"), *in_tutorial):
         assert named(document, name) == f"# {name}\n" + (ROOT / "examples" / "extensions" / name).read_text()
+
+
+PARAMETER_TYPES = {
+    "request": "extension.Request",
+    "write": "extension.Write",
+    "changes": "extension.Changes",
+    "writes": "list[client.Put | client.Delete]",
+    "etcd_cluster": "testing.Cluster",
+    "etcd": "testing.Node",
+    "position": "str",
+    "team": "str",
+    "data": "bytes",
+}
+TYPED_OPTIONS = """
+from typing import assert_type
+from janitor import Janitor
+
+def check(janitor: Janitor) -> None:
+    assert_type(janitor.node.options.keep, int)
+"""
+
+
+def annotated(source: str) -> str:
+    """Return *source* with annotations, as its reader would add them."""
+    tree = ast.parse(f"from actcd import client, extension, testing\n{source}")
+    for function in (each for each in ast.walk(tree) if isinstance(each, ast.FunctionDef)):
+        for parameter in (each for each in function.args.args if each.arg != "self"):
+            parameter.annotation = ast.Constant(PARAMETER_TYPES[parameter.arg])
+        has_result = any(isinstance(each, ast.Return) and each.value for each in ast.walk(function))
+        function.returns = ast.Constant("object" if has_result else None)
+    return ast.unparse(tree)
+
+
+@pytest.mark.extended
+@pytest.mark.long
+def test_the_examples_of_extensions_pass_strict_mypy_once_they_are_annotated(tmp_path: Path) -> None:
+    sources = {block.split()[1]: block for page in (TUTORIAL, "extensions.md") for block in blocks(page, "python")}
+    sources["mirror.py"] = (ROOT / "examples" / "extensions" / "mirror.py").read_text()
+    for name, source in sources.items():
+        (tmp_path / name).write_text(annotated(source))
+    (tmp_path / "typed_options.py").write_text(TYPED_OPTIONS)
+    command = [sys.executable, "-m", "mypy", "--strict", "--follow-imports=silent", *map(str, tmp_path.glob("*.py"))]
+    checked = subprocess.run(
+        [*command, f"--cache-dir={tmp_path / 'cache'}"], cwd=ROOT, capture_output=True, text=True, check=False
+    )
+    assert checked.returncode == 0, checked.stdout + checked.stderr
 
 
 def test_the_tutorial_of_extensions_works(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -2,14 +2,11 @@
 
 import gc
 
-import pykka
-
 from actcd.actors.serve.actor import ServeActor
 
 
-def listeners_except(others):
-    """Return the running ServeActors whose references are not in *others*."""
-    started = set(pykka.ActorRegistry.get_by_class(ServeActor)) - others
+def listeners_of(node):
+    started = {ref for ref in node._host._refs if ref.actor_class is ServeActor}
     actors = [each for each in gc.get_objects() if type(each) is ServeActor]
     listeners = [each for each in actors if getattr(each, "actor_ref", None) in started]
     assert len(listeners) == len(started) > 0

@@ -9,7 +9,6 @@ from collections import Counter
 from contextlib import ExitStack
 from socket import create_connection
 
-import pykka
 import pytest
 
 from actcd import Client, Node
@@ -17,7 +16,7 @@ from actcd.net.http2 import frames
 from actcd.proto import rpc_pb2 as pb
 from tests.e2e.client import connect
 from tests.e2e.harness import wait_for
-from tests.e2e.robustness.listeners import listeners_except
+from tests.e2e.robustness.listeners import listeners_of
 
 pytestmark = [
     pytest.mark.e2e,
@@ -69,10 +68,10 @@ def populate(stack, node):
 
 @pytest.mark.timeout(600)
 def test_no_ordinary_message_walks_through_all_watchers_leases_users_or_connections():
-    lines, others = Lines(), set(pykka.ActorRegistry.get_all())
+    lines = Lines()
     with Node(settings={"bcrypt-cost": 4, "unsafe-no-fsync": True}) as node, ExitStack() as stack:
         populate(stack, node)
-        [listener] = listeners_except(others)
+        [listener] = listeners_of(node)
         loop = listener._loop
         loop.call_soon_threadsafe(sys.settrace, lines.trace)
         with (

@@ -14,7 +14,6 @@ from http.client import HTTPConnection, HTTPException
 from traceback import walk_stack
 
 import grpc
-import pykka
 import pytest
 from google.protobuf.json_format import MessageToJson
 from google.protobuf.message_factory import GetMessageClass
@@ -25,7 +24,7 @@ from actcd.core.mvcc.open_snapshots import SnapshotHandle
 from actcd.net import supervision
 from actcd.net.rpc import CRASHED
 from tests.e2e.harness import reserve_port, wait_for
-from tests.e2e.robustness.listeners import listeners_except
+from tests.e2e.robustness.listeners import listeners_of
 from tests.fuzz.odd import wire
 from tests.fuzz.odd.surface import JSON_PATHS, METHODS, PAGES
 from tests.samples import sampled
@@ -183,14 +182,14 @@ def test_each_function_of_each_route_fails_only_its_call(mode, tmp_path, monkeyp
             "limits": [{"prefix": "q/", "keys": 5}, {"user": "root", "bytes-per-second": "10GB"}],
         }
         audit = {"actor": "actcd.extensions.audit:AuditActor", "options": {"path": str(tmp_path / "audit")}}
-        others, views_before = set(pykka.ActorRegistry.get_all()), open_views()
+        views_before = open_views()
         gc.callbacks.append(saboteur.note_collection)
         stack.callback(gc.callbacks.remove, saboteur.note_collection)
         stack.callback(threading.settrace, threading.gettrace())
         threading.settrace(saboteur.trace)
         node = stack.enter_context(Node(settings=settings, extensions=[audit]))
         threading.settrace(None)
-        listeners = listeners_except(others)
+        listeners = listeners_of(node)
         login = {
             "authorization": json.loads(
                 wire.http(http_port, "/v3/auth/authenticate", REQUESTS["Authenticate"][1], {}, 60)[1]

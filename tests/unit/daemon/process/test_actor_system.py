@@ -6,7 +6,6 @@ import signal
 import threading
 from typing import TYPE_CHECKING, Any
 
-import pykka
 import pytest
 import structlog
 
@@ -80,7 +79,8 @@ class House:
 def house() -> Iterator[House]:
     made = House()
     yield made
-    pykka.ActorRegistry.stop_all(timeout=WAIT_S)
+    for ref in reversed(made.host._refs):
+        ref.stop(timeout=WAIT_S)
     for loop in made.host._loops.values():
         loop.close()
     for thread in threading.enumerate():

@@ -1,0 +1,31 @@
+"""The extensions of a member that should run and do not, from its metrics."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from actcd.core.metrics import Distribution
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from actcd.core.metrics import Sample
+
+
+class FailingExtension(NamedTuple):
+    name: str
+    state: str
+    """As in /debug/vars. It is `running` for a while after each restart."""
+    restarts: int
+
+
+def failing_extensions(samples: Sequence[Sample]) -> tuple[FailingExtension, ...]:
+    def family(name: str) -> list[tuple[tuple[str, ...], float]]:
+        found = [each for each in samples if each.family == f"actcd_extension_{name}"]
+        return [(each.labels, each.value) for each in found if not isinstance(each.value, Distribution)]
+
+    failing = {labels[0] for labels, value in family("failing") if value}
+    restarts = {labels[0]: round(max(0, min(value, 1 << 32))) for labels, value in family("restarts_total")}
+    return tuple(
+        FailingExtension(name, state, restarts.get(name, 0)) for (name, state), _ in family("state") if name in failing
+    )
