@@ -14,6 +14,7 @@ from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.seat.member import NO_APPLY, SeatedMember
 from actcd.core.metrics import Sample
 from actcd.core.seats.backup import archive_states
+from actcd.core.seats.failing_extensions import failing_extensions
 from actcd.core.seats.leader_step import CompareHashes, leader_step
 from actcd.core.seats.listed import Policy
 from actcd.core.seats.memory import Memory
@@ -136,7 +137,8 @@ class SeatActor(NodeActor[SeatMessage]):
             case Collect():
                 message.reply_to.tell(Collected(message.round, self._samples()))
             case Collected():
-                self._own = self._own._replace(archives=archive_states(message.samples))
+                archives, failing = archive_states(message.samples), failing_extensions(message.samples)
+                self._own = self._own._replace(archives=archives, failing_extensions=failing)
             case _:
                 assert_never(message)
 

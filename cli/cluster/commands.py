@@ -72,7 +72,8 @@ CLUSTER = Command(
         Command(
             "status",
             "Show each seat, how many may fail, and what the cluster waits for.\n\nIt also shows the state of the "
-            "archive, and certificates that expire soon. It fails unless it sees a healthy majority.",
+            "archive, failing extensions, and certificates that expire soon. It fails unless it sees a healthy "
+            "majority.",
             _status,
             options=(_WRITE_OUT,),
             shared=SHARED,

@@ -44,6 +44,7 @@ def status_text(found: Status, own_certificates: Sequence[Expiry] = ()) -> str:
             lines.append(f"{report.name} waits for {report.waiting}.")
         if not isinstance(report, Report) and (found.is_unknown or f"{each.seat.name} does not" not in found.waiting):
             lines.append(f"{each.seat.name} does not report: {report.reason}.")
+    lines += _failing_extensions(found)
     lines += _expiring(found, own_certificates)
     return "\n".join([table(_COLUMNS, rows, left=(0, 1, 2, 3)), *map(printable, lines)])
 
@@ -56,13 +57,20 @@ def _summary(found: Status) -> Iterator[str]:
     yield f"Failure tolerance: {tolerance if found.tolerance >= 0 else 'none; there is no healthy majority'}."
     if found.waiting:
         yield f"The cluster waits for {found.waiting}."
-    elif not any(each.fault for each in found.backups):
+    elif not any(each.fault for each in found.backups) and not any(_failing_extensions(found)):
         yield "The cluster is complete, and waits for nothing."
     for each in found.backups:
         if each.fault:
             yield f"The backup fails: the archive {each.url} {each.fault}."
         else:
             yield f"The archive {each.url} is {each.lag_s} s behind{each.writer and f', and {each.writer} writes it'}."
+
+
+def _failing_extensions(found: Status) -> Iterator[str]:
+    for seat in found.seats:
+        for name, state, restarts in seat.answer.failing_extensions if isinstance(seat.answer, Report) else ():
+            fault = "has crashed recently" if state == "running" else "does not run"
+            yield f"The extension {name} of {seat.seat.name} {fault} (state: {state}, restarts: {restarts})."
 
 
 def _expiring(found: Status, own_certificates: Sequence[Expiry]) -> Iterator[str]:
@@ -129,6 +137,7 @@ def _fields(each: SeatStatus) -> dict[str, object]:
         "diskFull": report.is_disk_full,
         "freeBytes": report.free_bytes or None,
         "certificatesExpire": {each.setting: each.until_s for each in report.certificates},
+        "failingExtensions": [each._asdict() for each in report.failing_extensions],
         "note": report.note,
         "waitingFor": report.waiting,
     }

@@ -10,6 +10,7 @@ from actcd.core.expiry import Expiry
 from actcd.core.membership.member import MalformedMember, Member, member_from_fields
 from actcd.core.membership.version import MalformedVersion, Version
 from actcd.core.seats.backup import ArchiveState
+from actcd.core.seats.failing_extensions import FailingExtension
 from actcd.core.seats.listed import Seat
 from actcd.core.types import MemberId
 
@@ -105,6 +106,7 @@ class Report(NamedTuple):
     """Why it refuses its configuration file, with which it could not start again."""
     keeps_history: bool = False
     """Of a member: whether its cluster began without automatic compaction, as the deployments of 0.1.0 did."""
+    failing_extensions: tuple[FailingExtension, ...] = ()
 
     @property
     def is_leader(self) -> bool:
@@ -135,6 +137,7 @@ def encode_report(report: Report) -> bytes:
         "log": report.log._asdict(),
         "archives": [each._asdict() for each in report.archives],
         "certificates": [each._asdict() for each in report.certificates],
+        "failing_extensions": [each._asdict() for each in report.failing_extensions],
     }
     return json.dumps(fields).encode()
 
@@ -206,6 +209,10 @@ def _decode(fields: dict[str, Any]) -> Report:
         certificates=tuple(
             Expiry(_of(str, it["setting"]), _number(it["since_s"]), _number(it["until_s"]))
             for it in records("certificates")
+        ),
+        failing_extensions=tuple(
+            FailingExtension(_of(str, it["name"]), _of(str, it["state"]), _number(it["restarts"]))
+            for it in records("failing_extensions")
         ),
     )
 

@@ -74,6 +74,12 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: "{{ $labels.instance }} refuses its configuration file, and could not start again. Its log and `actcd cluster status` name the cause."
+  - alert: ActcdExtensionFailing
+    expr: actcd_extension_failing{job="actcd"} > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "The extension {{ $labels.extension }} of {{ $labels.instance }} does not run, or keeps crashing. The member's log names the cause."
   - alert: ActcdWebhookFailing
     expr: max by (namespace, job, extension) (actcd_webhook_failing{job="actcd"}) > 0
     for: 10m

@@ -89,6 +89,20 @@ def test_a_wiped_member_votes_again_under_writes(seats):
 
 
 @pytest.mark.extended
+def test_an_audit_log_that_crashes_in_a_loop_shows_in_the_status_and_in_the_metric_of_its_alert(seats, tmp_path):
+    (tmp_path / "folder").write_text("a file is in the way")
+    audit = {"actor": "actcd.extensions.audit:AuditActor", "options": {"path": str(tmp_path / "folder" / "audit")}}
+    seats.settings["extensions"] = [audit]
+    seats.found("a")
+    status = seats.wait_until(lambda status: status["seats"][0]["failingExtensions"], "the status has the extension")
+    assert [each["name"] for each in status["seats"][0]["failingExtensions"]] == ["AuditActor"]
+    assert "The extension AuditActor of a does not run" in seats["a"].command("status").stdout
+    endpoint = seats["a"].endpoint
+    assert 'actcd_extension_failing{extension="AuditActor"} 1.0' in get(HTTPConnection(endpoint), "/metrics")[1]
+    assert get(HTTPConnection(endpoint), "/readyz")[0] == 200, "the store serves without it"
+
+
+@pytest.mark.extended
 def test_grows_and_shrinks_and_grows_with_old_volumes(seats):
     """10, 24 and 25. Bad lists change nothing."""
     before = seats.found("abc")

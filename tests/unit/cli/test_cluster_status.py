@@ -1,4 +1,4 @@
-"""What `actcd cluster status` says beside the members: silent seats, the archive and certificates."""
+"""What `actcd cluster status` says beside the members: silent seats, the archive, extensions and certificates."""
 
 import time
 
@@ -9,6 +9,7 @@ from actcd.cli.cluster.showing import status_text
 from actcd.core.expiry import Expiry
 from actcd.core.metrics import Sample
 from actcd.core.seats.backup import archive_states
+from actcd.core.seats.failing_extensions import FailingExtension
 from actcd.core.seats.report import LogPosition, decode_answer, encode_report
 from actcd.core.seats.status import status
 from tests.unit.core.seats.test_steps import SILENT, Scene
@@ -35,6 +36,13 @@ def test_a_cluster_is_complete_only_with_a_working_archive(writer, text):
     shown = shown_with(archives=archive_states(Sample(*each, ("/backup",)) for each in writer.metrics()))
     assert f"archive /backup {text}" in shown
     assert ("complete" in shown) == ("writes it" in text)
+
+
+@pytest.mark.parametrize(("state", "fault"), [("backing off", "does not run"), ("running", "has crashed recently")])
+def test_a_cluster_is_not_complete_with_a_failing_extension(state, fault):
+    shown = shown_with(failing_extensions=(FailingExtension("AuditActor", state, 3),))
+    assert f"The extension AuditActor of b {fault} (state: {state}, restarts: 3)." in shown
+    assert "complete" not in shown
 
 
 @pytest.mark.parametrize(
