@@ -1,0 +1,22 @@
+# A single member in the classic shape of an actor system: make run CONFIG=config/threads-grpcio.yaml
+# It has the same behavior and data as that of single-node.yaml, whose shape is the default because it is faster.
+
+# Each Pykka actor has a thread and a queue of its own. By default, the actors of the hot path share one event loop.
+dispatcher: threads
+
+# Google's library grpcio serves the clients. By default, actcd's own HTTP/2 does.
+engine: grpcio
+
+name: node1
+data-dir: default.etcd
+
+# Address for gRPC clients.
+listen-client-urls: http://127.0.0.1:2379
+advertise-client-urls: http://127.0.0.1:2379
+
+# grpcio serves only gRPC, so the JSON gateway, /metrics and the probes need another port.
+listen-client-http-urls: http://127.0.0.1:2381
+
+# Address for other members, if you add any.
+listen-peer-urls: http://127.0.0.1:2380
+initial-advertise-peer-urls: http://127.0.0.1:2380
