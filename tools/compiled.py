@@ -5,6 +5,9 @@
     python -m tools.compiled check       fail if mypyc does not support the current sources; takes ten seconds
 
 All modules are in one library, so that they call each other directly, and mypyc's runtime is compiled only once.
+
+After any edit, mypyc translates all modules to C again, because one contains constants and types of others.  The C
+compiler, which takes most of the time, then runs only for the units whose code has changed.
 """
 
 from __future__ import annotations
@@ -22,9 +25,12 @@ from hashlib import blake2b
 from importlib.machinery import EXTENSION_SUFFIXES
 from importlib.metadata import version
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Final
+from zlib import crc32
 
 from actcd.daemon.process.compiled import GROUP, PACKAGES, library_path
+from actcd.files.datasync import sync_path
 from tools import attribute_stores, hazards
 
 if TYPE_CHECKING:
@@ -74,11 +80,12 @@ ROOT: Final = Path(__file__).resolve().parents[1]
 """The checkout or unpacked sdist.  In both, the folder actcd has the packages; in a checkout they are links."""
 
 CACHED_MAX: Final = 5
-"""Number of compiled libraries to keep for other checkouts and installations of the same sources, of 5 MB each."""
+"""Number of compiled libraries to keep for other checkouts and installations of the same sources, of 5 MB each.
+The units of as many builds are kept, too."""
 
-UNITS: Final = 4
-"""Number of parts in which the C code is compiled.  Each part compiles the headers again, and needs some hundred
-megabytes of memory."""
+UNITS: Final = 8
+"""Number of groups of C files that are compiled and cached separately.  Each compiles the headers again, and needs some
+hundred megabytes of memory."""
 
 PYKKA_STUB: Final = """
 from typing import Any
@@ -115,10 +122,10 @@ def build(root: Path = ROOT) -> Path:
             if cached.exists():
                 shutil.copyfile(cached, unfinished)
             else:
-                log_progress(f"compiling {len(sources())} modules of the hot path, which takes about a minute")
+                log_progress(f"compiling {len(sources())} modules of the hot path, which takes minutes the first time")
                 shutil.copytree(ROOT / "tools", copy / "tools")
                 compile_units(generate(copy, folder / "generated", hazards.SAMPLES), folder, unfinished)
-                keep(unfinished, cached)
+                keep(unfinished, cached, CACHED_MAX)
             hazards.probe(unfinished)
             for old in made.parent.glob(f"hot_path-*{EXTENSION_SUFFIXES[0]}"):
                 old.unlink(missing_ok=True)
@@ -129,10 +136,9 @@ def build(root: Path = ROOT) -> Path:
 
 def check(root: Path = ROOT) -> None:
     """Translate the sources below *root* to C, unless their library exists; mypyc exits the process if it cannot."""
-    with build_lock(root), scratch_folder(root / "build" / "checked") as folder:
-        copy = copy_sources(root, folder)
-        if not (root / "actcd" / "daemon" / library_path(copy / "actcd").name).exists():
-            generate(copy, folder / "generated")
+    if not library_path(root / "actcd").exists():
+        with TemporaryDirectory() as folder:  # without the lock, which a build in the background holds for minutes
+            generate(copy_sources(root, Path(folder)), Path(folder, "generated"))
 
 
 def copy_sources(root: Path, folder: Path) -> Path:
@@ -147,7 +153,7 @@ def copy_sources(root: Path, folder: Path) -> Path:
 
 
 def cache_folder() -> Path:
-    """Return the user's folder for libraries that this compiler makes on this system."""
+    """Return the user's folder for the libraries and units that this compiler makes on this system."""
     maker = f"{version('mypy')} {COMPILER} {platform.libc_ver()} {sources()} ".encode()
     for file in (__file__, attribute_stores.__file__, ROOT / hazards.SAMPLES):
         maker += Path(file).read_bytes()
@@ -155,13 +161,14 @@ def cache_folder() -> Path:
     return caches / "actcd" / blake2b(maker, digest_size=8).hexdigest()
 
 
-def keep(made: Path, cached: Path) -> None:
-    """Copy the library *made* to *cached*, and remove the oldest ones there.  A full or read-only disk does no harm."""
-    with suppress(OSError), scratch_folder(cached.parent / f"{os.getpid()}") as folder:
+def keep(made: Path, cached: Path, count_max: int) -> None:
+    """Copy *made* to *cached*, and keep the newest *count_max* files of its kind.  A full disk does no harm."""
+    with suppress(OSError), scratch_folder(cached.parent / f"{os.getpid()}-{made.name}.part") as folder:
         shutil.copyfile(made, folder / made.name)
+        sync_path(folder / made.name)
         (folder / made.name).replace(cached)
-        libraries = sorted(cached.parent.parent.glob("*/hot_path-*"), key=lambda path: path.stat().st_mtime)
-        for old in libraries[:-CACHED_MAX]:
+        kept = sorted(cached.parent.parent.glob(f"*/*{cached.suffix}"), key=lambda path: path.stat().st_mtime)
+        for old in kept[:-count_max]:
             old.unlink(missing_ok=True)
 
 
@@ -219,23 +226,31 @@ def without_reuse(code: str) -> str:
 
 
 def compile_units(generated: tuple[list[str], list[str]], folder: Path, made: Path) -> None:
-    """Compile the *generated* C code in parts of similar size, and link them."""
+    """Compile the units of the *generated* C code that are not in the cache, and link all."""
     files, include = generated
-    units: list[list[str]] = [[] for _ in range(UNITS)]
-    for file in sorted(files, key=os.path.getsize, reverse=True):
-        min(units, key=lambda unit: sum(map(os.path.getsize, unit))).append(file)
+    units: dict[int, list[Path]] = {}
+    for file in sorted(map(Path, files)):  # grouped by name, so that an edit moves no file to another unit
+        units.setdefault(crc32(file.name.encode()) % UNITS, []).append(file)
+    headers, cache = sorted(folder.glob("generated/**/*.h")), cache_folder()
 
-    def compile_unit(number: int) -> str:
-        unit = folder / f"unit{number}.c"
-        unit.write_text("".join(f'#include "{file}"\n' for file in reversed(units[number])), encoding="utf-8")
-        made = str(unit.with_suffix(".o"))
-        subprocess.run([*COMPILER, *FLAGS, *(f"-I{path}" for path in include), "-c", str(unit), "-o", made], check=True)
-        log_progress(f"{number + 1} of {UNITS}")
-        return made
+    def compile_unit(number: int) -> Path:
+        code = b"".join(file.read_bytes() for file in (*headers, *units[number]))
+        digest = blake2b(f"{sys.version} {EXTENSION_SUFFIXES[0]}".encode() + code, digest_size=16).hexdigest()
+        unit, compiled, cached = folder / f"unit{number}.c", folder / f"unit{number}.o", cache / f"{digest}.o"
+        try:
+            shutil.copyfile(cached, compiled)
+        except OSError:
+            unit.write_text("".join(f'#include "{file}"\n' for file in units[number]), encoding="utf-8")
+            options = [*FLAGS, *(f"-I{path}" for path in include)]
+            subprocess.run([*COMPILER, *options, "-c", unit, "-o", compiled], check=True)
+            log_progress(f"compiled unit {number + 1} of {UNITS}")
+        keep(compiled, cached, CACHED_MAX * UNITS)  # also renews the age of a cached one
+        return compiled
 
+    largest_first = sorted(units, key=lambda number: -sum(file.stat().st_size for file in units[number]))
     with ThreadPoolExecutor(os.cpu_count()) as pool:
-        objects = list(pool.map(compile_unit, range(UNITS)))
-    subprocess.run([*COMPILER, *FLAGS, *LINK, *objects, "-o", str(made)], check=True)
+        objects = list(pool.map(compile_unit, largest_first))
+    subprocess.run([*COMPILER, *FLAGS, *LINK, *objects, "-o", made], check=True)
 
 
 def log_progress(text: str) -> None:

@@ -108,6 +108,31 @@ def build(tree, change="pass"):
     return int(run(program, tree).split()[-1])
 
 
+@pytest.mark.long
+@pytest.mark.skipif(bool(missing_requirement()), reason=missing_requirement())
+@pytest.mark.extended
+def test_only_an_edit_that_changes_the_machine_code_is_compiled(tree, capfd):
+    """The compiled module contains a constant of an interpreted one, so an edit of that constant must take effect."""
+    limits, tuples = tree / "core" / "edited.py", tree / "core" / "tuples.py"
+    source = tuples.read_text() + "from actcd.core.edited import LIMIT\ndef limit() -> int:  # a\n    return LIMIT\n"
+    program = (
+        "from actcd.daemon.process import compiled; from actcd.core import tuples;"
+        " print(tuples.limit(), tuples.__name__ in compiled.compiled_modules())"
+    )
+
+    def units_compiled(limit, comment, more=""):
+        limits.write_text(f"from typing import Final\nLIMIT: Final = {limit}\n{more}")
+        tuples.write_text(source.replace("# a\n", comment))
+        library_path(tree / "actcd").touch()
+        assert build(tree) == 0
+        assert run(program, tree) == f"{limit} True\n"
+        return capfd.readouterr().err.count("compiled unit")
+
+    all_units = units_compiled(1, "# a\n")
+    assert units_compiled(1, "# another comment\n", "def interpreted() -> None: ...\n") == 0
+    assert units_compiled(2, "# a\n") == 1 < all_units
+
+
 @pytest.mark.parametrize("probe", hazards.PROBES)
 def test_interpreted_code_passes_the_probes(probe):
     assert probe(hazard_samples)
