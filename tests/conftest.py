@@ -6,6 +6,7 @@ import gc
 import os
 import signal
 import sys
+import tempfile
 import threading
 from importlib import import_module
 
@@ -24,6 +25,11 @@ os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 # The first import decides whether the hot path of a process runs compiled. Here the sources run, which can be debugged,
 # measured and patched. With ACTCD_TESTS=compiled, the same tests run the library.
 import_module("actcd.daemon" if os.environ.get("ACTCD_TESTS") == "compiled" else "actcd.core.types")
+
+# macOS allows 256 open files by default, and its temporary folder is too deep for the paths of Unix sockets.
+import_module("actcd.daemon.process.rlimit").raise_limit_to(4096)
+if len(tempfile.gettempdir()) > 20:
+    os.environ.setdefault("PYTEST_DEBUG_TEMPROOT", "/tmp")
 
 # A shell's background processes ignore interrupts, and so would all processes that tests start and interrupt.
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:

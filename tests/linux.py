@@ -1,4 +1,4 @@
-"""For tests that need /proc, /dev/full, or other loopback addresses than 127.0.0.1."""
+"""For tests that need /proc, /dev/full, /dev/shm, fallocate, or other loopback addresses than 127.0.0.1."""
 
 import sys
 

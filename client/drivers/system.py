@@ -14,9 +14,9 @@ READ_BYTES: Final = 262_144
 READS_MAX: Final = 16
 """Maximum number of socket reads before a call begins.  A server that keeps sending must not delay it for ever."""
 
-_BOOTTIME: Final = getattr(time, "CLOCK_BOOTTIME", None)
-now: Final[Callable[[], float]] = time.monotonic if _BOOTTIME is None else partial(time.clock_gettime, _BOOTTIME)
-"""Monotonic seconds.  On Linux they include suspensions of the machine, during which leases expire, too."""
+_CLOCK: Final = getattr(time, "CLOCK_BOOTTIME", getattr(time, "CLOCK_MONOTONIC", None))
+now: Final[Callable[[], float]] = time.monotonic if _CLOCK is None else partial(time.clock_gettime, _CLOCK)
+"""Monotonic seconds.  On Linux and macOS they include suspensions of the machine, during which leases expire, too."""
 
 
 def unix_family() -> int:

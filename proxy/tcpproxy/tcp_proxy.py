@@ -165,4 +165,5 @@ def _end(address: object) -> object:
 
 def _keep_alive(connection: socket.socket) -> None:
     keep_alive(connection, KEEPALIVE_S)
-    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    with suppress(OSError):  # macOS rejects options after a reset
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

@@ -400,6 +400,7 @@ def test_without_preallocation_nothing_is_written(tmp_path: Path, monkeypatch: p
     file.close()
 
 
+@needs_linux
 def test_a_users_quota_is_a_full_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The file keeps its size and uses no space."""
     file = PosixFileSystem().create(tmp_path / "a")
@@ -417,6 +418,7 @@ def test_a_users_quota_is_a_full_disk(tmp_path: Path, monkeypatch: pytest.Monkey
     file.close()
 
 
+@needs_linux
 def test_space_is_reserved_without_ctypes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Some builds of Python lack ctypes."""
     monkeypatch.setitem(sys.modules, "ctypes", None)

@@ -86,8 +86,7 @@ def wait_for_error(client, pattern):
 
 def test_without_a_member_the_error_has_the_reasons(make_client: Callable[..., Any]) -> None:
     """The error lists each endpoint with its reason, after the timeout."""
-    with closing(socket.socket()) as taken:
-        taken.bind(("127.0.0.1", 0))  # and does not listen
+    with reserve_port() as taken:
         port = taken.getsockname()[1]
         client = make_client([f"127.0.0.1:{port}", f"localhost:{port}"], ordered=True)
         refused = f"put a: no endpoint can be reached: 127.0.0.1:{port}: .*refused; localhost:{port}: .*refused"

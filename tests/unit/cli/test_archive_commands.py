@@ -21,6 +21,7 @@ from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.hashing import hash_kv
 from actcd.storage.leveldb import open_leveldb
 from tests.archives import Source, time_of
+from tests.linux import needs_linux
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -303,6 +304,7 @@ def test_changes_keep_their_times_when_a_base_has_them_too(source, tmp_path, cap
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
+@needs_linux  # macOS syncs with fcntl
 def test_a_signal_during_a_restore_leaves_nothing(source, tmp_path, number, monkeypatch):
     before = signal.signal(number, signal.SIG_DFL)
     monkeypatch.setattr(os, "fsync", lambda _: signal.raise_signal(number))

@@ -125,6 +125,7 @@ def member_with_certificate(folder: Path, domain: str) -> Iterator[int]:
     """Accept TLS connections as *domain*, with the certificate in folder/cert.pem. Yield the port."""
     cert, key = folder / "cert.pem", folder / "key.pem"
     made = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 1"
+    made += " -pkeyopt ec_param_enc:named_curve"  # not the default of macOS' LibreSSL
     subject = ["-subj", f"/CN={domain}", "-addext", f"subjectAltName=DNS:{domain}"]
     files = ["-keyout", str(key), "-out", str(cert)]
     subprocess.run([*made.split(), *subject, *files], check=True, capture_output=True)

@@ -13,3 +13,10 @@ def test_keepalive_is_enabled() -> None:
         keep_alive(connection, 7)
         assert connection.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE)
         assert connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL) == 7
+
+
+def test_a_connection_that_rejects_options_is_no_error():
+    """On macOS, a reset connection does that. A closed socket stands in for it."""
+    connection = socket.socket()
+    connection.close()
+    assert keep_alive(connection, 7) is None

@@ -20,6 +20,7 @@ from actcd.config.schema import Logging
 from actcd.daemon.logging.journal import JournalStream, entry
 from actcd.daemon.logging.logger import LogStream, make_logger, open_stream
 from actcd.daemon.logging.rotation import RotatingFile, clean_up
+from tests.linux import needs_linux
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -188,6 +189,7 @@ def test_lines_with_breaks_keep_them() -> None:
     assert entry(message + b"\n").startswith(b"MESSAGE\n" + len(message).to_bytes(8, "little") + message + b"\n")
 
 
+@needs_linux
 def test_lines_go_to_the_journal(journal: socket.socket) -> None:
     """Each line is one datagram. A line that is too long for that is passed as a file."""
     stream = JournalStream(journal.getsockname(), io.BytesIO())
