@@ -1,6 +1,5 @@
-# All commands use a virtual environment in .venv, which they create. "make run" and "make test" need only Python 3.11
-# or later.
-PYTHON ?= python3
+# All commands use a virtual environment in .venv, which they create with Python 3.11 or later from the path, or with
+# PYTHON=program. This file must work with GNU Make 3.81 and BSD's tools, which macOS has.
 VENV := .venv
 BIN := $(VENV)/bin
 
@@ -13,6 +12,7 @@ COMPILE_BEHIND = $(BIN)/python -m tools.compiled background
 REMOVE_OLD = find $(addprefix actcd/,actors/ core/ net/ services/ storage/ wal/) -name '*.so' -delete
 
 PYTEST = $(BIN)/pytest $(PYTEST_OPTIONS) $(if $(ONLY),-k '$(ONLY)')
+CHECKS = MAKE='$(MAKE)' $(BIN)/python -m tools.checks
 PARALLEL := --dist worksteal -n
 INSTALL := $(BIN)/uv pip install --quiet --python $(BIN)/python
 
@@ -38,12 +38,12 @@ cluster: $(VENV)/run.stamp ## three members on 127.0.0.1:2379, :22379 and :32379
 ## Checking a change or a release
 
 check: $(VENV)/dev.stamp ## lint, types and fast, in parallel
-	$(MAKE) --no-print-directory --jobs 2 --output-sync lint types fast
+	@$(CHECKS) fast -- lint types
 
-# Tests without processes run the sources, while the hot path is compiled for the tests with processes.
-test: $(VENV)/dev.stamp ## check and test-e2e
-	$(MAKE) --no-print-directory --jobs 3 --output-sync lint types compiled fast
-	$(MAKE) --no-print-directory test-e2e
+test: $(VENV)/dev.stamp ## check and test-smoke; compiles nothing, and takes under four minutes
+	@$(CHECKS) fast test-smoke -- lint types
+
+test-all: test-e2e ## the rest of what CI tests: compiles, and runs test-e2e
 
 lint: $(VENV)/dev.stamp ## formatting, lint rules and generated files
 	$(BIN)/ruff format --check .
@@ -75,11 +75,14 @@ release-table: $(VENV)/dev.stamp ## the results of release-check so far
 fast: $(VENV)/dev.stamp ## the tests that start no server
 	$(PYTEST) $(PARALLEL) 2 --suite=fast
 
-# Five workers, because these tests often wait.
+# More workers than processors, because tests with processes often wait.
+test-smoke: $(VENV)/dev.stamp ## one test with processes for each feature (tests/smoke.txt), as plain Python
+	ACTCD_PURE=1 $(PYTEST) $(PARALLEL) 4 @tests/smoke.txt
+
 test-e2e: compiled ## the tests with processes: one of each kind
 	$(PYTEST) $(PARALLEL) 5 --suite=e2e
 
-test-extended: compiled ## slow tests, and the other variants of those of "make test"
+test-extended: compiled ## slow tests, and the other variants of those of test-e2e
 	$(PYTEST) $(PARALLEL) 4 --suite=extended
 
 # ACTCD_TEST_DISPATCHER=threads does the same for any other target.
@@ -261,15 +264,15 @@ clean: ## remove the virtual environment, and the data of "make run" and "make c
 
 # Files that the commands need.
 
-# ACTCD_PURE skips compiling during the installation; "make run" and "make test" compile later (tools/compiled.py).
+# The environment is also installed again if its Python was removed.
 $(VENV)/run.stamp: EXTRA := compile
 $(VENV)/dev.stamp: EXTRA := dev
-$(VENV)/run.stamp $(VENV)/dev.stamp: pyproject.toml constraints.txt
-	@echo "installing actcd into $(VENV), once"
-	@$(PYTHON) -m venv $(VENV)
-	@ACTCD_PURE=1 $(BIN)/python tools/install.py --editable '.[$(EXTRA)]'
+$(VENV)/run.stamp $(VENV)/dev.stamp: pyproject.toml constraints.txt $(if $(realpath $(BIN)/python),,no-python)
+	@sh tools/environment.sh $(VENV) $(EXTRA) '$(PYTHON)'
 	@$(REMOVE_OLD)
 	@touch $@
+
+no-python:
 
 reference/%/etcd: tools/reference/%/go.mod tools/reference/%/go.sum
 	@command -v go > /dev/null || { echo "make reference needs Go 1.26 or later"; exit 1; }

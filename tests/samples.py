@@ -1,4 +1,4 @@
-"""Selects the variants of a slow test that `make test` runs. `make test-extended` runs the others."""
+"""Selects the variants of a slow test that `make test-all` runs. `make test-extended` runs the others."""
 
 import pytest
 

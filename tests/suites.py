@@ -17,14 +17,14 @@ MARKS = {
     "client": "tests the Python client as it is deployed",
     "upgrade": "needs an earlier release of actcd from git's history",
     "reference": "needs another etcd than 3.5.1",
-    "extended": "is too slow for make test, or needs a program of the system",
+    "extended": "is too slow for each change, or needs a program of the system",
     "e2e": "starts processes on loopback",
 }
 """The first of these marks that a test has is its suite. `make test-NAME` runs it."""
 FAST = "fast"
 """The suite of the tests without any of these marks."""
 DEFAULT = (FAST, "e2e")
-"""The suites of `make test`, and of pytest without a selection."""
+"""The suites that CI runs for each change, and pytest without a selection."""
 
 FOLDERS = {
     "deploy": {"deploy"},

@@ -1,4 +1,4 @@
-"""Compile the hot path, restart a killed member, and run the tests of `make test`, on each installed version of Python.
+"""Compile the hot path, restart a killed member, and run the suites fast and e2e, on each installed version of Python.
 
     python -m tools.pythons [PYTHON...] [-- OPTION...]    on these versions or interpreters, with options for pytest
 

@@ -57,7 +57,7 @@ jobs:
     runs-on: macos-15
     timeout-minutes: 150
     env:
-      PARTS: check e2e upgrade
+      PARTS: check smoke e2e upgrade
     steps:
       - uses: actions/checkout@v6
         with:
@@ -65,8 +65,6 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: "3.13"
-      - name: Install GNU Make 4, which has --output-sync
-        run: brew install make && echo "$(brew --prefix make)/libexec/gnubin" >> "$GITHUB_PATH"
       - run: make release-check
       - if: always()
         run: make --silent release-table >> "$GITHUB_STEP_SUMMARY"

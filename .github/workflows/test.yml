@@ -17,5 +17,6 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: ${{ matrix.python }}
-      - run: make test MUST_COMPILE=1
+      - run: make test
+      - run: make test-all MUST_COMPILE=1
       - run: make docs

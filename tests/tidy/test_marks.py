@@ -23,6 +23,12 @@ def test_a_suite_with_more_prerequisites_takes_the_test():
     assert suite_of({"e2e", "extended", "reference"}) == "reference"
 
 
+def test_each_test_of_the_smoke_list_exists():
+    """After a test was renamed or moved, tests/smoke.txt must follow. pytest checks the parameters at each run."""
+    entries = [line.partition("[")[0].split("::") for line in (TESTS / "smoke.txt").read_text().splitlines()]
+    assert [name for path, name in entries if f"def {name}(" not in (TESTS.parent / path).read_text()] == []
+
+
 def test_no_file_name_hides_tests():
     helpers = [path for path in TESTS.rglob("*.py") if not path.name.startswith("test_")]
     assert [path for path in helpers if re.search(r"^(async )?def test_", path.read_text(), re.MULTILINE)] == []

@@ -34,6 +34,7 @@ PYTHONS: Final = [Part(f"python-3.{minor}", f"test-pythons PYTHONS=3.{minor}", 2
 
 PARTS: Final = (
     Part("check", "check", 2, reads_documents=True),
+    Part("smoke", "test-smoke", 2, reads_documents=True),
     Part("e2e", "test-e2e", 2, reads_documents=True),
     Part("deploy", "test-deploy NO_IMAGE=1", 1, needs=KUBERNETES),
     Part("image", "test-image", 1, needs=ETCD + KUBERNETES),

@@ -1,4 +1,4 @@
-"""Scenarios with real members and writers that take too long for `make test`. Run by `make test-archive`."""
+"""Scenarios with real members and writers that take too long for `make test-all`. Run by `make test-archive`."""
 
 import shutil
 import subprocess

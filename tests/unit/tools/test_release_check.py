@@ -173,5 +173,5 @@ def test_the_counts_are_taken_from_the_log(line, summary):
 def test_every_suite_simulation_and_fuzzer_is_a_part():
     targets = set(re.findall(r"^((?:test-|sim|nemesis|fuzz-)[\w-]*):", (ROOT / "Makefile").read_text(), re.MULTILINE))
     assert {f"test-{name}" for name in MARKS} <= targets
-    repetitions = {"test-busy", "test-torchrun"}
+    repetitions = {"test-all", "test-busy", "test-torchrun"}
     assert targets - {part.arguments.split()[0] for part in PARTS} == repetitions
