@@ -2,6 +2,7 @@
 
 import asyncio
 import contextvars
+import subprocess
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -210,6 +211,34 @@ def test_a_cache_follows_in_one_loop_after_another(member, other):
     assert asyncio.run(awaited()) == ("1", True)
     other.put("looped", 2)
     asyncio.run(only_read())
+
+
+FORK = """
+import asyncio, os, sys
+from actcd import AsyncClient, Client
+
+client, async_client = Client(sys.argv[1], timeout=40), AsyncClient(sys.argv[1], timeout=40)
+client.put("forked", "before")
+cache, async_cache = client.cache("forked"), async_client.cache("forked")
+asyncio.run(async_cache.start())
+
+async def read():
+    await async_cache.wait_for(client.revision())
+    return async_cache["forked"].text
+
+if child := os.fork():
+    sys.exit(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
+sys.modules["actcd.client.blocking.cache"].RESUME_S = 40  # the machine may be busy
+client.put("forked", "after")
+print(cache["forked"].text, asyncio.run(read()))
+"""
+
+
+def test_the_first_read_of_a_cache_after_a_fork_is_current(member):
+    """A worker may get its first request hours after the fork."""
+    command = [sys.executable, "-W", "ignore:This process:DeprecationWarning", "-c", FORK, member.endpoint]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=100, check=False)
+    assert (done.returncode, done.stdout, done.stderr) == (0, "after after\n", "")
 
 
 @pytest.mark.parametrize("method", ["cache", "watch"])
