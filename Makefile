@@ -171,6 +171,9 @@ sim: $(VENV)/dev.stamp ## clusters of real actors under faults, in virtual time
 sim-service: $(VENV)/dev.stamp ## what clients see while a minority is unhealthy
 	$(call simulate,service)
 
+sim-overload: $(VENV)/dev.stamp ## mixes of writing clients, with and without the protection against overload
+	$(call simulate,overload)
+
 sim-seats: $(VENV)/dev.stamp ## clusters that follow the list "members", with lost, damaged and old disks
 	$(call simulate,seats)
 

@@ -123,7 +123,7 @@ class ReadWaiter(Protocol):
 
 
 class Writes(Protocol):
-    """Proposes requests, within the limits of quota, disk and backlog."""
+    """Proposes requests, within the limits of quota, disk and memory."""
 
     @property
     def fits_bytes(self) -> int:
@@ -132,9 +132,6 @@ class Writes(Protocol):
     @property
     def quota_bytes(self) -> int:
         """Size at which the store rejects writes that need space; -1 without a limit."""
-
-    def sheds(self, call: Call, method: str, payload: bytes) -> bool:
-        """Under overload, reject a write that would be dropped anyway, before its checks take time."""
 
     def check_quota(self, call: Call, cost: int) -> bool:
         """Return whether *cost* more bytes fit into quota and disk.

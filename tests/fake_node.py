@@ -233,9 +233,6 @@ class FakeNode(EtcdServer, Writes, Reads, Queries):
     def refuses_growth(self):
         return False
 
-    def sheds(self, call, method, payload):
-        return False
-
     def check_deletions(self, call, request):
         return True
 

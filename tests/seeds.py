@@ -20,6 +20,7 @@ from typing import NamedTuple
 
 from tests.archive_sim.simulation import Simulation
 from tests.sim import cluster, mutants
+from tests.sim.overload import run as overload
 from tests.sim.schedule import Trace
 from tests.sim.seats import nemesis
 from tests.sim.service import plants
@@ -59,6 +60,11 @@ def run_seats(seed, lines_max, _plant):
     return Outcome(failure, f"{figures}, {'complete' if world.is_complete() else 'waiting'}", [*world.trace.lines])
 
 
+def run_overload(seed, _lines_max, _plant):
+    failure, mix, innocents_count = overload.run(seed)
+    return Outcome(failure, f"{innocents_count} of {len(mix.writers)} clients are innocent", [str(mix)])
+
+
 def run_archive(seed, lines_max, _plant):
     """This simulation prints its events itself, and fails by assertions."""
     simulation = Simulation(seed, is_verbose=lines_max is None)
@@ -66,7 +72,13 @@ def run_archive(seed, lines_max, _plant):
     return Outcome("", f"{simulation.now_s:.0f} virtual seconds", [])
 
 
-SIMULATIONS = {"cluster": run_cluster, "service": run_service, "seats": run_seats, "archive": run_archive}
+SIMULATIONS = {
+    "cluster": run_cluster,
+    "service": run_service,
+    "seats": run_seats,
+    "overload": run_overload,
+    "archive": run_archive,
+}
 PLANTS = {"cluster": mutants.PLANTS, "service": plants.PLANTS}
 
 

@@ -45,8 +45,8 @@ MODULES: Final = {
     " reads watch_streams writes",
     "core": "metrics request_id steps tuples types",
     "core/alarms": "alarm_store quota",
-    "core/apply": "applier backlog cost effects entry_kinds fast_path guarded header kv lease_moves metrics operations"
-    " range txn validation",
+    "core/apply": "applier cost effects entry_kinds fast_path guarded header kv lease_moves metrics operations"
+    " overload range txn validation write_admission",
     "core/lease": "lease_store",
     "core/mvcc": "key_encoding range_reader record record_parts staged_rows store view write_buffer write_txn",
     "core/mvcc/index": "block_list churn key_block key_index past_keys predecessors sorted_keys",
@@ -61,7 +61,7 @@ MODULES: Final = {
     "net/http2": "connection flood_protection frame_handler frames grpc_framing grpc_stream grpc_unary headers"
     " http_exchange huffman lifecycle open_stream request stream uploads writer",
     "net/rafthttp": "body messages response stream_codec streams",
-    "services": "decode",
+    "services": "decode pending_write",
     "services/gateway": "json_codec",
     "services/interceptors": "admission availability request_duration",
     "services/rpc": "kv watch",
@@ -92,8 +92,6 @@ from typing import Any
 class ThreadingActor:
     def __getattr__(self, name: str) -> Any: ...
     def _start_actor_loop(self) -> None: ...
-    @staticmethod
-    def _create_future() -> Any: ...
 def __getattr__(name: str) -> Any: ...
 """
 """mypyc has to know that the actors' base is a plain class, and Pykka is not installed where a package is built."""

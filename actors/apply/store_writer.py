@@ -3,7 +3,7 @@
 Changes are readable as soon as they are applied. The raft log contains them, so a crash loses none. They are collected
 for a tenth of a second, as in etcd, or until there are enough for a batch. A thread writes them, and may wait for the
 disk or for LevelDB's merges. The size of unwritten changes is limited: beyond UNWRITTEN_BYTES_MAX, no further entries
-are applied, and writing clients are slowed down long before that (actors/serve/proposal_queue.py).
+are applied, and writing clients are slowed down long before that (core/apply/write_admission.py).
 
 A write for which the disk has no space is tried again until it succeeds. Its batch stays in memory.
 """

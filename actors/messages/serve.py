@@ -55,7 +55,8 @@ class LagUpdate(NamedTuple):
     """From RaftActor: how well this member keeps up with its cluster (core/raft/lag.py)."""
 
     standing: Standing
-    majority_backlog_s: float = 0.0
+    backlog_s: float = 0.0
+    """This member's, or that of a majority if it is longer. So the fastest member does not leave the others behind."""
 
 
 class ReadIndexResult(NamedTuple):
@@ -75,6 +76,8 @@ class Published(NamedTuple):
     """Size of the store's files at the last measurement."""
     unwritten_bytes: int
     """Memory of applied changes that the store has not written."""
+    own_share: float = 1.0
+    """The share of the recent time for applying that went to the requests of this member's clients."""
 
 
 class AuthUpdate(NamedTuple):

@@ -283,7 +283,8 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
             self._node.transfer_leader(self._node.id)
         if self._history is not None:
             self._history.tick()
-        lag = LagUpdate(self._node.lag.standing, self._node.lag.majority_backlog_ticks * self._tick_s)
+        backlog_ticks = max(self._node.lag.backlog_ticks, self._node.lag.majority_backlog_ticks)
+        lag = LagUpdate(self._node.lag.standing, backlog_ticks * self._tick_s)
         if lag != self._lag:
             self._notice_lag(lag)
 

@@ -198,7 +198,9 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
             options.request_timeout_s,
             client_cert_auth=options.client_cert_auth,
         )
-        self._proposals = ProposalQueue(refs.raft, me, self._leadership, self.reads.times, self._slow, self.call_later)
+        self._proposals = ProposalQueue(
+            refs.raft, me, self._leadership, self.reads.times, self._slow, self._now_s, self.call_later
+        )
         prefix_limits = PrefixLimits(self.admission)
         self.writes = ServerWrites(
             refs.raft,
@@ -308,10 +310,9 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
                 # A single client does not have to wait until other actors have processed the same entries.
                 self._engine.flush()
             case Published():
-                view, self.term, self.commit_index, allocated_bytes, self._proposals.unwritten_bytes = message
-                self.writes.set_backlog(self.commit_index - view.applied_index)
-                self._proposals.set_backlog(view.applied_index, self.commit_index, self._now_s())
-                self.writes.set_store_bytes(allocated_bytes)
+                view, self.term, self.commit_index, allocated_bytes, unwritten_bytes, own_share = message
+                self._proposals.follow_store(unwritten_bytes, own_share)
+                self.writes.set_store_bytes(allocated_bytes, unwritten_bytes)
                 self.reads.publish(view)
                 self._authenticator.set_applied(view.applied_index)
             case ReadIndexResult():
@@ -464,7 +465,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
     @override
     def in_flight(self) -> InFlight:
         now_s = self._now_s()
-        writes = [Waiting(call.method, call.peer, now_s - since_s) for call, since_s, *_ in self._proposals.calls()]
+        writes = [Waiting(each.call.method, each.call.peer, now_s - each.since_s) for each in self._proposals.calls()]
         reads = self.reads.waiting()
         oldest_s = max((now_s - since_s for _, _, since_s, _ in reads), default=0.0)
         return InFlight(writes, len(reads), oldest_s, self._long_running.open_streams())
@@ -524,16 +525,16 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
             self._after_election = []
         self.term = message.term
         self._leadership.notice(message.leader, self._now_s())
+        self._proposals.follow_leader()
         if message.leader:
             self.reads.repeat_round(self._now_s())
-            self._proposals.forget_abandoned()
             self._end_election()
             self._schedule_flush()
 
     def _notice_lag(self, message: LagUpdate) -> None:
         """Send watchers away while this member is behind. Renewals stay, because they only pass through it."""
         self.reads.standing = message.standing
-        self._proposals.set_majority_backlog(message.majority_backlog_s)
+        self._proposals.admission.overload.backlog_s = message.backlog_s
         if self.is_behind:
             self._end_streams(EVENT_METHODS, MemberBehind())
 
@@ -544,7 +545,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         self._leadership.voters = [member.id for member in message.members if not member.is_learner]
 
     async def _drain(self, message: Drain) -> None:
-        self._long_running.finish(status_of(Stopped()))
+        self._long_running.close(status_of(Stopped()))
         await self._engine.drain(message.timeout_s)
         self._fail_all(Stopped())
         await self._engine.close()

@@ -1,63 +1,61 @@
-"""The writes that wait before they are proposed (core/apply/backlog.py).
+"""The writes of one listener that wait before they are proposed.
 
-Connections take turns, so a light client does not wait for a heavy one. Their queued writes keep their order,
-but a write that is not queued passes them: as in etcd, concurrent calls have no order.
+They leave in their order of arrival, except in an overload. Connections then take turns, so that a light client does
+not wait for a heavy one, and the newest write is first, because it has the most time left. As in etcd, concurrent calls
+have no order.
 """
 
 from __future__ import annotations
 
-from collections import deque
+from collections import OrderedDict, deque
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from actcd.core.types import RequestId
-    from actcd.services.interceptors.request_duration import Waited
+    from actcd.services.pending_write import PendingWrite
 
 
 class QueuedWrites:
     def __init__(self) -> None:
         self.count = 0
         self.size_bytes = 0
-        self._by_peer: dict[str, deque[tuple[RequestId, Waited]]] = {}
+        self._lanes: OrderedDict[str, deque[PendingWrite]] = OrderedDict()
+        """Writes that arrived in an overload by their client's address, and the others under "". The last is next."""
 
-    def add(self, request_id: RequestId, waited: Waited) -> None:
-        self._by_peer.setdefault(waited[0].peer, deque()).append((request_id, waited))
+    def add(self, write: PendingWrite, *, is_overloaded: bool) -> None:
+        self._lanes.setdefault(write.call.peer if is_overloaded else "", deque()).append(write)
         self.count += 1
-        self.size_bytes += len(waited[3])
+        self.size_bytes += len(write.data)
 
-    @property
-    def next_bytes(self) -> int:
-        """The size of the write that `take` returns."""
-        return len(next(iter(self._by_peer.values()))[0][1][3])
+    def peek(self, *, is_overloaded: bool) -> PendingWrite:
+        """Give the turn to the next lane, and return its next write."""
+        lane = next(reversed(self._lanes))
+        self._lanes.move_to_end(lane, last=False)
+        return self._lanes[lane][-1 if is_overloaded else 0]
 
-    def count_before(self, peer: str) -> int:
-        """Estimate how many writes would be taken before a new one of *peer*; 0 if it has none here."""
-        return min(len(self._by_peer.get(peer, ())) * len(self._by_peer), self.count)
+    def remove_peeked(self, *, is_overloaded: bool) -> None:
+        lane, writes = next(iter(self._lanes.items()))
+        self.count -= 1
+        self.size_bytes -= len((writes.pop() if is_overloaded else writes.popleft()).data)
+        if not writes:
+            del self._lanes[lane]
 
-    def take(self) -> tuple[RequestId, Waited]:
-        """Remove and return the oldest write of the connection whose turn it is."""
-        peer = next(iter(self._by_peer))
-        self._by_peer[peer] = self._by_peer.pop(peer)
-        return self._take_from(peer)
-
-    def take_while(self, is_chosen: Callable[[Waited], bool]) -> list[Waited]:
-        """Remove and return the oldest writes of each connection, up to the first one that is not chosen."""
-        taken: list[Waited] = []
-        for peer, writes in list(self._by_peer.items()):
-            while writes and is_chosen(writes[0][1]):
-                taken.append(self._take_from(peer)[1])
+    def take_all(self, is_chosen: Callable[[PendingWrite], bool]) -> list[PendingWrite]:
+        """Remove and return the chosen writes."""
+        taken: list[PendingWrite] = []
+        for lane, writes in list(self._lanes.items()):
+            for _ in range(len(writes)):
+                write = writes.popleft()
+                if is_chosen(write):
+                    taken.append(write)
+                else:
+                    writes.append(write)
+            if not writes:
+                del self._lanes[lane]
+        self.count -= len(taken)
+        self.size_bytes -= sum([len(write.data) for write in taken])
         return taken
 
-    def all(self) -> list[Waited]:
-        return [waited for writes in self._by_peer.values() for _, waited in writes]
-
-    def _take_from(self, peer: str) -> tuple[RequestId, Waited]:
-        writes = self._by_peer[peer]
-        request_id, waited = writes.popleft()
-        if not writes:
-            del self._by_peer[peer]
-        self.count -= 1
-        self.size_bytes -= len(waited[3])
-        return request_id, waited
+    def all(self) -> list[PendingWrite]:
+        return [write for writes in self._lanes.values() for write in writes]

@@ -17,6 +17,7 @@ from actcd.core.request_id import OWNERS_MAX
 from actcd.core.steps import joined, size_of
 from actcd.net import supervision
 from actcd.net.rpc import piece_sender
+from actcd.proto.rpc_pb2 import WatchRequest
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -37,6 +38,10 @@ STREAM_BYTES_MIN, if their stream has no unsent bytes."""
 COPIED_BYTES_MAX: Final = 4 << 20
 """Size of the messages that are built at once. A job builds the others."""
 
+BLOCKED_REQUESTS_MAX: Final = 1000
+"""A blocked stream is no longer read after this many requests, because their responses accumulate. Cancellations do not
+count: each one frees a watcher, and Go's client reads nothing while it sends them."""
+
 
 class _Outlet:
     """An open stream, with the state of its output."""
@@ -49,6 +54,7 @@ class _Outlet:
         """The size of the events that the stream has been given."""
         self.queued: deque[Frame] | None = None
         """The frames that wait while the stream is blocked; None while it is not."""
+        self.blocked_requests_count = 0
         self.is_resuming = False
         """Whether a job sends the queued frames."""
         self.is_closed = False
@@ -85,8 +91,12 @@ class WatchStreams:
 
     def request(self, number: StreamId, request: bytes, user: str | None = None, refusal: str = "") -> None:
         """Forward a valid WatchRequest to WatchActor."""
-        stream = self.find(number)
-        is_batched = stream is not None and BATCHED in stream.metadata
+        outlet = self._outlets.get(number)
+        is_batched = outlet is not None and BATCHED in outlet.stream.metadata
+        if outlet is not None and outlet.queued is not None and not _is_cancellation(request):
+            outlet.blocked_requests_count += 1
+            if outlet.blocked_requests_count == BLOCKED_REQUESTS_MAX:
+                outlet.stream.pause_reading()
         self._watch.tell(WatchRequestReceived(self._listener, number, request, user, refusal, is_batched))
 
     def drained(self, number: StreamId) -> None:
@@ -150,11 +160,10 @@ class WatchStreams:
 
     def _block(self, outlet: _Outlet, queued: deque[Frame]) -> None:
         outlet.queued = queued
-        outlet.stream.pause_reading()  # otherwise the responses to further requests would accumulate, too
         self._watch.tell(StreamBlocked(self._listener, outlet.number))
 
     def _unblock(self, outlet: _Outlet) -> None:
-        outlet.queued = None
+        outlet.queued, outlet.blocked_requests_count = None, 0
         self._watch.tell(StreamDrained(self._listener, outlet.number))
         supervision.run(outlet.owner, outlet.stream.resume_reading)
 
@@ -176,6 +185,10 @@ class WatchStreams:
         outlet.is_resuming = False
         if outlet.queued is not None and not outlet.is_full():
             self._unblock(outlet)
+
+
+def _is_cancellation(request: bytes) -> bool:
+    return WatchRequest.FromString(request).HasField("cancel_request")
 
 
 def _pieces(frame: Frame) -> list[bytes]:

@@ -1,4 +1,4 @@
-"""The writes of one listener's clients, within the limits of quota, disk and backlog."""
+"""The writes of one listener's clients, within the limits of quota, disk and memory."""
 
 from __future__ import annotations
 
@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.actors.messages.raft import Propose
 from actcd.actors.messages.serve import DiskSpaceUpdate
-from actcd.actors.serve.proposal_queue import KEY_CHANGES
 from actcd.core.alarms.disk_space import BOUNDLESS_BYTES
 from actcd.core.alarms.quota import GrowthBudget
 from actcd.core.apply.cost import deletion_cost
@@ -25,7 +24,7 @@ from actcd.proto.rpc_pb2 import AlarmRequest, AlarmType
 from actcd.services.concurrency.inner import InnerCall
 from actcd.services.extension_routes import LED_TERM, ExtensionRoutes
 from actcd.services.interceptors.auth import refuse
-from actcd.services.interceptors.request_keys import is_read
+from actcd.services.pending_write import PendingWrite
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -42,12 +41,6 @@ if TYPE_CHECKING:
     from actcd.core.request_id import RequestIds
     from actcd.net.rpc import Call
     from actcd.proto.rpc_pb2 import DeleteRangeRequest, TxnRequest
-
-COMMIT_APPLY_GAP_MAX: Final = 5000
-"""Proposals are rejected while more committed entries than this wait to be applied (etcd's limit)."""
-
-COMMIT_APPLY_GAP_MAX_OF_REVOKES: Final = 10_000
-"""The limit for lease revocations if the feature gate PriorityRequest is enabled."""
 
 ACCEPTED_DELETION_BYTES: Final = 256 << 10
 """The last part of the reserve has room for this, so that clients can always free space in steps."""
@@ -84,7 +77,6 @@ class ServerWrites:
         self._schedule_flush = schedule_flush
         self._budget = GrowthBudget(options.quota)
         self._disk = DiskSpaceUpdate(BOUNDLESS_BYTES, BOUNDLESS_BYTES)
-        self._unapplied_count = 0
         self.guards: WriteGuards | None = None
         self._guarded: tuple[bytes, ...] = ()
         """The prefixes of all guards."""
@@ -107,18 +99,6 @@ class ServerWrites:
     def refuses_growth(self) -> bool:
         return self._disk.refuses_growth
 
-    def sheds(self, call: Call, method: str, payload: bytes) -> bool:
-        proposals = self._proposals
-        if (
-            not proposals.has_queue
-            or not proposals.would_drop(call, self._schedule_flush())
-            or is_read(method, payload)
-        ):
-            return False
-        proposals.shed_count += 1
-        refuse(call, TooManyRequests())
-        return True
-
     def check_quota(self, call: Call, cost: int) -> bool:
         within_quota = self._budget.within_quota(cost)
         if within_quota and self._budget.within_disk(cost):
@@ -136,7 +116,7 @@ class ServerWrites:
         return False
 
     def propose(self, call: Call, tag: bytes, body: bytes, *, as_caller: bool = True) -> None:
-        refusal = self._refusal(tag)
+        refusal = self._refusal()
         if refusal is not None and not (isinstance(call, InnerCall) and call.caller.is_admitted):
             refuse(call, refusal)
             return
@@ -156,12 +136,8 @@ class ServerWrites:
         self._guarded = additions.guarded_prefixes()
         self._is_inside = additions.is_inside
 
-    def set_backlog(self, unapplied_count: int) -> None:
-        """Set the number of committed entries that are not applied yet."""
-        self._unapplied_count = unapplied_count
-
-    def set_store_bytes(self, allocated_bytes: int) -> None:
-        self._budget.set_store_bytes(allocated_bytes, self._proposals.unwritten_bytes)
+    def set_store_bytes(self, allocated_bytes: int, unwritten_bytes: int) -> None:
+        self._budget.set_store_bytes(allocated_bytes, unwritten_bytes)
 
     def set_disk(self, disk: DiskSpaceUpdate) -> None:
         self._disk = disk
@@ -173,14 +149,12 @@ class ServerWrites:
 
     # -- steps -------------------------------------------------------------------------------------------------------
 
-    def _refusal(self, tag: bytes) -> EtcdError | None:
+    def _refusal(self) -> EtcdError | None:
         """Return why this member accepts no new write now."""
         if self._disk.entries_bytes <= 0:
             return NoSpace()
         if self._reads.standing is Standing.FAR_BEHIND:
             return MemberBehind()
-        if self._unapplied_count > COMMIT_APPLY_GAP_MAX and self._unapplied_count > self._unapplied_max(tag):
-            return None if tag[0] in KEY_CHANGES else TooManyRequests()  # changes of keys are queued instead
         return None
 
     def _refuse_growth(self, call: Call, *, raise_alarm: bool) -> None:
@@ -206,11 +180,6 @@ class ServerWrites:
         _, header = self._ids.make_with_header()
         data = InternalRaftRequest(alarm=alarm).SerializeToString() + header
         self._raft.tell(Propose([(RequestId(0), data)], self._listener))
-
-    def _unapplied_max(self, tag: bytes) -> int:
-        # Revocations free space. Their higher limit helps a member to recover when it is behind.
-        first = self._options.revokes_first and tag == tags.ENTRY_LEASE_REVOKE
-        return COMMIT_APPLY_GAP_MAX_OF_REVOKES if first else COMMIT_APPLY_GAP_MAX
 
     def _propose_as(self, call: Call, tag: bytes, body: bytes, identity: AuthInfo) -> None:
         if identity == ANONYMOUS and tag != tags.ENTRY_AUTH_STATUS:
@@ -251,12 +220,12 @@ class ServerWrites:
         size_bytes = len(data)
         if size_bytes > self._request_bytes_max:
             refuse(call, RequestTooLarge())
-        elif not self._proposals.has_room(size_bytes):
+        elif not self._proposals.has_room(has_priority=self._options.revokes_first and tag == tags.ENTRY_LEASE_REVOKE):
             refuse(call, TooManyRequests())
         else:
             self._budget.spend(size_bytes)
-            waited = (call, self._schedule_flush(), tag, data, supervision.owner())
+            write = PendingWrite(request_id, call, self._schedule_flush(), tag, data, supervision.owner())
             if self._is_inside and LED_TERM in call.metadata:
-                self._proposals.propose_as_leader(request_id, waited, Term(int(call.metadata[LED_TERM][0])))
+                self._proposals.propose_as_leader(write, Term(int(call.metadata[LED_TERM][0])))
             else:
-                self._proposals.add(request_id, waited)
+                self._proposals.add(write)

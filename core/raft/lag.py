@@ -44,7 +44,7 @@ class Lag:
         self.best_applied = 0
         """The highest applied index of the voters that respond; 0 if one does not report it, as etcd does not."""
         self.backlog_ticks = 0
-        """The age of the oldest committed entry that this member has received and not applied."""
+        """The age of the oldest committed entry that this member has synced and not applied."""
         self.majority_backlog_ticks = 0
         """A majority of the voters has at least this backlog. Those that report none count with 0."""
         self._election_ticks = election_ticks
@@ -56,6 +56,8 @@ class Lag:
         """The value of `best_applied` at each tick, newest first."""
         self._received: deque[int] = deque(maxlen=SYNC_TIMEOUTS_MAX * election_ticks + 1)
         """The last committed index that this member had received at each tick, newest first."""
+        self._synced: deque[int] = deque(maxlen=length)
+        """The last committed index that it had synced at each tick, newest first."""
 
     @property
     def is_behind(self) -> bool:
@@ -69,7 +71,8 @@ class Lag:
         self._commits.appendleft(self.commit)
         self._bests.appendleft(self.best_applied)
         self._received.appendleft(received)
-        self.backlog_ticks = max(len([index for index in self._received if index > applied]) - 1, 0)
+        self._synced.appendleft(synced)
+        self.backlog_ticks = max(len([index for index in self._synced if index > applied]) - 1, 0)
         self.standing = self._judge(synced, applied)
 
     def _judge(self, synced: int, applied: int) -> Standing:

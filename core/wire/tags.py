@@ -8,9 +8,9 @@ from typing import Final
 
 # InternalRaftRequest, the data of a log entry, and its RequestHeader.
 ENTRY_ID: Final = b"\x08"
-ENTRY_PUT: Final = b"\x22"
-ENTRY_DELETE_RANGE: Final = b"\x2a"
-ENTRY_TXN: Final = b"\x32"
+ENTRY_PUT: Final[bytes] = b"\x22"
+ENTRY_DELETE_RANGE: Final[bytes] = b"\x2a"
+ENTRY_TXN: Final[bytes] = b"\x32"
 ENTRY_COMPACTION: Final = b"\x3a"
 ENTRY_LEASE_GRANT: Final = b"\x42"
 ENTRY_LEASE_REVOKE: Final = b"\x4a"

@@ -38,6 +38,7 @@ class StreamCall(GrpcCall):
 
     def open(self) -> None:
         """Let the service open its handler."""
+        self.counted_bytes_max = 0
         self.handler = ClosedStreamHandler()
         supervision.run(self.crash, self._open_handler)
 

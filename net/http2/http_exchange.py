@@ -69,6 +69,7 @@ class HttpExchange(Http2Stream):
     def start(self, status: int, headers: Sequence[tuple[str, str]]) -> None:
         """Begin a response of unknown length."""
         if not self.done and not self.headers_sent:
+            self.counted_bytes_max = 0
             self._send_headers(status, headers)
 
     def write(self, chunk: bytes) -> None:

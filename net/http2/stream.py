@@ -40,6 +40,9 @@ class Http2Stream:
     queue: deque[bytes | memoryview] | None = None
     """DATA payload that waits for the flow-control window or the socket."""
     unsent_bytes = 0
+    counted_bytes_max = COUNTED_BYTES_MAX
+    """How much of `unsent_bytes` counts as congestion of the connection; 0 for a stream of responses, because its
+    service paces it."""
     is_pending = False
     tail: bytes | None = None
     """The frame that ends our side, sent after the queue."""
@@ -179,6 +182,6 @@ class Http2Stream:
             self._count_unsent(-self.unsent_bytes)
 
     def _count_unsent(self, change_bytes: int) -> None:
-        counted_bytes = min(self.unsent_bytes, COUNTED_BYTES_MAX)
+        counted_bytes = min(self.unsent_bytes, self.counted_bytes_max)
         self.unsent_bytes += change_bytes
-        self.connection.count_queued(min(self.unsent_bytes, COUNTED_BYTES_MAX) - counted_bytes)
+        self.connection.count_queued(min(self.unsent_bytes, self.counted_bytes_max) - counted_bytes)

@@ -37,7 +37,7 @@ CONGESTED_BYTES: Final = 64 << 20
 QUEUED_BYTES_MAX: Final = 256 << 20
 """Above this many, all its further requests wait: other responses can be large, too."""
 COUNTED_BYTES_MAX: Final = CONGESTED_BYTES // 4
-"""A stream counts with at most this size, so that one client behind a proxy cannot hold up the others."""
+"""A response counts with at most this size, so that one client behind a proxy cannot hold up the others."""
 
 _TABLE_BYTES_DEFAULT: Final = 4096
 

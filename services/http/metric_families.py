@@ -117,7 +117,9 @@ FAMILIES: dict[str, Family] = {
     "actcd_writes_dropped_total": Family(
         "counter", "Queued writes that were not proposed, because they were too late."
     ),
-    "actcd_writes_queued": Family("gauge", "Writes that wait before they are proposed, because of overload."),
+    "actcd_writes_queued": Family(
+        "gauge", "Writes that wait before they are proposed, for a leader, memory or the end of an overload."
+    ),
     "etcd_cluster_version": Family(
         "gauge", "Cluster version that the members have agreed on; always 1.", ("cluster_version",)
     ),

@@ -10,6 +10,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from actcd.net import supervision
+from actcd.net.rpc import ClosedStreamHandler
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -27,6 +28,7 @@ class LongRunningStreams:
     def __init__(self) -> None:
         self._open: dict[int, tuple[Stream, supervision.Owner | None]] = {}
         self._last = 0
+        self._closing_status: Status | None = None
 
     def followed(self, routes: Routes) -> Routes:
         """Return *routes* with their long-running streams registered here."""
@@ -45,8 +47,16 @@ class LongRunningStreams:
         for stream, owner in [each for each in self._open.values() if is_chosen(each[0])]:
             supervision.run(owner, stream.finish, status)
 
+    def close(self, status: Status) -> None:
+        """End all streams with *status*, and also those that are opened later."""
+        self._closing_status = status
+        self.finish(status)
+
     def _follow(self, method: StreamMethod) -> StreamMethod:
         def opened(stream: Stream) -> StreamHandler:
+            if self._closing_status is not None:
+                stream.finish(self._closing_status)
+                return ClosedStreamHandler()
             self._last += 1
             handler = _RegisteredHandler(method(stream), partial(self._open.pop, self._last, None))
             self._open[self._last] = stream, supervision.owner()

@@ -19,15 +19,12 @@ from actcd.services.decode import reply_with
 from actcd.services.interceptors.auth import ObservedCall
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable
 
     from google.protobuf.message import Message
 
     from actcd.net.rpc import Call
-    from actcd.net.supervision import Owner
-
-    Waited = tuple[Call, float, bytes, bytes, Owner | None]
-    """A call, the time of its request, its tag in InternalRaftRequest, the proposed bytes, and its owner."""
+    from actcd.services.pending_write import PendingWrite
 
     LongEnded = Callable[[Call, float, float, Message, int], None]
 
@@ -59,19 +56,18 @@ class RequestDurations:
         self._unmeasured_count = 0
         """Number of successful short reads in this group that were not measured, and are not counted yet."""
 
-    def written(self, calls: Sequence[Waited], ended_s: float) -> None:
+    def written(self, writes: list[PendingWrite], ended_s: float) -> None:
         """Count writes that were applied at *ended_s*."""
-        if len(calls) == 1:
-            [(_, since_s, tag, _, _)] = calls
-            self._histogram(METRIC_LABELS[tag], succeeded=True).observe(ended_s - since_s)
+        if len(writes) == 1:
+            self._histogram(METRIC_LABELS[writes[0].tag], succeeded=True).observe(ended_s - writes[0].since_s)
             return
-        for tag in {tag for _, _, tag, _, _ in calls}:
-            durations_s = [ended_s - since_s for _, since_s, each, _, _ in calls if each == tag]
+        for tag in {write.tag for write in writes}:
+            durations_s = [ended_s - write.since_s for write in writes if write.tag == tag]
             self._histogram(METRIC_LABELS[tag], succeeded=True).observe_all(durations_s)
 
-    def failed(self, call: Waited, ended_s: float) -> None:
-        """Count a write that raft has dropped, or that timed out."""
-        self._histogram(METRIC_LABELS[call[2]], succeeded=False).observe(ended_s - call[1])
+    def failed(self, write: PendingWrite, ended_s: float) -> None:
+        """Count a write that was dropped, or that timed out."""
+        self._histogram(METRIC_LABELS[write.tag], succeeded=False).observe(ended_s - write.since_s)
 
     def answer_range(self, call: Call, request: Message, make: Callable[[], bytes]) -> None:
         """Answer *call* with the range that *make* returns, or with the EtcdError that it raises.

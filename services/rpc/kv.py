@@ -55,8 +55,6 @@ class KvService:
         self._txn_ops_max = node.limits.txn_ops_max
 
     def put(self, call: Call, payload: bytes) -> None:
-        if self._writes.sheds(call, "Put", payload):
-            return
         size_bytes = len(payload)
         if size_bytes <= self._writes.fits_bytes and parse_put(payload, 0, size_bytes) is not None:
             self._writes.propose(call, tags.ENTRY_PUT, payload)
@@ -96,8 +94,6 @@ class KvService:
 
     def txn(self, call: Call, payload: bytes) -> None:
         """Execute a transaction."""
-        if self._writes.sheds(call, "Txn", payload):
-            return
         size_bytes = len(payload)
         plain = parse_txn(payload, 0, size_bytes) if size_bytes <= self._writes.fits_bytes else None
         if plain is not None and plain.ops_count <= self._txn_ops_max:

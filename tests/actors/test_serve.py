@@ -35,11 +35,11 @@ from actcd.actors.runtime.address import Delivery
 from actcd.actors.serve import proposal_queue
 from actcd.actors.serve.actor import ServeActor
 from actcd.actors.serve.options import ActorRefs, ServerOptions, Workers
-from actcd.actors.serve.proposal_queue import PAUSE_S_MAX, SLOWED_FROM_BYTES, SLOWED_MOST_BYTES
-from actcd.actors.serve.writes import COMMIT_APPLY_GAP_MAX
+from actcd.actors.serve.watch_streams import BLOCKED_REQUESTS_MAX
 from actcd.core.alarms.alarm_store import Alarm
 from actcd.core.alarms.quota import NO_QUOTA, Quota
 from actcd.core.apply.header import ResponseHeaders
+from actcd.core.apply.write_admission import PAUSE_S_MAX, SLOWED_FROM_BYTES, SLOWED_MOST_BYTES
 from actcd.core.auth.tokens import SimpleTokens
 from actcd.core.errors import Compacted, LeaderChanged, LeaseNotFound, ProposalDropped
 from actcd.core.mvcc.view import View
@@ -48,9 +48,10 @@ from actcd.core.mvcc.watch.frames import Frame
 from actcd.core.raft.lag import Standing
 from actcd.core.request_id import RequestIds, owner_of
 from actcd.core.types import Index, LeaseId, MemberId, Term
+from actcd.core.wire import tags
 from actcd.net.rpc import Code, Status
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
-from actcd.proto.rpc_pb2 import AlarmType, LeaseGrantRequest, PutRequest
+from actcd.proto.rpc_pb2 import AlarmType, LeaseGrantRequest, PutRequest, WatchRequest
 from actcd.services.server import ApiLimits
 from actcd.services.tokens.passwords import Passwords
 from actcd.services.tokens.provider import SimpleTokenProvider
@@ -367,7 +368,7 @@ def test_a_later_leader_gets_only_proposals_of_waiting_clients(listener: Listene
 
 def test_proposals_waiting_for_a_leader_are_bounded(listener: Listener, monkeypatch: pytest.MonkeyPatch) -> None:
     """Clients that keep trying would fill the memory. Calls that have ended make room for others."""
-    monkeypatch.setattr(proposal_queue, "HELD_BYTES_MAX", 100)
+    monkeypatch.setattr(proposal_queue, "QUEUED_BYTES_MAX", 40)
     listener.tell(role(leader=0))
     body = PutRequest(key=b"k", value=b"v" * 40).SerializeToString()
     first, second = FakeCall(), FakeCall()
@@ -413,16 +414,23 @@ def test_too_many_waiting_calls_are_refused(listener: Listener, monkeypatch: pyt
     assert not first.done
 
 
-def test_grants_are_rejected_while_the_state_machine_is_far_behind(listener: Listener) -> None:
-    """Otherwise all later calls would only wait for their timeout. Changes of keys have a queue instead."""
-    listener.publish(applied=10, commit=10 + COMMIT_APPLY_GAP_MAX)
-    accepted, refused = FakeCall(), FakeCall()
-    listener.turn(lambda: listener.actor.writes.propose(accepted, LEASE_GRANT_TAG, b""))
-    listener.publish(applied=10, commit=11 + COMMIT_APPLY_GAP_MAX)
-    listener.turn(lambda: listener.actor.writes.propose(refused, LEASE_GRANT_TAG, b""))
-    listener.propose(accepted)
-    assert not accepted.done
-    assert failure(refused) == (Code.UNKNOWN, "etcdserver: too many requests")
+def test_a_long_backlog_rejects_no_write(listener: Listener) -> None:
+    """The limit of etcd, 5,000 entries that are not applied, would fail a lease's grant beside a bulk load."""
+    listener.publish(applied=10, commit=50_000)
+    listener.turn(lambda: listener.actor.writes.propose(FakeCall(), LEASE_GRANT_TAG, b""))
+    listener.propose(FakeCall())
+    assert len(listener.ids()) == 2
+
+
+@pytest.mark.parametrize("revokes_first", [False, True])
+def test_with_the_gate_priority_request_revocations_pass_the_limit(listener, monkeypatch, revokes_first) -> None:
+    monkeypatch.setattr(proposal_queue, "WAITING_CALLS_MAX", 1)
+    writes, revoke, put = listener.actor.writes, FakeCall(), FakeCall()
+    writes._options = writes._options._replace(revokes_first=revokes_first)
+    listener.propose(FakeCall(), put)
+    listener.turn(lambda: writes.propose(revoke, tags.ENTRY_LEASE_REVOKE, b""))
+    assert put.done
+    assert revoke.done is not revokes_first
 
 
 def test_on_a_full_disk_writes_are_rejected_until_there_is_space(listener: Listener) -> None:
@@ -846,20 +854,31 @@ def test_stream_numbers_of_two_listeners_never_collide(listener: Listener) -> No
 
 
 def test_a_slow_stream_is_blocked_once_and_resumed_when_it_has_drained(listener: Listener) -> None:
-    """Its watchers catch up from the store, so a stalled client costs no memory.
-
-    It may not send requests until then.
-    """
+    """Its watchers catch up from the store, so a stalled client costs no memory."""
     stream, number = open_stream(listener)
     stream.unsent_bytes = STREAM_BYTES_MIN
     listener.tell(WatchFrames([Frame(number, b"1", [])]))
-    assert [stream.reading] == [True]
+    assert listener.watch.of(StreamBlocked) == []
     stream.unsent_bytes += 1
     listener.tell(WatchFrames([Frame(number, b"2", [])]))
     assert len(listener.watch.of(StreamBlocked)) == 1
-    assert [stream.reading] == [False]
     listener.turn(lambda: listener.actor.watches.drained(number), lambda: listener.actor.watches.drained(number))
     assert len(listener.watch.of(StreamDrained)) == 1
+
+
+def test_a_blocked_stream_reads_all_cancellations_but_few_other_requests(listener: Listener) -> None:
+    """Go's client reads nothing while it sends cancellations, so it would wait for ever."""
+    stream, number = open_stream(listener)
+    stream.unsent_bytes = STREAM_BYTES_MIN + 1
+    listener.tell(WatchFrames([Frame(number, b"1", [])]))
+    progress = WatchRequest(progress_request={}).SerializeToString()
+    for watch_id in range(3 * BLOCKED_REQUESTS_MAX):
+        listener.actor.watches.request(number, WatchRequest(cancel_request={"watch_id": watch_id}).SerializeToString())
+    for _ in range(BLOCKED_REQUESTS_MAX):
+        assert [stream.reading] == [True]
+        listener.actor.watches.request(number, progress)
+    assert [stream.reading] == [False]
+    listener.turn(lambda: listener.actor.watches.drained(number))
     assert [stream.reading] == [True]
 
 

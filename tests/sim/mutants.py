@@ -178,16 +178,17 @@ class KeepWrites:
         self._listener = actor
 
     def tell(self, message: Any) -> None:
-        """Forward all messages, and restore the writes that the actor drops because of a timeout."""
+        """Forward all messages, and hide the abandoned writes from the actor during its ticks."""
         listener, inbox = self._listener, self._listener.actor_inbox
         if listener.leader or not isinstance(message, Tick):
             listener.actor_ref.tell(message)
             return
         assert isinstance(inbox, SimInbox), inbox
-        kept = listener._proposals._next
+        queued = listener._proposals._queued
+        kept = queued.take_all(lambda write: write.call.done)
         inbox.dispatcher.run(lambda: inbox.hand_over(message))
-        if not listener.leader:
-            listener._proposals._next = kept
+        for write in kept:
+            queued.add(write, is_overloaded=False)
 
 
 class KeepView(SimBackend):

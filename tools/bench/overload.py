@@ -1,4 +1,4 @@
-"""Overload: clients with deadlines of 1 s offer three times the capacity for 8 s, and then 45 %.
+"""Overload: clients with deadlines of 1 s offer three times the capacity for 20 s, and then 45 %.
 
 From the last 2 s of the overload on, they make three attempts.
 Each write is a transaction of 100 puts, so that the load generator needs little of the processors.  It needs Go.

@@ -3,13 +3,13 @@
 from typing import NamedTuple
 
 from actcd.actors.serve import long_reads
-from actcd.actors.serve.writes import COMMIT_APPLY_GAP_MAX
 from actcd.net.http2.flood_protection import PATIENCE_MAX
 from actcd.net.http2.uploads import RESERVED_BYTES_MAX
 from actcd.net.http2.writer import CONGESTED_BYTES, QUEUED_BYTES_MAX
 from actcd.proto import rpc_pb2 as pb
 
 MIB = 1 << 20
+ETCD_UNAPPLIED_MAX = 5000
 DATA = {"key": b"data/", "range_end": b"data0"}
 TXN_OF_100 = pb.TxnRequest(success=[{"request_put": {"key": b"k%d" % n, "value": bytes(20)}} for n in range(100)])
 
@@ -71,7 +71,7 @@ LOADS = {
         "kept stream",
         (3000, 10_000),
     ),
-    "many puts": Load("KV/Put", pb.PutRequest(key=b"k"), 3 * COMMIT_APPLY_GAP_MAX),
+    "many puts": Load("KV/Put", pb.PutRequest(key=b"k"), 3 * ETCD_UNAPPLIED_MAX),
     "a bulk load": Load("KV/Txn", TXN_OF_100, 3000, growth_mib_max=400),
     "logins": Load("Auth/Authenticate", pb.AuthenticateRequest(name="ann", password="secret"), 3000, user="root"),
 }

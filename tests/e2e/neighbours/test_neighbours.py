@@ -10,7 +10,7 @@ from tests.e2e import releases
 from tests.e2e.client import connect
 from tests.e2e.harness import actcd
 from tests.e2e.neighbours.clients import with_go, with_grpcio
-from tests.e2e.neighbours.loads import LOADS, MIB
+from tests.e2e.neighbours.loads import LOADS, MIB, WATCH, Load
 
 pytestmark = [pytest.mark.e2e, pytest.mark.neighbours, pytest.mark.reference, pytest.mark.timeout(600)]
 
@@ -51,3 +51,10 @@ def test_a_heavy_client_and_its_neighbours_are_served(make_server, name, run, pr
         assert "connection-ended" not in server.log_tail(MIB)
     else:
         assert counts["heavy: ok"] > 0  # the load is a valid one
+
+
+def test_a_go_client_cancels_many_watchers_at_once_and_keeps_its_stream(make_server):
+    """There is no control, because the stream of etcd deadlocks."""
+    server = make_server(actcd())
+    counts = with_go([server.endpoint], Load("Watch/Watch", WATCH, 60_000, kind="cancelled watchers"))
+    assert counts.keys() == {"heavy: ok", "same connection: ok", "own connection: ok"}

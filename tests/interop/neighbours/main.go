@@ -133,6 +133,26 @@ func (j job) repeat(client *etcd.Client, goesOn func(begun int) bool) {
 	callers.Wait()
 }
 
+// cancelWatchers cancels many watchers at once. They share their stream with the watcher of a light client.
+func (j job) cancelWatchers(client *etcd.Client) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var last etcd.WatchChan
+	for range j.Count {
+		last = client.Watch(ctx, "idle")
+	}
+	cancel()
+	for range last {
+	}
+	time.Sleep(2 * time.Second)
+	note("heavy", within(patience, func(ctx context.Context) error {
+		_, isOpen := <-client.Watch(ctx, "idle", etcd.WithCreatedNotify())
+		if !isOpen {
+			return errors.New("the stream is silent")
+		}
+		return nil
+	}))
+}
+
 func main() {
 	var j job
 	must(0, json.NewDecoder(os.Stdin).Decode(&j))
@@ -140,6 +160,8 @@ func main() {
 	endSame, endOwn := light(heavy, "same connection"), light(j.connect(), "own connection")
 	if j.Kind == "overload" {
 		j.overload(heavy)
+	} else if j.Kind == "cancelled watchers" {
+		j.cancelWatchers(heavy)
 	} else {
 		j.repeat(heavy, func(begun int) bool { return begun <= j.Count })
 	}

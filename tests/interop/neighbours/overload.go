@@ -36,12 +36,10 @@ func (j job) overload(client *etcd.Client) {
 	mutex.Unlock()
 	var writers sync.WaitGroup
 	var answered, failed, failedLater atomic.Int64
-	j.offer(client, 3*capacity, 2, 1, &writers, &answered, &failed)
-	answered.Store(0)
 	began = time.Now()
-	j.offer(client, 3*capacity, 4, 1, &writers, &answered, &failed)
-	share := float64(answered.Load()) / time.Since(began).Seconds() / capacity
+	j.offer(client, 3*capacity, 18, 1, &writers, &answered, &failed)
 	j.offer(client, 3*capacity, 2, 3, &writers, &answered, &failed)
+	share := float64(answered.Load()) / time.Since(began).Seconds() / capacity
 	j.offer(client, 0.45*capacity, 2, 3, &writers, &answered, &failed)
 	j.offer(client, 0.45*capacity, 4, 3, &writers, &answered, &failedLater)
 	writers.Wait()

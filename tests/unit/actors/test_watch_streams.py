@@ -29,7 +29,7 @@ def test_a_message_is_built_only_when_the_earlier_ones_are_sent(kind, size_bytes
     number, heads = streams.open(stream), [b"a", b"b", b"c"]
     streams.send([Frame(number, head, body) for head in heads])
     for count in (1, 2, 3):
-        assert (stream.sent, stream.reading) == (heads[:count], False)
+        assert stream.sent == heads[:count]
         stream.unsent_bytes = 0
         streams.drained(number)
     assert [type(message) for message in watch.messages] == [StreamBlocked, StreamDrained]

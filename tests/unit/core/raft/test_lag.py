@@ -73,6 +73,13 @@ def test_heartbeats_carry_the_backlog_of_a_majority_of_the_voters(reports, expec
     assert {each.reject_hint for each in drain(leader).of(MessageType.HEARTBEAT)} == {expected}
 
 
+def test_entries_that_wait_for_the_members_own_disk_are_no_backlog():
+    lag = Lag(election_ticks=10, request_ticks=70)
+    for _ in range(5):
+        lag.tick(received=9, synced=4, applied=4)
+    assert lag.backlog_ticks == 0
+
+
 def test_a_follower_reports_its_backlog_and_learns_that_of_the_majority():
     follower = make_node([1, 1], commit=2)
     for _ in range(4):

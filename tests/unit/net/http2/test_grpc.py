@@ -436,11 +436,11 @@ def test_cancel() -> None:
     client.feed(client.headers(1, path="Hold"), data(1, b""), client.headers(3, path="Stream"))
     recorder = client.service.streams[0]
     recorder.stream.send(b"queued")
-    assert client.connection.queued_bytes == 11
+    assert recorder.stream.unsent_bytes == 11
     client.feed(frames.reset_frame(1, ErrorCode.CANCEL), frames.reset_frame(3, ErrorCode.CANCEL))
     assert client.service.held[0][0].done
     assert recorder.told == [Status(Code.CANCELLED, "context canceled")]
-    assert client.connection.queued_bytes == 0
+    assert recorder.stream.unsent_bytes == client.connection.queued_bytes == 0
     assert client.connection.streams == {}
 
 

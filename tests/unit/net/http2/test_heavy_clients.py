@@ -69,6 +69,18 @@ def test_unread_responses_first_delay_large_reads_and_then_all_requests():
     assert congestion == [True, False]
 
 
+def test_stalled_streams_are_no_congestion_for_other_calls():
+    """Behind a proxy, the streams of many clients share a connection."""
+    client, congestion, message = FrameClient(), [], bytes(4 << 20)
+    client.world.commons.routes.on_congestion = lambda _, is_congested: congestion.append(is_congested)
+    client.feed(frames.settings_frame({frames.SETTINGS_INITIAL_WINDOW_SIZE: 0}))
+    for number in range(80):
+        client.feed(client.headers(2 * number + 1, path="Stream"))
+        client.service.streams[-1].stream.send(message)
+    client.feed(client.headers(201, path="Hold"), data(201, b"x"))
+    assert ([request for _, request in client.service.held], congestion) == ([b"x"], [])
+
+
 def test_cancelling_streams_is_no_flood():
     client = FrameClient()
     for first in range(1, 4 * guard.PATIENCE_MAX, 200):

@@ -74,6 +74,14 @@ class Watched:
         self.client.feed(self.client.headers(1, (":path", WATCH), *deadline))
 
 
+def test_a_stream_that_opens_during_a_stop_ends_at_once() -> None:
+    watched = Watched()
+    watched.endless.close(Status(Code.UNAVAILABLE, "stopped"))
+    watched.client.feed(watched.client.headers(3, (":path", WATCH)))
+    assert watched.client.outcome(3)[1]["grpc-message"] == "stopped"
+    assert (len(watched.opened), watched.client.connection.streams) == (1, {})
+
+
 def _reset(watched: Watched) -> None:
     watched.client.feed(frames.reset_frame(1, frames.ErrorCode.CANCEL))
 

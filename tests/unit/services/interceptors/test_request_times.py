@@ -12,6 +12,7 @@ from actcd.core.metrics import Distribution
 from actcd.net.rpc import Code, Status
 from actcd.proto.rpc_pb2 import RangeRequest
 from actcd.services.interceptors.request_duration import RequestDurations
+from actcd.services.pending_write import PendingWrite
 from tests.fakes import FakeCall, FakeClock
 
 if TYPE_CHECKING:
@@ -21,6 +22,10 @@ if TYPE_CHECKING:
 
 ASKED = RangeRequest(key=b"a")
 REQUESTS, RANGES = "etcd_server_request_duration_seconds", "etcd_server_range_duration_seconds"
+
+
+def write(since_s, tag):
+    return PendingWrite(1, FakeCall(), since_s, tag, tag, None)
 
 
 class Measured:
@@ -63,13 +68,13 @@ def test_writes_are_counted_by_kind_with_the_time_of_each() -> None:
     """A batch may hold puts and transactions that arrived at different times."""
     measured = Measured()
     waited = [
-        (FakeCall(), 1.0, b"\x22", b"", None),
-        (FakeCall(), 2.0, b"\x32", b"", None),
-        (FakeCall(), 2.5, b"\x22", b"", None),
+        write(1.0, b"\x22"),
+        write(2.0, b"\x32"),
+        write(2.5, b"\x22"),
     ]
     measured.times.written(waited, 3.0)
     measured.times.written([], 4.0)
-    measured.times.failed((FakeCall(), 3.0, b"\x22", b"", None), 3.25)
+    measured.times.failed(write(3.0, b"\x22"), 3.25)
     assert measured.found(REQUESTS, "Put", "true") == (2, 2.5)
     assert measured.found(REQUESTS, "Txn", "true") == (1, 1.0)
     assert measured.found(REQUESTS, "Put", "false") == (1, 0.25)
@@ -177,7 +182,7 @@ def test_actcds_own_family_has_finer_buckets() -> None:
     """Nearly all requests are faster than etcd's first bound. Its family keeps its buckets for etcd's dashboards."""
     measured = Measured()
     for took_s in (0.0001, 0.0004, 0.0015):
-        measured.times.written([(FakeCall(), 1.0, b"\x22", b"", None)], 1.0 + took_s)
+        measured.times.written([write(1.0, b"\x22")], 1.0 + took_s)
     found = {each.family: each.value for each in measured.times.samples()}
     ours, etcds = found["actcd_request_duration_seconds"], found[REQUESTS]
     assert isinstance(ours, Distribution)

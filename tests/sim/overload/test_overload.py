@@ -1,0 +1,92 @@
+"""The protection costs no innocent write, and an overload ends when its cause ends."""
+
+import pytest
+
+from actcd.core.apply.overload import Overload
+from tests.samples import sampled
+from tests.sim.overload.mixes import Mix, Writer
+from tests.sim.overload.run import harm_of, run, writes_of
+
+FAST = 0.002
+PUTS = {"cost_s": 0.0005, "timeout_s": 5.0, "size_bytes": 4000, "lasts_s": 8.0}
+INNOCENT_MIXES = {
+    "short, costly transactions": Mix((Writer(0, 0.06, 60.0, workers=16, lasts_s=8.0), Writer(0, per_s=40, **PUTS))),
+    "a follower with a slow disk": Mix(
+        (Writer(0, per_s=40, **PUTS), Writer(2, per_s=160, **PUTS)), syncs_s=(FAST, FAST, 0.2)
+    ),
+    "an import at the leader": Mix(
+        (Writer(0, 0.015, 60.0, 14_000, workers=64, lasts_s=8.0), Writer(2, per_s=80, **PUTS)), syncs_s=(FAST,) * 3
+    ),
+    "a burst that outlasts the server's timeout": Mix((Writer(0, 0.02, 60.0, workers=600, lasts_s=0.0),)),
+}
+
+
+@pytest.mark.parametrize("name", sampled(list(INNOCENT_MIXES), "short, costly transactions"))
+def test_a_load_that_succeeds_without_the_protection_succeeds_with_it(name):
+    mix = INNOCENT_MIXES[name]
+    assert harm_of(mix) == ("", len(mix.writers))
+
+
+@pytest.mark.parametrize("seed", sampled(list(range(8)), 1))
+def test_no_innocent_client_of_a_random_mix_is_harmed(seed):
+    harm, mix, innocents_count = run(seed)
+    assert not harm, mix
+    assert innocents_count > 0
+
+
+def test_a_flood_of_impatient_writes_does_not_hold_back_patient_ones():
+    mix = Mix((Writer(0, 0.02, 0.2, per_s=60), Writer(0, per_s=40, **PUTS)))
+    assert harm_of(mix) == ("", 1)
+
+
+def test_pacing_without_evidence_is_detected(monkeypatch):
+    """The planted bug takes every backlog for an overload."""
+    weigh = Overload.weigh
+    monkeypatch.setattr(Overload, "weigh", lambda self, took_s, _, __, now_s: weigh(self, took_s, 1, [60.0], now_s))
+    assert harm_of(INNOCENT_MIXES["short, costly transactions"])[0]
+
+
+CAPACITY = 50
+OVERLOADS = {
+    "one member": ([0], {}, {}),
+    "a connection for each write": ([0], {"connections": 10_000}, {}),
+    "clients that send no deadline": ([0], {"connections": 10_000, "hides_timeout": True}, {}),
+    "a slow disk": ([0], {}, {"syncs_s": (0.2,)}),
+    "three members": ([0, 1, 2], {}, {"syncs_s": (FAST,) * 3}),
+    "one follower of three members": ([2], {}, {"syncs_s": (FAST,) * 3}),
+    "a faster follower": ([0, 1, 2], {}, {"syncs_s": (FAST,) * 3, "slowness": (1.0, 1.0, 0.7)}),
+}
+
+
+def overload(members, clients, cluster, *, is_protected=True):
+    """Return the writes of 20 s at three times the capacity, and those of the next 8 s at 45 % of it."""
+    writers = [
+        Writer(member, 1 / CAPACITY, 1.0, per_s=share * CAPACITY / len(members), **phase, **clients)
+        for share, phase in ((3.0, {"lasts_s": 20.0}), (0.45, {"begins_s": 20.0, "lasts_s": 8.0}))
+        for member in members
+    ]
+    writes = [write for each in writes_of(Mix(tuple(writers), **cluster), is_protected=is_protected) for write in each]
+    return [write for write in writes if write.began_s < 20.0], [write for write in writes if write.began_s >= 25.0]
+
+
+@pytest.mark.parametrize("name", sampled(list(OVERLOADS), "one member"))
+def test_most_of_the_capacity_is_answered_in_an_overload_and_nothing_fails_after_it(name):
+    during, after = overload(*OVERLOADS[name])
+    assert sum(not write.error for write in during) >= 0.6 * 20 * CAPACITY
+    assert {write.error for write in after} == {""}
+
+
+@pytest.mark.extended
+def test_without_the_protection_an_overload_outlasts_its_cause():
+    during, after = overload(*OVERLOADS["one member"], is_protected=False)
+    assert sum(not write.error for write in during) < 0.1 * 20 * CAPACITY
+    assert all(write.error for write in after)
+
+
+@pytest.mark.extended
+def test_a_member_that_does_not_cause_the_backlog_recovers_with_it():
+    """A burst at the leader makes the follower's writes fail. The import that goes on leaves them enough time."""
+    importer, burst = Writer(0, 0.025, 60.0, workers=24, lasts_s=12.0), Writer(0, 0.025, 60.0, workers=48, lasts_s=3.0)
+    *_, writes = writes_of(Mix((importer, burst, Writer(2, 0.0002, 1.0, per_s=80, lasts_s=12.0)), (FAST,) * 3))
+    assert any(write.error for write in writes)
+    assert {write.error for write in writes if write.began_s > 7.0} == {""}
