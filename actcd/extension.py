@@ -5,10 +5,10 @@ through ``self.node``, a ``NodeApi``.  The decorators ``page``, ``rpc``, ``strea
 """
 
 from actcd.actors.extensions.actor import ExtensionActor
-from actcd.actors.extensions.api import NodeApi
 from actcd.actors.extensions.declarations import guard, page, rpc, stream
 from actcd.actors.extensions.founding import Founding, FoundingRefused
 from actcd.actors.extensions.jobs import RetryLater
+from actcd.actors.extensions.node_api import NodeApi
 from actcd.actors.extensions.option_files import read_option_file, warn_of_option
 from actcd.actors.extensions.values import Changes, Refused, Request, Response, Write
 from actcd.actors.messages.common import SoftState

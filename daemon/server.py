@@ -388,7 +388,7 @@ def bind_listeners(config: Config, transport: MemberTls, resources: ExitStack) -
 def stop_extensions(node: MemberActors, *, patient: bool) -> None:
     """Stop the extensions while everything that they may use still runs."""
     if (actors := node.extensions.close()) is not None:
-        from actcd.actors.extensions.supervisor import STOP_TIMEOUT_S  # only needed with extensions
+        from actcd.actors.extensions.keeper import STOP_TIMEOUT_S  # only needed with extensions
         from actcd.actors.messages.extension import StopExtensions  # only needed with extensions
 
         if patient:

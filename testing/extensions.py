@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from actcd.actors.extensions.jobs import Job
 from actcd.actors.messages.metrics import Collect
+from actcd.core.extension_life_cycle import State
 
 if TYPE_CHECKING:
     from actcd.actors.extensions.dispatcher import ExtensionDispatcher
@@ -17,7 +18,7 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address
 
 STATE: Final = "actcd_extension_state"
-NOT_STARTED: Final = ("waiting", "starting")
+NOT_STARTED: Final = (State.WAITING.value, State.STARTING.value)
 FAILURES: Final = (b'"event":"extension-crashed"', b'"event":"extension-handler-failed"')
 BLOCKED_AFTER_S: Final = 3.0
 """Real seconds for one message, after which skipped time goes on without its extension: it may wait for an election."""

@@ -19,6 +19,7 @@ from actcd.cli.client.connection import Settings
 from actcd.cli.client.errors import CallError
 from actcd.client import Client
 from actcd.config.durations import format_duration
+from actcd.core.extension_life_cycle import State
 from actcd.daemon import embed
 from actcd.daemon.logging.logger import make_logger, open_stream
 from actcd.daemon.server import FutureRef, unresolved
@@ -191,7 +192,7 @@ class Node(embed.Node):
         self._store.check()
         revision = self.revision
         while True:
-            is_starting = not set(lives.states()).isdisjoint((*NOT_STARTED, "backing off"))
+            is_starting = not set(lives.states()).isdisjoint((*NOT_STARTED, State.BACKING_OFF.value))
             behind = lives.behind(revision)
             self.check_extensions()
             if not is_starting and not behind:

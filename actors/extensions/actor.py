@@ -16,8 +16,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
     from typing import Protocol, TypeVar
 
-    from actcd.actors.extensions.api import NodeApi
     from actcd.actors.extensions.founding import Founding
+    from actcd.actors.extensions.node_api import NodeApi
     from actcd.actors.messages.extension import ExtensionMessage
     from actcd.client import Client
     from actcd.core.seats.recovery import Predecessor

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
     from actcd.actors.extensions.actor import ExtensionActor
-    from actcd.actors.extensions.api import NodeApi
+    from actcd.actors.extensions.node_api import NodeApi
     from actcd.actors.runtime.actor import Dispatcher
 
     Constructor = Callable[[Dispatcher, NodeApi], ExtensionActor]

@@ -39,8 +39,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from actcd.actors.extensions.actor import ExtensionActor
-    from actcd.actors.extensions.api import NodeApi
-    from actcd.actors.extensions.lives import ExtensionSpec
+    from actcd.actors.extensions.node_api import NodeApi
+    from actcd.actors.extensions.spec import ExtensionSpec
     from actcd.actors.messages.extension import SupervisorMessage
     from actcd.actors.runtime.actor import NodeActor
     from actcd.actors.runtime.address import Address

@@ -8,11 +8,11 @@ from __future__ import annotations
 from functools import partial
 from itertools import groupby
 from math import inf
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, Protocol
 from urllib.parse import quote
 
 from actcd.actors.extensions.cursors import Cursor
-from actcd.actors.extensions.jobs import Job, attempt
+from actcd.actors.extensions.jobs import Job, JobNode, attempt
 from actcd.actors.extensions.values import Changes
 from actcd.actors.messages.extension import StreamEnded, WatchUpdate
 from actcd.client.errors import Compacted, Unavailable
@@ -23,7 +23,8 @@ from actcd.services.extension_routes import CURSORS
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from actcd.actors.extensions.api import ExtensionInfo, NodeApi
+    from actcd.actors.extensions.info import ExtensionInfo
+    from actcd.actors.extensions.links import Links
     from actcd.proto.rpc_pb2 import WatchResponse
 
 PAUSE_FIRST_S: Final = 0.25
@@ -36,12 +37,29 @@ READ_KEYS_MAX: Final = 64
 """A reload reads about READ_BYTES at a time. A range can be limited only by keys, whose sizes are not known before."""
 
 
+class FollowerNode(JobNode, Protocol):
+    """The part of NodeApi that a Follower uses."""
+
+    links: Links
+    followers: list[Follower]
+
+    def watch(self, key: bytes, range_end: bytes, *, start_revision: int, prev_kv: bool) -> int: ...
+
+    def send(self, token: int, message: bytes) -> None: ...
+
+    def close(self, token: int) -> None: ...
+
+    def later(self, delay_s: float, message: object) -> None: ...
+
+    def every(self, interval_s: float, job: Callable[[], object]) -> None: ...
+
+
 class Follower:
     """Delivers the changes of a prefix on the extension's thread; see `NodeApi.follow`. Unrelated to raft's role."""
 
     def __init__(
         self,
-        node: NodeApi,
+        node: FollowerNode,
         info: ExtensionInfo,
         prefix: str | bytes,
         handler: Callable[[Changes], object],
@@ -66,7 +84,7 @@ class Follower:
         self._client = node.links.client
         self._prefix = decode(encode(prefix))
         self._handler = handler
-        self.cursor_key = None if cursor is None else _cursor_key(node, cursor, self._prefix)
+        self.cursor_key = None if cursor is None else _cursor_key(info, node.links, cursor, self._prefix)
         """The key that has the position; None if it is not kept."""
         if self.cursor_key and any(each.cursor_key == self.cursor_key for each in node.followers):
             raise ValueError(f"{self._prefix} is followed twice: give each a cursor of its own")
@@ -186,7 +204,7 @@ class Follower:
         self._handler(changes)
         self._reload_revision = 0
         self.revision, self._pause_s, self._is_behind = changes.revision, PAUSE_FIRST_S, False
-        now_s = self._node.clock.monotonic_s()
+        now_s = self._info.clock.monotonic_s()
         if changes.is_reload or (self._store_at_s is not None and now_s >= self._store_at_s):
             self._store()  # the timer waits behind the changes in the mailbox
         elif self._store_at_s is None:
@@ -216,8 +234,8 @@ class Follower:
             self._store()
 
 
-def _cursor_key(node: NodeApi, cursor: str, prefix: str) -> str:
-    owner = node.name.partition("-")[0]  # the number after the class's name depends on the order of the entries
+def _cursor_key(info: ExtensionInfo, links: Links, cursor: str, prefix: str) -> str:
+    owner = info.name.partition("-")[0]  # the number after the class's name depends on the order of the entries
     name = f":{quote(cursor, safe='')}" if cursor else ""
-    member = "" if node.links.is_bound_to_term else f"@{quote(node.member_name, safe='')}"
+    member = "" if links.is_bound_to_term else f"@{quote(info.member_name, safe='')}"
     return f"{CURSORS}{owner}{name}{member}/{prefix}"

@@ -41,8 +41,8 @@ from actcd.services.gateway.calls import HTTP_STATUS, error_body
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from actcd.actors.extensions.api import NodeApi
     from actcd.actors.extensions.declarations import Declared, Route
+    from actcd.actors.extensions.node_api import NodeApi
     from actcd.actors.messages.extension import WriteRequest
     from actcd.proto.rpc_pb2 import DeleteRangeRequest
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from heapq import heappop, heappush
 from math import inf
 from threading import Lock
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 import pykka
 
@@ -13,8 +13,10 @@ from actcd.client.errors import EtcdError
 
 if TYPE_CHECKING:
     from collections.abc import Callable
+    from threading import Event
 
-    from actcd.actors.extensions.api import ExtensionInfo, NodeApi
+    from actcd.actors.extensions.info import ExtensionInfo
+    from actcd.actors.extensions.log import ExtensionLogger
     from actcd.actors.runtime.address import AnyDelivery
 
 NO_REPLY: Final = (pykka.ActorDeadError, pykka.Timeout)
@@ -63,7 +65,16 @@ class RetryLater(OSError):
         self.wait_s = float(wait_s)
 
 
-def attempt(node: NodeApi, work: Callable[[], object], wait_s: float) -> float | None:
+class JobNode(Protocol):
+    """The part of NodeApi that repeated work needs."""
+
+    stopping: Event
+
+    @property
+    def logger(self) -> ExtensionLogger: ...
+
+
+def attempt(node: JobNode, work: Callable[[], object], wait_s: float) -> float | None:
     """Call *work*. After an error of the store, another actor or system, return the time to wait: *wait_s* or more."""
     try:
         work()

@@ -17,7 +17,7 @@ from actcd.actors.messages.extension import RegistryRead
 if TYPE_CHECKING:
     from prometheus_client import CollectorRegistry
 
-    from actcd.actors.extensions.api import ExtensionInfo
+    from actcd.actors.extensions.info import ExtensionInfo
     from actcd.actors.messages.extension import SupervisorMessage
     from actcd.actors.runtime.address import Address
     from actcd.core.metrics import Sample

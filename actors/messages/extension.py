@@ -17,7 +17,6 @@ if TYPE_CHECKING:
     import socket
     from collections.abc import Mapping, Sequence
 
-    from actcd.actors.extensions.lives import ExtensionSpec
     from actcd.actors.runtime.actor_report import ActorReport
     from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.auth.rules import AuthInfo, AuthRules
@@ -210,14 +209,6 @@ class TrackedMessage(NamedTuple):
 
 
 # -- to the ExtensionSupervisor ------------------------------------------------------------------------------------
-
-
-class Configure(NamedTuple):
-    """Run these extensions, by their numbers: start new ones, restart changed ones, and stop all others."""
-
-    kinds: Mapping[int, ExtensionSpec]
-    announcements: Sequence[AnyDelivery] = ()
-    """Sent first, so that a listener has the new guards before any verdict of theirs: a number can change its owner."""
 
 
 class StartExtensions(NamedTuple):
@@ -502,47 +493,37 @@ class Describe(NamedTuple):
     requester: Requester
 
 
-SupervisorMessage = (
-    StartExtensions
-    | StopExtensions
-    | SetListener
-    | Configure
-    | Connect
-    | ExtensionCrashed
-    | StillStopping
-    | WriteReceived
-    | RequestWithdrawn
+FromLife = MakeCall | OpenStream | SendToStream | CloseStream | Connect | SendResponse | SendStreamMessage | Ack
+FromClient = (
+    HttpRequestReceived | CallReceived | WriteReceived | RequestWithdrawn | StreamReceived | ClientMessage | ClientLeft
+)
+ReportMessage = (
+    PublishMetrics
+    | SlowRequestEnded
+    | GatherMetrics
+    | Reply
+    | ReportActors
+    | Describe
+    | Collect
     | RegistryRead
     | ScrapeTimeout
-    | MakeCall
-    | OpenStream
-    | GatherMetrics
-    | ReportActors
-    | SendToStream
-    | CloseStream
-    | Ack
-    | SendResponse
-    | ExtensionStarted
-    | ExtensionQuits
-    | ExtensionEnded
+)
+LifeMessage = (
+    SoftState
+    | SetListener
+    | StartExtensions
     | RestartExtension
     | StillStarting
+    | ExtensionCrashed
+    | ExtensionQuits
+    | StillStopping
+    | ExtensionEnded
+    | StopExtensions
     | StopNext
     | StopTimeout
-    | HttpRequestReceived
-    | CallReceived
-    | StreamReceived
-    | ClientMessage
-    | ClientLeft
-    | SendStreamMessage
-    | PublishMetrics
-    | CallEnded
-    | SlowRequestEnded
-    | Describe
-    | SoftState
-    | Collect
-    | Reply
 )
+SupervisorMessage = CallEnded | FromLife | FromClient | ReportMessage | ExtensionStarted | LifeMessage
+"""The supervisor also receives Configure, of extension_config.py."""
 
 # -- to a listener, inside FromExtensions --------------------------------------------------------------------------
 

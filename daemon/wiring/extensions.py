@@ -5,13 +5,14 @@ from __future__ import annotations
 from random import Random
 from typing import TYPE_CHECKING
 
-from actcd.actors.extensions.api import ExtensionInfo
 from actcd.actors.extensions.cursors import Origin
 from actcd.actors.extensions.directory import Directory
 from actcd.actors.extensions.dispatcher import ExtensionDispatcher
-from actcd.actors.extensions.lives import ExtensionSpec
+from actcd.actors.extensions.info import ExtensionInfo
+from actcd.actors.extensions.spec import ExtensionSpec
 from actcd.actors.extensions.supervisor import ExtensionSupervisor
-from actcd.actors.messages.extension import Configure, StartExtensions
+from actcd.actors.messages.extension import StartExtensions
+from actcd.actors.messages.extension_config import Configure
 from actcd.actors.messages.serve import SetExtensions
 from actcd.actors.runtime.address import Delivery
 from actcd.daemon.bootstrap.restored_revision import restored_revision
@@ -44,7 +45,7 @@ class ExtensionActors:
         self.directory = env.directory or Directory()
         self._numbers: dict[str, int] = {}
         """By name. An extension keeps its number when its entry changes, so that requests in flight find it."""
-        self.supervisor: Address[SupervisorMessage] = wiring.spawn(
+        self.supervisor: Address[SupervisorMessage | Configure] = wiring.spawn(
             ExtensionSupervisor,
             raft=refs.raft,
             metrics=refs.metrics,

@@ -14,14 +14,9 @@ from actcd.actors.extensions.backend import SupervisorBackend
 from actcd.actors.extensions.declarations import Declared
 from actcd.actors.extensions.incoming_requests import ASKED_MAX
 from actcd.actors.extensions.inprocess import InternalTokenProvider
-from actcd.actors.extensions.supervisor import (
-    BACK_OFF_MAX_S,
-    START_SLOW_S,
-    STOP_TIMEOUT_S,
-    WELL_AFTER_S,
-    ExtensionSpec,
-    ExtensionSupervisor,
-)
+from actcd.actors.extensions.keeper import STOP_TIMEOUT_S
+from actcd.actors.extensions.spec import ExtensionSpec
+from actcd.actors.extensions.supervisor import ExtensionSupervisor
 from actcd.actors.messages.common import Reply, SoftState
 from actcd.actors.messages.extension import (
     Actors,
@@ -29,7 +24,6 @@ from actcd.actors.messages.extension import (
     Caller,
     CallResult,
     ClientStreamClosed,
-    Configure,
     Metrics,
     ObservedCalls,
     PageRequest,
@@ -44,6 +38,7 @@ from actcd.actors.messages.extension import (
     StreamOpened,
     WatchUpdate,
 )
+from actcd.actors.messages.extension_config import Configure
 from actcd.actors.messages.metrics import Collect, Collected, Gather
 from actcd.actors.messages.raft import ObserveRole
 from actcd.actors.runtime.actor import NodeActor
@@ -51,6 +46,7 @@ from actcd.actors.runtime.actor_report import ActorReport
 from actcd.actors.runtime.address import Delivery
 from actcd.core.auth.rules import ANONYMOUS, NO_RULES, AuthInfo
 from actcd.core.errors import AuthOldRevision, TooManyRequests
+from actcd.core.extension_life_cycle import BACK_OFF_MAX_S, START_SLOW_S, WELL_AFTER_S
 from actcd.core.metrics import Sample
 from actcd.core.seats.failing_extensions import failing_extensions
 from actcd.core.types import MemberId, Term

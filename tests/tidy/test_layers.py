@@ -190,6 +190,16 @@ def test_modules_of_messages_import_each_other_without_circles() -> None:
     assert set(TopologicalSorter(graph).static_order()) >= graph.keys()
 
 
+def test_the_modules_that_run_extensions_import_each_other_without_circles() -> None:
+    """Imports for type checking count, too, and so do circles through the modules of messages."""
+    graph = {
+        f"actcd.actors.{package}.{path.stem}": set(named_imports(path))
+        for package in ("extensions", "messages")
+        for path in modules(f"actors/{package}")
+    }
+    assert set(TopologicalSorter(graph).static_order()) >= graph.keys()
+
+
 def test_the_packages_of_the_archive_import_one_way() -> None:
     """Writers and readers share the packages below them, and do not know each other."""
     levels = {"format": 0, "buckets": 1, "timelines": 2, "reading": 3, "writing": 3}

@@ -1,0 +1,38 @@
+"""ExtensionInfo: what the member gives an extension for all its lives."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from random import Random
+from typing import TYPE_CHECKING, Any
+
+from actcd.actors.extensions.cursors import Origin
+from actcd.actors.extensions.directory import Directory
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    import structlog
+
+    from actcd.actors.runtime.address import AnyDelivery
+    from actcd.core.clock import Clock
+    from actcd.core.types import MemberId
+
+
+@dataclass(frozen=True, slots=True)
+class ExtensionInfo:
+    """The constant properties of an extension, which stay the same when it is restarted."""
+
+    name: str
+    """Its name in the log and in metrics."""
+    options: Any
+    """An instance of the extension's Options."""
+    member_id: MemberId
+    member_name: str
+    origin: Origin = field(default_factory=Origin, kw_only=True)
+    random: Random = field(default_factory=Random, kw_only=True)
+    directory: Directory = field(default_factory=Directory, kw_only=True)
+    logger: structlog.stdlib.BoundLogger
+    clock: Clock
+    later: Callable[[float, AnyDelivery], None]
+    is_restored: bool = False

@@ -1,0 +1,267 @@
+"""Starts, restarts and stops the extensions of a member, as their life cycles decide."""
+
+from __future__ import annotations
+
+from itertools import count
+from typing import TYPE_CHECKING, Final, assert_never
+
+from actcd.actors.extensions.dispatcher import ExtensionDispatcher
+from actcd.actors.extensions.lives import Extension, Life
+from actcd.actors.extensions.node_api import NodeApi
+from actcd.actors.extensions.shutdown import Shutdown
+from actcd.actors.messages.common import SoftState
+from actcd.actors.messages.extension import (
+    ExtensionCrashed,
+    ExtensionEnded,
+    ExtensionQuits,
+    LifeBegan,
+    LifeEnded,
+    RestartExtension,
+    SetListener,
+    StartExtensions,
+    StillStarting,
+    StillStopping,
+    StopExtensions,
+    StopNext,
+    StopTimeout,
+)
+from actcd.actors.messages.extension_config import Configure
+from actcd.actors.messages.serve import FromExtensions
+from actcd.actors.runtime.address import Delivery
+from actcd.core.extension_life_cycle import START_SLOW_S, State
+from actcd.services.extension_routes import AUTHOR, LED_TERM
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+
+    import structlog
+
+    from actcd.actors.extensions.spec import ExtensionSpec
+    from actcd.actors.messages.extension import LifeMessage, ListenerMessage, SupervisorMessage
+    from actcd.actors.runtime.address import Address, AnyDelivery
+    from actcd.core.clock import Clock
+
+STOP_TIMEOUT_S: Final = 5.0
+"""Time for one life to end, and for all together when the member stops. Those that take longer are abandoned."""
+
+
+class LifeKeeper:
+    """Belongs to ExtensionSupervisor. Owns the extensions and their lives."""
+
+    def __init__(
+        self,
+        supervisor: Address[SupervisorMessage],
+        clock: Clock,
+        later: Callable[[float, AnyDelivery], None],
+        launch: Callable[[ExtensionDispatcher], None],
+        logger: structlog.stdlib.BoundLogger,
+    ) -> None:
+        self.extensions: dict[int, Extension] = {}
+        """By their numbers, including removed ones."""
+        self._supervisor = supervisor
+        self._clock = clock
+        self._later = later
+        self._launch = launch
+        self._logger = logger
+        self._lives: dict[int, tuple[Extension, Life]] = {}
+        """By their numbers."""
+        self._life_numbers = count(1)
+        self._member: SetListener | None = None
+        self._role: SoftState | None = None
+        self._may_start = False
+        self._shutdown: Shutdown | None = None
+
+    def configured(self) -> list[Extension]:
+        return [extension for extension in self.extensions.values() if not extension.is_removed]
+
+    def connected(self, life: int) -> tuple[Extension, Life] | None:
+        """Return the life with this number and its extension, unless it has ended or is cut off."""
+        found = self._lives.get(life)
+        return None if found is None or found[1].is_cut_off else found
+
+    def connected_lives(self) -> list[Life]:
+        return [life for _, life in self._lives.values() if not life.is_cut_off]
+
+    def tell_listener(self, message: ListenerMessage) -> None:
+        """Send *message* to the listener that serves the calls of extensions."""
+        assert self._member is not None, "no extension starts without it"
+        self._member.listener.tell(FromExtensions(message))
+
+    def take(self, message: LifeMessage | Configure) -> None:
+        match message:
+            case SoftState():
+                self._role = message
+                self._reconcile()
+                for life in self.connected_lives():
+                    life.tell_role(message)
+            case SetListener():
+                had_auth, self._member = self._member is not None and self._member.has_auth, message
+                if not had_auth:
+                    self._warn_of_open_routes(self.configured())
+                self._reconcile()
+            case Configure():
+                for announcement in message.announcements:
+                    announcement.send()
+                self._configure(message.kinds)
+            case StartExtensions():
+                self._may_start = True
+                self._reconcile()
+            case RestartExtension():
+                self.extensions[message.number].cycle.end_back_off(message.restarts)
+                self._reconcile()
+            case StillStarting() | ExtensionCrashed() | ExtensionQuits() | StillStopping() | ExtensionEnded():
+                if message.life in self._lives:
+                    self._take_for_life(message, *self._lives[message.life])
+            case StopExtensions():
+                self._may_start = False
+                self._remind(STOP_TIMEOUT_S, StopTimeout())
+                self._shutdown = Shutdown(list(self.extensions.values()), self._stop, self._remind, message.after)
+                self._shutdown.begin(STOP_TIMEOUT_S)
+            case StopNext():
+                assert self._shutdown is not None, "only a shutdown sends it"
+                self._shutdown.note_delay(message.life)
+            case StopTimeout():
+                for extension, life in list(self._lives.values()):
+                    self._abandon(extension, life)
+            case _:
+                assert_never(message)
+
+    def note_start(self, life: int) -> Extension | None:
+        """Record that the setup of *life* has finished, and return its extension; None if the life has ended."""
+        if life not in self._lives:
+            return None
+        extension, _ = self._lives[life]
+        extension.cycle.note_start()
+        self._logger.info("started an extension", extension=extension.name)
+        extension.flush_audit()
+        return extension
+
+    def _take_for_life(
+        self,
+        message: StillStarting | ExtensionCrashed | ExtensionQuits | StillStopping | ExtensionEnded,
+        extension: Extension,
+        life: Life,
+    ) -> None:
+        match message:
+            case StillStarting():
+                if extension.cycle.state is State.STARTING:
+                    self._logger.warning("an extension has not started yet", extension=extension.name)
+            case ExtensionCrashed():
+                self._logger.error(
+                    "an extension crashed", extension=extension.name, error=message.error, stacktrace=message.stacktrace
+                )
+                extension.cycle.note_crash(message.kind)
+                life.incoming.reject_all("the extension has stopped")
+                self._stop(extension)
+            case ExtensionQuits():
+                extension.cycle.note_quit()
+                self._stop(extension)
+            case StillStopping():
+                self._abandon(extension, life)
+            case ExtensionEnded():
+                self._end(extension, life)
+            case _:
+                assert_never(message)
+
+    def _configure(self, kinds: Mapping[int, ExtensionSpec]) -> None:
+        changed = {}
+        for number, kind in kinds.items():
+            extension = self.extensions.pop(number, None)
+            if extension is None or extension.kind.declared is not kind.declared:  # each loaded entry has its own
+                extension = changed[number] = extension or Extension(number, kind)
+                extension.kind = kind
+            self.extensions[number] = extension
+        for number, extension in self.extensions.items():
+            extension.is_removed = number not in kinds
+            if extension.is_removed or number in changed:
+                self._stop(extension)
+                extension.cycle.reconfigure()
+        self._warn_of_open_routes(list(changed.values()))
+        self._reconcile()
+
+    def _warn_of_open_routes(self, extensions: Sequence[Extension]) -> None:
+        for extension in extensions:
+            if extension.kind.open_routes and self._member is not None and self._member.has_auth:
+                self._logger.warning(
+                    "an extension serves clients without a login; require-login in its entry closes its routes",
+                    extension=extension.name,
+                    routes=extension.kind.open_routes,
+                )
+
+    def _reconcile(self) -> None:
+        """End the lives whose terms are over, and start the extensions that should run."""
+        led_term = self._role.term if self._role is not None and self._role.is_leader else 0
+        new: list[Life] = []
+        for extension in self.extensions.values():
+            kind, cycle = extension.kind, extension.cycle
+            if extension.life is not None:
+                if cycle.has_lost_term(led_term):
+                    self._cut_off(extension.life)
+                    self._stop(extension)
+            elif self._may_start and self._member is not None and not extension.is_removed:
+                term = led_term if kind.leader_only else 0
+                if (kind.leader_only and not led_term) or (self._member.is_learner and not kind.runs_on_learners):
+                    cycle.stand_by()
+                elif cycle.may_begin(term):
+                    new.append(self._begin(extension, term))
+        for life in new:  # last, so that extensions that start together can reach each other at once
+            self._launch(life.dispatcher)
+
+    def _begin(self, extension: Extension, led_term: int) -> Life:
+        number, kind = next(self._life_numbers), extension.kind
+        metadata = {AUTHOR: str(extension.number), **({LED_TERM: str(led_term)} if led_term else {})}
+        node = NodeApi(kind.info, number, self._supervisor, metadata)
+        life = extension.life = Life(number, ExtensionDispatcher(kind, node, number, self._supervisor))
+        extension.cycle.begin(led_term, self._clock.monotonic_s())
+        kind.info.directory.publish(extension.name, life.dispatcher.inbox)
+        self._lives[number] = extension, life
+        if self._role is not None:
+            life.tell_role(self._role)
+        self.tell_listener(LifeBegan(number, life.dispatcher, metadata))
+        self._remind(START_SLOW_S, StillStarting(number))
+        return life
+
+    def _stop(self, extension: Extension) -> None:
+        """Let the current life end, if there is one. It is abandoned if it takes too long."""
+        life, cycle = extension.life, extension.cycle
+        if life is not None and cycle.state is not State.STOPPING:
+            if not cycle.has_crashed and not life.is_cut_off:
+                # send the rest of the calls, even if the previous message has not been processed
+                extension.audit.acknowledge()
+                extension.flush_audit()
+            life.dispatcher.stop()
+            self._remind(STOP_TIMEOUT_S, StillStopping(life.number))
+        cycle.stop()
+
+    def _abandon(self, extension: Extension, life: Life) -> None:
+        self._logger.warning("an extension did not stop in time and is abandoned", extension=extension.name)
+        self._end(extension, life)
+
+    def _end(self, extension: Extension, life: Life) -> None:
+        del self._lives[life.number]
+        extension.life = None
+        self._cut_off(life)
+        extension.audit.end_life()
+        wait_s = extension.cycle.end(self._clock.monotonic_s(), may_restart=self._shutdown is None)
+        if wait_s is None:
+            self._logger.info("stopped an extension", extension=extension.name)
+            if self._shutdown is not None:
+                self._shutdown.note_end(life.number)
+            self._reconcile()
+        else:
+            restarts = extension.cycle.restarts
+            self._logger.warning(
+                "an extension will be restarted", extension=extension.name, wait_s=wait_s, restarts=restarts
+            )
+            self._remind(wait_s, RestartExtension(extension.number, restarts))
+
+    def _cut_off(self, life: Life) -> None:
+        """End all requests of a life, in both directions, and drop its mailbox."""
+        if not life.is_cut_off:
+            life.is_cut_off = True
+            life.dispatcher.cut_off()
+            life.incoming.reject_all("the extension has stopped")
+            self.tell_listener(LifeEnded(life.number))
+
+    def _remind(self, delay_s: float, message: LifeMessage) -> None:
+        self._later(delay_s, Delivery(self._supervisor, message))

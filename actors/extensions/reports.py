@@ -1,0 +1,122 @@
+"""Metrics and statistics: those of the extensions for the member, and those of the member for extensions."""
+
+from __future__ import annotations
+
+from collections import deque
+from itertools import count
+from typing import TYPE_CHECKING, Final, assert_never
+
+from actcd.actors.messages.common import Reply
+from actcd.actors.messages.extension import (
+    Actors,
+    Describe,
+    GatherMetrics,
+    Metrics,
+    PublishMetrics,
+    RegistryRead,
+    ReportActors,
+    ScrapeTimeout,
+    SlowRequestEnded,
+    TrackedMessage,
+)
+from actcd.actors.messages.metrics import Collect, Gather
+from actcd.core.metrics import Sample
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from actcd.actors.extensions.keeper import LifeKeeper
+    from actcd.actors.extensions.lives import Extension
+    from actcd.actors.extensions.scrapes import Scrapes
+    from actcd.actors.messages.extension import ReportMessage
+    from actcd.actors.messages.metrics import MetricsMessage
+    from actcd.actors.runtime.actor_report import ActorReport
+    from actcd.actors.runtime.address import Address
+    from actcd.core.clock import Clock
+    from actcd.services.interceptors.slow_requests import SlowRequest
+
+SLOW_MAX: Final = 100
+"""Number of recent slow requests that are kept for extensions."""
+
+
+class Reports:
+    """Belongs to ExtensionSupervisor."""
+
+    def __init__(
+        self,
+        supervisor: Address[Reply],
+        keeper: LifeKeeper,
+        scrapes: Scrapes,
+        metrics: Address[MetricsMessage],
+        report: Callable[[], Sequence[ActorReport]],
+        clock: Clock,
+    ) -> None:
+        self._supervisor = supervisor
+        self._keeper = keeper
+        self._scrapes = scrapes
+        self._metrics = metrics
+        self._report = report
+        self._clock = clock
+        self._tokens = count(1)
+        self._gathering: dict[int, GatherMetrics] = {}
+        """Pending requests of extensions for metrics, by the token of the request to MetricsActor."""
+        self._slow: deque[SlowRequest] = deque(maxlen=SLOW_MAX)
+
+    def take(self, message: ReportMessage) -> None:
+        match message:
+            case PublishMetrics():
+                if (found := self._keeper.connected(message.life)) is not None:
+                    found[1].samples = message.samples
+            case SlowRequestEnded():
+                self._slow.append(message.request)
+            case GatherMetrics():
+                self._gathering[token := next(self._tokens)] = message
+                self._metrics.tell(Gather(token, self._supervisor))
+            case Reply():
+                asked, outcome = self._gathering.pop(message.token), message.outcome
+                assert isinstance(outcome, tuple), type(outcome)
+                self._answer(asked.life, Metrics(asked.token, outcome, tuple(self._slow)))
+            case ReportActors():
+                self._answer(message.life, Actors(message.token, self._report(), self._statuses()))
+            case Describe():
+                message.requester.respond(self._statuses())
+            case Collect():
+                now_s = self._clock.monotonic_s()
+                samples = [sample for each in self._keeper.configured() for sample in _samples(each, now_s)]
+                self._scrapes.begin(message, samples, self._keeper.connected_lives())
+            case RegistryRead() | ScrapeTimeout():
+                self._scrapes.take(message)
+            case _:
+                assert_never(message)
+
+    def _answer(self, life: int, answer: Metrics | Actors) -> None:
+        if (found := self._keeper.connected(life)) is not None:
+            found[1].dispatcher.tell(TrackedMessage(answer))
+
+    def _statuses(self) -> list[dict[str, object]]:
+        return [_status(extension) for extension in self._keeper.configured()]
+
+
+def _status(extension: Extension) -> dict[str, object]:
+    """Return the state of *extension* as in /debug/vars."""
+    return {
+        "name": extension.name,
+        "actor": extension.kind.actor,
+        "state": extension.cycle.state.value,
+        "restarts": extension.cycle.restarts,
+        "last_error": extension.cycle.last_error,
+        "mailbox_depth": 0 if extension.life is None else extension.life.dispatcher.depth,
+        "calls_lost": extension.audit.lost_in_all,
+    }
+
+
+def _samples(extension: Extension, now_s: float) -> list[Sample]:
+    name, life, cycle = extension.name, extension.life, extension.cycle
+    return [
+        Sample("actcd_extension_state", 1, (name, cycle.state.value)),
+        Sample("actcd_extension_failing", int(cycle.is_failing(now_s)), (name,)),
+        Sample("actcd_extension_restarts_total", cycle.restarts, (name,)),
+        Sample("actcd_extension_mailbox_depth", 0 if life is None else life.dispatcher.depth, (name,)),
+        Sample("actcd_extension_calls_lost_total", extension.audit.lost_in_all, (name,)),
+        *(life.samples if life is not None else ()),
+    ]

@@ -1,0 +1,30 @@
+"""ExtensionSpec: what the supervisor needs to run an extension."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from actcd.actors.extensions.declarations import Declared
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from actcd.actors.extensions.constructors import Constructor
+    from actcd.actors.extensions.info import ExtensionInfo
+
+
+@dataclass(frozen=True, slots=True)
+class ExtensionSpec:
+    """A configured extension."""
+
+    info: ExtensionInfo
+    make: Constructor
+    actor: str
+    """The actor's name as in the configuration."""
+    observes: bool
+    declared: Declared = field(default_factory=Declared)
+    leader_only: bool = False
+    runs_on_learners: bool = False
+    open_routes: Sequence[str] = ()
+    """Routes that serve anonymous clients, although neither their author nor the operator has said so."""

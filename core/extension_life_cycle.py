@@ -1,0 +1,120 @@
+"""The life cycle of one extension: when it starts, when it is restarted, and whether it counts as failing."""
+
+from __future__ import annotations
+
+from enum import Enum
+from typing import Final
+
+BACK_OFF_FIRST_S: Final = 0.5
+BACK_OFF_MAX_S: Final = 60.0
+WELL_AFTER_S: Final = 60.0
+"""After running this long, an extension no longer counts as failing, and restarts with the shortest back-off."""
+
+START_SLOW_S: Final = 10.0
+"""An extension that takes longer to start is logged, and counts as failing."""
+
+
+class State(Enum):
+    """The values appear in metrics and in /debug/vars."""
+
+    WAITING = "waiting"
+    """It may start as soon as the member serves clients."""
+    STANDBY = "standby"
+    """It waits for its member to become the leader or a voter."""
+    STARTING = "starting"
+    RUNNING = "running"
+    STOPPING = "stopping"
+    STOPPED = "stopped"
+    BACKING_OFF = "backing off"
+
+
+_WITH_LIFE: Final = (State.STARTING, State.RUNNING, State.STOPPING)
+
+
+class LifeCycle:
+    """The state of an extension across its lives. A life lasts from `begin` to `end`."""
+
+    def __init__(self) -> None:
+        self.state = State.WAITING
+        self.restarts = 0
+        self.last_error = ""
+        """Type of the exception that caused the latest crash. The log contains the details."""
+        self._led_term = 0
+        """The term that the latest life is bound to; 0 unless the extension runs only on the leader."""
+        self._began_s = 0.0
+        self._back_off_s = BACK_OFF_FIRST_S
+        self._has_crashed = False
+        """Whether a crash ends the latest life."""
+        self._follows_crash = False
+        """Whether a crash has ended the life before."""
+        self._has_quit = False
+        """Whether Pykka's `stop` ends the latest life. No other one starts for the same `_led_term`."""
+
+    def reconfigure(self) -> None:
+        """Forget earlier failures, because the entry has changed. The caller stops the current life."""
+        self._back_off_s, self._follows_crash, self._has_quit = BACK_OFF_FIRST_S, False, False
+        if self.state not in _WITH_LIFE:
+            self.state = State.WAITING
+
+    def stand_by(self) -> None:
+        """Record that the member's role does not let the extension run. A back-off ends first."""
+        if self.state is not State.BACKING_OFF:
+            self.state, self._follows_crash = State.STANDBY, False
+
+    def may_begin(self, led_term: int) -> bool:
+        """Whether a life that is bound to *led_term* may begin; 0 is no term."""
+        if self.state in _WITH_LIFE or self.state is State.BACKING_OFF:
+            return False
+        return not (self._has_quit and led_term == self._led_term)
+
+    def begin(self, led_term: int, now_s: float) -> None:
+        self.state, self._led_term, self._began_s = State.STARTING, led_term, now_s
+        self._has_crashed = self._has_quit = False
+
+    def has_lost_term(self, led_term: int) -> bool:
+        """Whether the current life is bound to another term than *led_term*, which the member leads; 0 is none."""
+        return self._led_term not in {0, led_term}
+
+    def note_start(self) -> None:
+        if self.state is State.STARTING:
+            self.state = State.RUNNING
+
+    def note_crash(self, error_type: str) -> None:
+        """Record an exception. It causes a back-off, unless the life was stopping anyway. The caller stops the life."""
+        self.last_error, self._has_crashed = error_type, self.state is not State.STOPPING
+
+    def note_quit(self) -> None:
+        """Record Pykka's `stop`, unless the life was stopping anyway. The caller stops the life."""
+        self._has_quit = self.state is not State.STOPPING
+
+    @property
+    def has_crashed(self) -> bool:
+        return self._has_crashed
+
+    def stop(self) -> None:
+        """Let the current life end. Without one, also end a back-off."""
+        self.state = State.STOPPING if self.state in _WITH_LIFE else State.STOPPED
+
+    def end(self, now_s: float, *, may_restart: bool) -> float | None:
+        """Record the end of the life. After a crash, return the seconds until `end_back_off`."""
+        self._follows_crash = self._has_crashed
+        if not (self._has_crashed and may_restart):
+            self.state = State.STOPPED
+            return None
+        wait_s = BACK_OFF_FIRST_S if now_s - self._began_s >= WELL_AFTER_S else self._back_off_s
+        self.state, self._back_off_s = State.BACKING_OFF, min(2 * wait_s, BACK_OFF_MAX_S)
+        self.restarts += 1
+        return wait_s
+
+    def end_back_off(self, restarts: int) -> None:
+        """End the back-off that has followed crash number *restarts*, if it still lasts."""
+        if self.state is State.BACKING_OFF and self.restarts == restarts:
+            self.state = State.WAITING
+
+    def is_failing(self, now_s: float) -> bool:
+        """Whether the extension should run but does not, or has only just started again after a crash."""
+        if self.state not in _WITH_LIFE:
+            return self.state is State.BACKING_OFF or (self.state is State.STOPPED and self._has_quit)
+        age_s = now_s - self._began_s
+        is_stuck = self.state is State.STARTING and age_s >= START_SLOW_S
+        return is_stuck or self._has_crashed or (self._follows_crash and age_s < WELL_AFTER_S)
