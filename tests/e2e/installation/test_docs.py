@@ -80,10 +80,27 @@ def test_the_examples_of_extensions_pass_strict_mypy_once_they_are_annotated(tmp
     for name, source in sources.items():
         (tmp_path / name).write_text(annotated(source))
     (tmp_path / "typed_options.py").write_text(TYPED_OPTIONS)
-    command = [sys.executable, "-m", "mypy", "--strict", "--follow-imports=silent", *map(str, tmp_path.glob("*.py"))]
-    checked = subprocess.run(
-        [*command, f"--cache-dir={tmp_path / 'cache'}"], cwd=ROOT, capture_output=True, text=True, check=False
+    check_types(tmp_path)
+
+
+@pytest.mark.extended
+@pytest.mark.long
+def test_all_examples_pass_strict_mypy_apart_from_annotations_and_the_names_of_earlier_ones(tmp_path: Path) -> None:
+    for page in (ROOT / "docs").glob("*.md"):
+        for number, block in enumerate(blocks(page.name, "python")):
+            named_file = re.match(r"# (\w+\.py)\n", block)
+            (tmp_path / (named_file[1] if named_file else f"{page.stem.replace('-', '_')}_{number}.py")).write_text(
+                block
+            )
+    check_types(
+        tmp_path, *(f"--disable-error-code={code}" for code in ("no-untyped-def", "no-untyped-call", "name-defined"))
     )
+
+
+def check_types(folder: Path, *options: str) -> None:
+    command = [sys.executable, "-m", "mypy", "--strict", "--follow-imports=silent", f"--cache-dir={folder / 'cache'}"]
+    files = map(str, folder.glob("*.py"))
+    checked = subprocess.run([*command, *options, *files], cwd=ROOT, capture_output=True, text=True, check=False)
     assert checked.returncode == 0, checked.stdout + checked.stderr
 
 
