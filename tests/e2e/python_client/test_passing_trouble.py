@@ -161,7 +161,7 @@ FAULTS = {
 }
 """Each fault, and the ways of logging in that it is tried with."""
 SAMPLE = ("actcd", troubles.failing_password, "password")
-"""The case that `make test` runs."""
+"""The case that `make test-all` runs."""
 
 
 def cases():
