@@ -40,10 +40,11 @@ cluster: $(VENV)/run.stamp ## three members on 127.0.0.1:2379, :22379 and :32379
 check: $(VENV)/dev.stamp ## lint, types and fast, in parallel
 	@$(CHECKS) fast -- lint types
 
-test: $(VENV)/dev.stamp ## check and test-smoke; compiles nothing, and takes under four minutes
-	@$(CHECKS) fast test-smoke -- lint types
+test: $(VENV)/dev.stamp ## check without the long simulations, and test-smoke; compiles nothing
+	@FAST_MARKS='not long' $(CHECKS) fast test-smoke -- lint types
 
-test-all: test-e2e ## the rest of what CI tests: compiles, and runs test-e2e
+test-all: test-e2e ## the rest of what CI tests: test-e2e, compiled, and the long simulations
+	$(PYTEST) $(PARALLEL) 2 --suite=fast -m long
 
 lint: $(VENV)/dev.stamp ## formatting, lint rules and generated files
 	$(BIN)/ruff format --check .
@@ -73,7 +74,7 @@ release-table: $(VENV)/dev.stamp ## the results of release-check so far
 ## Suites (ONLY=name selects tests)
 
 fast: $(VENV)/dev.stamp ## the tests that start no server
-	$(PYTEST) $(PARALLEL) 2 --suite=fast
+	$(PYTEST) $(PARALLEL) 2 --suite=fast $(if $(FAST_MARKS),-m '$(FAST_MARKS)')
 
 # More workers than processors, because tests with processes often wait.
 test-smoke: $(VENV)/dev.stamp ## one test with processes for each feature (tests/smoke.txt), as plain Python

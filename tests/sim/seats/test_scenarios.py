@@ -9,6 +9,8 @@ from tests.sim.seats.machine import Machine
 from tests.sim.seats.nemesis import run
 from tests.sim.seats.world import World
 
+pytestmark = pytest.mark.long
+
 SEED = 4
 extended = pytest.mark.extended
 
@@ -221,7 +223,6 @@ def test_one_seat_is_replaced_ten_times():
     assert len(world.places) == 13
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=extended) for seed in range(2, 21))])
 def test_random_faults(seed):
     world, failure = run(seed)

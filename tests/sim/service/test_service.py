@@ -10,6 +10,8 @@ from tests.sim.service.illnesses import ILLNESSES
 from tests.sim.service.plants import PLANTS
 from tests.sim.service.run import run
 
+pytestmark = pytest.mark.long
+
 SAMPLE = (
     "leader-killed",
     "leader-paused",
