@@ -93,7 +93,7 @@ def memory() -> dict[str, object]:
     usage = resource.getrusage(resource.RUSAGE_SELF)
     counts = gc.get_stats()
     return {
-        "MaxResidentBytes": usage.ru_maxrss * (1 if sys.platform == "darwin" else 1024),
+        "MaxResidentBytes": usage.ru_maxrss * {"darwin": 1}.get(sys.platform, 1024),  # other systems count in KiB
         "AllocatedBlocks": sys.getallocatedblocks(),
         "NumGC": sum(generation["collections"] for generation in counts),
         "Collected": sum(generation["collected"] for generation in counts),
