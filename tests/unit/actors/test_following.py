@@ -20,13 +20,13 @@ class Node:
 
     def __init__(self):
         self.links = SimpleNamespace(client=SimpleNamespace(revision=lambda: 1))
-        self.stopping, self.clock, self.logger = Event(), FakeClock(), structlog.get_logger()
+        self.stopping, self.logger = Event(), structlog.get_logger()
         self.followers, self.due = [], []
 
     def later(self, _delay_s, job):
         self.due.append(job.run)
 
-    def watch(self, key, _range_end, start_revision):
+    def watch(self, key, _range_end, start_revision, prev_kv):
         events = [{"kv": {"key": key, "mod_revision": each}} for each in REVISIONS if each >= start_revision]
         self.due.append(lambda: self.followers[0].take(WatchUpdate(1, WatchResponse(events=events))))
         return 1
@@ -47,7 +47,8 @@ def test_only_the_revision_whose_handler_has_failed_is_repeated(failing):
         if changes.revision == failing and seen.count(failing) == 1:
             raise OSError("the receiver is down")
 
-    Follower(node, SimpleNamespace(random=Random(1)), "/apps/", handle, None, reload_keys=False)
+    info = SimpleNamespace(random=Random(1), clock=FakeClock())
+    Follower(node, info, "/apps/", handle, None, reload_keys=False, previous=False)
     while node.due:
         node.due.pop(0)()
     assert seen == sorted([1, *REVISIONS, failing])
