@@ -498,6 +498,17 @@ def test_an_alert_announces_the_expiry_of_a_certificate(tmp_path):
     check_alerts([case(365, 15, 0), case(365, 13, 1), case(1, 0.3, 0), case(1, 0.1, 1), case(1, 0, 1)], tmp_path)
 
 
+def test_an_alert_names_an_extension_that_keeps_failing(tmp_path):
+    def case(values, fires):
+        name = 'actcd_extension_failing{namespace="default",job="actcd-peers",instance="a",extension="Audit"}'
+        firing = 'count by (extension) (ALERTS{alertstate="firing",alertname="ActcdExtensionFailing"})'
+        samples = [{"labels": '{extension="Audit"}', "value": 1}] * fires
+        check = {"expr": firing, "eval_time": "8m", "exp_samples": samples}
+        return {"interval": "1m", "input_series": [{"series": name, "values": values}], "promql_expr_test": [check]}
+
+    check_alerts([case("0+0x10", 0), case("0+0x6 1 1", 0), case("1+0x6 0 0", 0), case("1+0x10", 1)], tmp_path)
+
+
 def check_alerts(cases, tmp_path):
     (tmp_path / "rules.yaml").write_text(yaml.safe_dump(alert_rules("default")))
     (tmp_path / "test.yaml").write_text(yaml.safe_dump({"rule_files": ["rules.yaml"], "tests": cases}))
