@@ -7,6 +7,7 @@ import yaml
 
 from actcd import Client
 from tests.e2e.harness import ROOT, Server, actcd, reserve_port
+from tools import single
 
 pytestmark = pytest.mark.e2e
 
@@ -27,3 +28,11 @@ def test_a_member_with_threads_and_grpcio_serves_and_keeps_its_writes_through_a_
             server.kill()
             server.launch()
             assert client.get("k").text == "v"
+
+
+def test_the_first_steps_name_a_console_only_where_it_is_served(tmp_path):
+    file = ROOT / "config" / "threads-grpcio.yaml"
+    assert "/console" not in single.first_steps(1, str(file))
+    with_console = tmp_path / "config.yaml"
+    with_console.write_text(f"{file.read_text()}extensions:\n- actor: actcd.extensions.console.actor:ConsoleActor\n")
+    assert "http://127.0.0.1:2381/console " in single.first_steps(1, str(with_console))
