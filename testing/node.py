@@ -243,12 +243,13 @@ class Node(embed.Node):
     def end_test(self) -> None:
         """End the activities of a test that could reach into the next one: those of `client`, and the extensions.
 
-        wipe() makes the node ready for the next test.
+        wipe() makes the node ready for the next test.  Raises ExtensionError, such as for an exception in a teardown.
         """
         self._lift_faults()
         self._close_client()
         if self._settings.get("extensions"):
             self.abandon()
+            self.check_extensions()
 
     def _close_client(self) -> None:
         while self._own_client is not None and not self._own_client.is_closed:  # a callback may have got a new one

@@ -150,3 +150,16 @@ def test_the_client_and_the_extensions_of_the_shared_node_end_with_their_test(tm
     ran = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=200, check=False)
     assert "3 passed" in ran.stdout.splitlines()[-1], ran.stdout
     assert ran.returncode == 0, ran.stdout
+
+
+def test_an_exception_in_teardown_fails_its_own_test_and_not_the_next():
+    class Untidy(ExtensionActor):
+        def teardown(self):
+            raise ValueError("a bug")
+
+    with Node(extensions=[{"actor": Untidy}]) as node:
+        node.stop()  # unlike end_test, it waits long enough for teardown on a busy machine
+        with pytest.raises(ExtensionError, match="a bug"):
+            node.end_test()
+        node.wipe()
+        node.check_extensions()
