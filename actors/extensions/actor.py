@@ -46,7 +46,7 @@ class ExtensionActor(NodeActor[Any]):
     """Base class of extensions: a Pykka actor that its member starts, restarts and stops.
 
     All its methods run on a thread of its own, one at a time, and may block. Unless they are overridden, Pykka's hooks
-    on_start, on_receive and on_stop call setup, handle and teardown.
+    on_start and on_receive call setup and handle. teardown runs last, after on_stop or on_failure.
 
     Owns: its own state. Tells: the member, through *client* and *node*. Fails when: an exception escapes, except from a
     route, a guard or an ask. Then on_failure and teardown run, and a new object is created after a back-off.
@@ -122,8 +122,7 @@ class ExtensionActor(NodeActor[Any]):
 
     @override
     def on_stop(self) -> None:
-        """Run after the last message, unless the extension has crashed. By default, call teardown."""
-        self.teardown()
+        """Run after the last message, unless the extension has crashed. teardown follows it."""
 
     @override
     def handle(self, message: ExtensionMessage | Any) -> Any:

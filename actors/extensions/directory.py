@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+from threading import current_thread
 from typing import TYPE_CHECKING, Any, Final
 
 import pykka
@@ -69,11 +71,32 @@ class ExtensionRef(pykka.ActorRef[Any]):
     def actor_stopped(self) -> Event:  # type: ignore[override]  # read-only
         return self.actor_inbox.closed
 
+    @override
+    def proxy(self) -> pykka.ActorProxy[Any]:
+        return ExtensionProxy(actor_ref=self)
+
     def _actor_weakref(self) -> pykka.Actor:  # type: ignore[override]  # an attribute in Pykka, which calls it
         """Return the instance for a new proxy."""
-        if (actor := self.actor_inbox.wait_for_actor(CONSTRUCTOR_TIMEOUT_S)) is None:
+        inbox = self.actor_inbox
+        if inbox.reader is current_thread() and inbox.wait_for_actor(0) is None and not inbox.closed.is_set():
+            raise RuntimeError("a constructor cannot get its own proxy by name: use self.actor_ref.proxy()")
+        if (actor := inbox.wait_for_actor(CONSTRUCTOR_TIMEOUT_S)) is None:
             raise pykka.ActorDeadError(f"the extension {self._name} has stopped, or its constructor does not return")
         return actor
 
     _actor = property(_actor_weakref)
     """The name that proxies use before Pykka 4.5."""
+
+
+class ExtensionProxy(pykka.ActorProxy[Any]):
+    """Pykka's proxy knows the attributes of one instance. This one also finds those that only a later instance has."""
+
+    @override
+    def __getattr__(self, name: str) -> Any:
+        # Each new proxy looks for this mark in all attributes of its actor. Inspecting the extension for it would
+        # recurse without end if two extensions keep proxies of each other.
+        if name.startswith("_") or name == "pykka_traversable":
+            raise AttributeError(name)
+        with suppress(AttributeError):
+            return super().__getattr__(name)
+        return getattr(pykka.ActorProxy(actor_ref=self.actor_ref), name)

@@ -158,9 +158,9 @@ class ExtensionDispatcher(Dispatcher):
                 log_failure(self.node.logger, "on_failure", failure)
 
     def _tear_down(self) -> None:
-        if self._actor is not None and self._error is None:
-            self._actor.on_stop()
-        elif self._actor is not None:
+        if self._actor is not None:
+            if self._error is None:
+                self._guarded(self._actor.on_stop)
             self._actor.teardown()
         for follower in self.node.followers:
             follower.flush()

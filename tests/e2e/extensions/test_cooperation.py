@@ -142,6 +142,57 @@ def test_workers_stop_with_their_extension_also_after_a_crash():
     assert not second.is_alive()
 
 
+@pytest.mark.parametrize("on_stop_fails", [False, True])
+def test_teardown_follows_an_overridden_on_stop(on_stop_fails):
+    calls = []
+
+    class Tidy(ExtensionActor):
+        def on_stop(self):
+            calls.append("on_stop")
+            super().on_stop()
+            assert not on_stop_fails
+
+        def teardown(self):
+            calls.append("teardown")
+
+    class Forgetful(Tidy):
+        def on_stop(self):
+            calls.append("without super")
+
+    with actcd.Node(extensions=entries(Tidy, Forgetful)) as node:
+        assert node.extension("Tidy").stop()
+        assert node.extension("Forgetful").stop()
+    assert calls == ["on_stop", "teardown", "without super", "teardown"]
+
+
+def test_a_proxy_finds_an_attribute_that_only_a_later_instance_has():
+    with actcd.Node(extensions=entries(Tally)) as node:
+        proxy = node.extension("Tally").proxy()
+        node.stop()
+        node.start()
+        proxy.late = 3
+        assert proxy.late.get() == 3
+        assert not hasattr(proxy, "later")
+
+
+def test_two_extensions_keep_proxies_of_each_other():
+    with actcd.Node(extensions=entries(Tally, Tally)) as node:
+        first, second = node.extension("Tally").proxy(), node.extension("Tally-2").proxy()
+        first.other, second.other = second, first
+        assert node.extension("Tally").proxy().other.get().add().get() == 1
+
+
+def test_a_constructor_that_gets_its_own_proxy_by_name_fails_at_once():
+    class Early(Tally):
+        def __init__(self):
+            super().__init__()
+            with pytest.raises(RuntimeError, match=r"use self\.actor_ref\.proxy\(\)"):
+                self.node.extension("Early").proxy()
+
+    with Node(extensions=entries(Early)) as node:
+        assert node.extension("Early").ask(lambda own: own.node.extension("Early").proxy()).add().get() == 1
+
+
 class Classic(ExtensionActor):
     def __init__(self, dispatcher, node):
         super().__init__(dispatcher, node)
