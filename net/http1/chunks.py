@@ -6,11 +6,11 @@ import re
 from http import HTTPStatus
 from typing import Final
 
-CHUNK_LINE_BYTES_MAX: Final = 256
+CHUNK_LINE_BYTES_MAX: Final = 4096
 TRAILER_BYTES_MAX: Final = 16 * 1024
 LAST_CHUNK: Final = b"0\r\n\r\n"
 
-_CHUNK_SIZE: Final = re.compile(rb"([0-9A-Fa-f]{1,8})(?:[ \t]*;[^\r\n]*)?")
+_CHUNK_SIZE: Final = re.compile(rb"([0-9A-Fa-f]{1,16})[ \t]*(?:;[^\r\n]*)?")
 
 
 class BodyFault(Exception):

@@ -1,8 +1,8 @@
 """Incremental parser of HTTP/1.1 requests, with bodies of a given length or in chunks.
 
-Pure: it is fed with bytes and returns whole requests.  It is strict where leniency has allowed request smuggling: it
-rejects bare CR or LF, folded lines, repeated lengths, and every transfer coding but `chunked`.  Spec: RFC 9110 and
-9112.  Errors are answered with the texts of Go's server, which are etcd's.
+Pure: it is fed with bytes and returns whole requests.  Spec: RFC 9110 and 9112.  Like Go's server, it accepts what
+RFC 9112 lets a server accept: lines that end with a bare LF, folded lines, and repeated equal lengths.  Bodies of an
+uncertain length, which allow request smuggling, are rejected or end the connection.  Errors have Go's texts.
 """
 
 from __future__ import annotations
@@ -16,7 +16,6 @@ from urllib.parse import unquote, urlsplit
 from actcd.net.http1.chunks import TRAILER_BYTES_MAX, BodyFault, ChunkDecoder
 from actcd.net.http1.status_lines import PHRASES
 
-REQUEST_LINE_BYTES_MAX: Final = 8192
 FIELDS_MAX: Final = 2000
 """Most header fields of one request: each costs more than its bytes alone."""
 
@@ -25,7 +24,9 @@ _REQUEST_LINE: Final = re.compile(rb"(" + _TOKEN + rb") ([\x21-\x7e\x80-\xff]+) 
 _NAME: Final = re.compile(_TOKEN)
 _HOST: Final = re.compile(r"[0-9A-Za-z!$%&'()*+,\-.:;=\[\]_~]*")
 _CONTROLS: Final = bytes(byte for byte in (*range(0x20), 0x7F) if byte != 0x09)
-_BARE_LF: Final = re.compile(rb"(?<!\r)\n")
+_EMPTY_LINES: Final = re.compile(rb"[\r\n]+")
+_HEAD_END: Final = re.compile(rb"\n\r?\n")
+_FOLD: Final = re.compile(rb"\n[ \t]+")
 _BAD_ESCAPE: Final = re.compile(r"%(?![0-9A-Fa-f]{2})")
 
 
@@ -68,7 +69,7 @@ class RequestParser:
         self._body = bytearray()
         self._chunks: ChunkDecoder | None = None
         self._searched_bytes = 0
-        """Length of the part of the buffer that was already searched for the end of the head and for bare LF."""
+        """Length of the part of the buffer that was already searched for the end of the head."""
 
     @property
     def begun(self) -> bool:
@@ -115,26 +116,20 @@ class RequestParser:
 
     def _read_head(self) -> None:
         # Empty lines before a request are ignored (RFC 9112, section 2.2).
-        while self._buffer.startswith(b"\r\n"):
-            del self._buffer[:2]
-            self._searched_bytes = 0
-        searched = self._searched_bytes
-        end = self._buffer.find(b"\r\n\r\n", max(searched - 3, 0), self._head_bytes_max + 4)
-        if searched <= REQUEST_LINE_BYTES_MAX and len(self._buffer) > REQUEST_LINE_BYTES_MAX:
-            line_end = self._buffer.find(b"\r\n", 0, REQUEST_LINE_BYTES_MAX + 2)
-            if line_end < 0:
-                raise HttpFaultError(HTTPStatus.REQUEST_URI_TOO_LONG)
-        if end < 0:
+        if (empty := _EMPTY_LINES.match(self._buffer)) is not None:
+            del self._buffer[: empty.end()]
+        end = _HEAD_END.search(self._buffer, max(self._searched_bytes - 2, 0), self._head_bytes_max + 4)
+        if end is None:
             if len(self._buffer) > self._head_bytes_max:
                 raise HttpFaultError(HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE)
-            if _BARE_LF.search(self._buffer, searched) is not None:
-                raise HttpFaultError(HTTPStatus.BAD_REQUEST)
             self._searched_bytes = len(self._buffer)
             return
-        lines = bytes(self._buffer[:end]).split(b"\r\n")
-        del self._buffer[: end + 4]
+        line, _, fields = bytes(self._buffer[: end.start() + 1]).replace(b"\r\n", b"\n").partition(b"\n")
+        del self._buffer[: end.end()]
         self._searched_bytes = 0
-        self._head = self._parse_head(lines[0], _parse_fields(lines[1:]))
+        if fields.count(b"\n") > FIELDS_MAX:
+            raise HttpFaultError(HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE)
+        self._head = self._parse_head(line, _parse_fields(_FOLD.sub(b" ", fields).split(b"\n")[:-1]))
 
     def _parse_head(self, line: bytes, headers: dict[str, str]) -> Head:
         match = _REQUEST_LINE.fullmatch(line)
@@ -152,6 +147,8 @@ class RequestParser:
         self._length = self._body_length(headers, old=old)
         options = {option.strip().lower() for option in headers.get("connection", "").split(",")}
         keep_alive = "close" not in options and (not old or "keep-alive" in options)
+        if self._length is None and headers.pop("content-length", None) is not None:
+            keep_alive = False  # a proxy may have used the other length (RFC 9112, section 6.1)
         expectation = headers.get("expect", "").lower()
         if expectation not in {"", "100-continue"}:
             raise HttpFaultError(HTTPStatus.EXPECTATION_FAILED, text="")
@@ -163,7 +160,7 @@ class RequestParser:
         coding = headers.get("transfer-encoding")
         length = headers.get("content-length")
         if coding is not None:
-            if length is not None or old:
+            if old:
                 raise HttpFaultError(HTTPStatus.BAD_REQUEST)
             if coding.lower() != "chunked":
                 raise HttpFaultError(HTTPStatus.NOT_IMPLEMENTED, text="Unsupported transfer encoding")
@@ -213,7 +210,9 @@ def _parse_fields(lines: list[bytes]) -> dict[str, str]:
             if name == "transfer-encoding":
                 raise HttpFaultError(HTTPStatus.NOT_IMPLEMENTED, text="Unsupported transfer encoding")
             if name == "content-length":
-                raise HttpFaultError(HTTPStatus.BAD_REQUEST)
+                if value != headers[name]:
+                    raise HttpFaultError(HTTPStatus.BAD_REQUEST)
+                continue
             value = headers[name] + ("; " if name == "cookie" else ", ") + value
         headers[name] = value
     return headers
@@ -232,7 +231,7 @@ def _parse_target(method: str, target: str) -> tuple[str, str]:
             parts = urlsplit(target)
         except ValueError:
             raise HttpFaultError(HTTPStatus.BAD_REQUEST) from None
-        if parts.scheme not in {"http", "https"} or not parts.netloc:
+        if not (parts.scheme and parts.netloc):
             raise HttpFaultError(HTTPStatus.BAD_REQUEST)
         path, query = parts.path or "/", parts.query
     if "%" in path and _BAD_ESCAPE.search(path) is not None:

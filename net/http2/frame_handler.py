@@ -1,5 +1,6 @@
 """Handles each kind of frame off the hot path (RFC 9113, section 6), also on closed streams.
 
+Violations that grpc-go's server tolerates are tolerated, too, because proxies and clients are tested only with that.
 Owns the receiving half of a connection: header blocks, receive windows and flood protection.
 """
 
@@ -185,7 +186,9 @@ class FrameHandler(ConnectionLifecycle):
 
     def _decode(self, block: bytes) -> Decoded:
         decoded = self._decoder.decode(block)
-        if decoded.changed_table:
+        if decoded.resized_table:
+            self.block_cache.clear()
+        elif decoded.changed_table:
             self.block_cache.table_changed()
         return decoded
 
@@ -215,8 +218,10 @@ class FrameHandler(ConnectionLifecycle):
     def _rst_stream(self, _flags: int, stream_id: int, payload: bytes) -> None:
         if len(payload) != 4:
             raise ConnectionFaultError(ErrorCode.FRAME_SIZE_ERROR, "RST_STREAM of a wrong length")
-        if stream_id == 0 or stream_id > self.last_stream_id:
-            raise ConnectionFaultError(ErrorCode.PROTOCOL_ERROR, "RST_STREAM on an idle stream")
+        if stream_id == 0:
+            raise ConnectionFaultError(ErrorCode.PROTOCOL_ERROR, "RST_STREAM on stream 0")
+        if stream_id > self.last_stream_id:
+            self.charge(guard.USELESS_COST)
         stream = self.streams.get(stream_id)
         if stream is not None:
             if stream_id > self.earlier_stream_id and not stream.headers_sent:
@@ -230,7 +235,6 @@ class FrameHandler(ConnectionLifecycle):
             if payload:
                 raise ConnectionFaultError(ErrorCode.FRAME_SIZE_ERROR, "SETTINGS acknowledgement with a payload")
             self.charge(guard.USELESS_COST)
-            self._decoder.announced_zero()
             return
         if self.written_bytes < self._written_at_settings + guard.SETTINGS_FREE_AFTER_BYTES:
             self.charge(guard.SETTINGS_COST + len(self.streams) // guard.STREAMS_PER_SETTINGS_COST)
@@ -270,16 +274,20 @@ class FrameHandler(ConnectionLifecycle):
         if len(payload) != 4:
             raise ConnectionFaultError(ErrorCode.FRAME_SIZE_ERROR, "WINDOW_UPDATE of a wrong length")
         if stream_id > self.last_stream_id:
-            raise ConnectionFaultError(ErrorCode.PROTOCOL_ERROR, "WINDOW_UPDATE on an idle stream")
-        self.apply_window_update(stream_id, frames.parse_uint31(payload))
+            self.charge(guard.USELESS_COST)
+        else:
+            self.apply_window_update(stream_id, frames.parse_uint31(payload))
 
     def _stream(self, stream_id: int) -> Http2Stream | None:
-        """Return the stream of a DATA frame; None if we have reset it."""
+        """Return the stream of a DATA frame; None if we have reset it, or it was never opened."""
         stream = self.streams.get(stream_id)
         if stream is not None:
             return stream
-        if stream_id == 0 or stream_id > self.last_stream_id:
-            raise ConnectionFaultError(ErrorCode.PROTOCOL_ERROR, "DATA on an idle stream")
+        if stream_id == 0:
+            raise ConnectionFaultError(ErrorCode.PROTOCOL_ERROR, "DATA on stream 0")
+        if stream_id > self.last_stream_id:
+            self.charge(guard.USELESS_COST)
+            return None
         if stream_id in self.reset_ids:
             self.reset_ids[stream_id] += 1
             self.charge(guard.USELESS_COST if self.reset_ids[stream_id] > guard.LATE_FRAMES_FREE else 0)

@@ -35,7 +35,6 @@ WINDOW_BYTES_MAX: Final = 0x7FFFFFFF
 STREAM_ID_MAX: Final = 0x7FFFFFFF
 
 SETTINGS_HEADER_TABLE_SIZE: Final = 1
-SETTINGS_ENABLE_PUSH: Final = 2
 SETTINGS_MAX_CONCURRENT_STREAMS: Final = 3
 SETTINGS_INITIAL_WINDOW_SIZE: Final = 4
 SETTINGS_MAX_FRAME_SIZE: Final = 5
@@ -145,18 +144,14 @@ def parse_uint31(payload: bytes) -> int:
 def parse_settings(payload: bytes) -> list[tuple[int, int]]:
     """Decode a SETTINGS payload, in order; unknown identifiers are kept for the caller to ignore.
 
-    Raises ConnectionFaultError for a bad length and for values that RFC 9113, section 6.5.2 forbids.
+    Raises ConnectionFaultError for a bad length and for an initial window that RFC 9113, section 6.5.2 forbids.
     """
     if len(payload) % _SETTING.size:
         raise ConnectionFaultError(ErrorCode.FRAME_SIZE_ERROR, "SETTINGS of a wrong length")
     settings = list(_SETTING.iter_unpack(payload))
     for name, value in settings:
-        if name == SETTINGS_ENABLE_PUSH and value > 1:
-            raise ConnectionFaultError(ErrorCode.PROTOCOL_ERROR, "ENABLE_PUSH neither 0 nor 1")
         if name == SETTINGS_INITIAL_WINDOW_SIZE and value > WINDOW_BYTES_MAX:
             raise ConnectionFaultError(ErrorCode.FLOW_CONTROL_ERROR, "INITIAL_WINDOW_SIZE too large")
-        if name == SETTINGS_MAX_FRAME_SIZE and not PAYLOAD_BYTES_DEFAULT <= value <= 0xFFFFFF:
-            raise ConnectionFaultError(ErrorCode.PROTOCOL_ERROR, "MAX_FRAME_SIZE out of bounds")
     return settings
 
 

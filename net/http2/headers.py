@@ -2,8 +2,9 @@
 
 The server announces a dynamic table of size zero.  Once the client applies this, equal bytes always have the same
 meaning, and a connection looks blocks up by their bytes.  Blocks that differ only in `grpc-timeout` are looked up by
-the bytes around its value.  The client's first blocks may precede the setting.  Until it is applied, blocks that change
-the dynamic table are decoded field by field, and blocks that refer to it are cached until it changes.
+the bytes around its value.  A client may keep its table nevertheless: its first blocks can precede the setting, and
+nginx never applies it.  Blocks that change the dynamic table are then decoded field by field, and blocks that refer to
+it are cached until it changes.
 
 Owns the dynamic table of one connection and the limits on blocks.  Does not interpret the fields.
 """
@@ -56,6 +57,8 @@ class Decoded(NamedTuple):
     """Counted as in RFC 9113.  Fields beyond the limit are counted but not kept."""
     changed_table: bool
     """Whether the dynamic table has changed, and with it the meaning of blocks that refer to it."""
+    resized_table: bool
+    """Whether the table has got a size.  That decides whether a cached block would now add fields to it."""
     relative: bool
     """Whether the block itself refers to the dynamic table."""
     timeout_at: int
@@ -74,28 +77,24 @@ class HeaderDecoder:
         self._table: deque[Field] = deque()
         self._table_bytes = 0
         self._table_bytes_max = TABLE_BYTES_DEFAULT
-        self._update_bytes_max = TABLE_BYTES_DEFAULT
-        self._update_due = False
         self._fields: dict[bytes, Field] = {}
-
-    def announced_zero(self) -> None:
-        """Apply the client's acknowledgement of SETTINGS_HEADER_TABLE_SIZE 0."""
-        self._update_bytes_max = 0
-        # A client whose table is empty need not send a size update (.NET and Dart do not).
-        self._update_due = bool(self._table)
 
     def decode(self, block: bytes) -> Decoded:
         """Decode one whole block.  Blocks must be decoded in the order of their arrival."""
         fields: list[Field] = []
         size_bytes = 0
-        position = self._size_updates(block)
-        changed_table = position > 0
+        position = 0
+        changed_table = resized_table = False
         relative = False
         timeout_at = -1
         end = len(block)
         while position < end:
             first = block[position]
             start = position
+            if first & 0xE0 == 0x20:
+                position = self._resize(block, position)
+                changed_table = resized_table = True
+                continue
             if first & 0x80:
                 index, position = _integer(block, position, 0x7F)
                 field = self._lookup(index)
@@ -119,20 +118,15 @@ class HeaderDecoder:
                 fields.append(field)
             elif size_bytes > FLOOD_FACTOR * self._list_bytes_max:
                 raise ConnectionFaultError(ErrorCode.ENHANCE_YOUR_CALM, "header list too large")
-        return Decoded(fields, size_bytes, changed_table, relative, timeout_at)
+        return Decoded(fields, size_bytes, changed_table, resized_table, relative, timeout_at)
 
-    def _size_updates(self, block: bytes) -> int:
-        """Apply the table size updates at the start of a block; return the offset of its first field."""
-        position = 0
-        while position < len(block) and block[position] & 0xE0 == 0x20:
-            size, position = _integer(block, position, 0x1F)
-            if size > self._update_bytes_max:
-                raise _compression_error("table size above the announced one")
-            self._update_due = False
-            self._table_bytes_max = size
-            self._evict(size)
-        if self._update_due:
-            raise _compression_error("table not shrunk to the announced size")
+    def _resize(self, block: bytes, position: int) -> int:
+        """Apply the table size update at *position*; return the offset after it."""
+        size, position = _integer(block, position, 0x1F)
+        if size > TABLE_BYTES_DEFAULT:
+            raise _compression_error("table size above the default")
+        self._table_bytes_max = size
+        self._evict(size)
         return position
 
     def _lookup(self, index: int) -> Field:
@@ -143,8 +137,6 @@ class HeaderDecoder:
         raise _compression_error("index outside the tables")
 
     def _literal(self, block: bytes, start: int, name_at: int, value_at: int, end: int, index: int) -> Field:
-        if block[start] & 0xE0 == 0x20:
-            raise _compression_error("table size update after a field")
         raw = block[start:end]
         if index <= _STATIC_COUNT:
             known = self._fields.get(raw)

@@ -1,7 +1,8 @@
 """The header block of a request, checked and routed.  Immutable, so that it can be cached.
 
-Implements RFC 9113's rules for request fields (sections 8.1 to 8.3), and grpc-go's responses to requests that name no
-method.  Independent of streams and of single calls: a call's deadline is kept outside.
+Implements RFC 9113's rules for request fields (sections 8.1 to 8.3) as far as grpc-go enforces them, and grpc-go's
+responses to requests that name no method.  Independent of streams and of single calls: a call's deadline is kept
+outside.
 """
 
 from __future__ import annotations
@@ -20,10 +21,7 @@ if TYPE_CHECKING:
     from actcd.net.rpc import Routes, StreamMethod, UnaryMethod
 
 _NAME: Final = re.compile(rb"[!#$%&'*+.^_`|~0-9a-z-]+")
-_BAD_VALUE: Final = re.compile(rb"[\x00\r\n]|^[ \t]|[ \t]$")
-_CONNECTION_FIELDS: Final = frozenset(
-    (b"connection", b"keep-alive", b"proxy-connection", b"transfer-encoding", b"upgrade")
-)
+_BAD_VALUE: Final = re.compile(rb"[\x00\r\n]")
 _PSEUDO_FIELDS: Final = frozenset((b":method", b":scheme", b":path", b":authority"))
 _GRPC_TYPE: Final = re.compile(r"application/grpc(?:[+;].*)?", re.DOTALL)
 _RESERVED_NAMES: Final = frozenset(
@@ -162,7 +160,7 @@ def check_trailers(fields: Sequence[Field]) -> None:
 
 
 def _check(fields: Sequence[Field]) -> dict[bytes, bytes]:
-    """Check a request's fields as RFC 9113, sections 8.2 and 8.3 say; return its pseudo fields."""
+    """Check a request's fields; return its pseudo fields."""
     pseudo: dict[bytes, bytes] = {}
     regular = False
     hosts = 0
@@ -179,8 +177,8 @@ def _check(fields: Sequence[Field]) -> dict[bytes, bytes]:
         raise _malformed("no :method, or several hosts")
     if pseudo[b":method"] == b"CONNECT":
         raise _malformed("CONNECT is not served")
-    if b":scheme" not in pseudo or not pseudo.get(b":path"):
-        raise _malformed("no :scheme or no :path")
+    if not pseudo.get(b":path"):
+        raise _malformed("no :path")
     return pseudo
 
 
@@ -190,7 +188,7 @@ def _check_field(name: bytes, value: bytes) -> None:
         raise _malformed("field name with forbidden characters")
     if _BAD_VALUE.search(value) is not None:
         raise _malformed("field value with forbidden characters")
-    if name in _CONNECTION_FIELDS or (name == b"te" and value != b"trailers"):
+    if name == b"connection":
         raise _malformed("field of HTTP/1.1 connections")
 
 

@@ -136,16 +136,12 @@ class ConnectionWriter:
             if increment == 0:
                 raise ConnectionFaultError(ErrorCode.PROTOCOL_ERROR, "WINDOW_UPDATE with an increment of 0")
             self.send_window += increment
-            if self.send_window > frames.WINDOW_BYTES_MAX:
-                raise ConnectionFaultError(ErrorCode.FLOW_CONTROL_ERROR, "connection window overflows")
             return
         stream = self.streams.get(stream_id)
         if increment == 0:
             raise StreamFaultError(ErrorCode.PROTOCOL_ERROR, "WINDOW_UPDATE with an increment of 0")
         if stream is not None:
             stream.window_delta += increment
-            if self.initial_window + stream.window_delta > frames.WINDOW_BYTES_MAX:
-                raise StreamFaultError(ErrorCode.FLOW_CONTROL_ERROR, "stream window overflows")
             if stream.queue:
                 self.enqueue(stream)
 
@@ -155,7 +151,8 @@ class ConnectionWriter:
         # attack.
         for name, value in dict(settings).items():
             if name == frames.SETTINGS_MAX_FRAME_SIZE:
-                self.frame_bytes_max = min(value, WRITE_BYTES_MAX)  # larger messages wait for their turns
+                # Every peer accepts frames of the default size.  Larger messages wait for their turns.
+                self.frame_bytes_max = min(max(value, frames.PAYLOAD_BYTES_DEFAULT), WRITE_BYTES_MAX)
             elif name == frames.SETTINGS_INITIAL_WINDOW_SIZE:
                 self._change_initial_window(value)
             elif name == frames.SETTINGS_HEADER_TABLE_SIZE and value < _TABLE_BYTES_DEFAULT:
@@ -166,8 +163,6 @@ class ConnectionWriter:
     def _change_initial_window(self, size: int) -> None:
         self.initial_window = size
         for stream in self.streams.values():
-            if size + stream.window_delta > frames.WINDOW_BYTES_MAX:
-                raise ConnectionFaultError(ErrorCode.FLOW_CONTROL_ERROR, "a stream window overflows")
             if stream.queue:
                 self.enqueue(stream)
 

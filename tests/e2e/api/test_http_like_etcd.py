@@ -75,6 +75,13 @@ SAME: Final[dict[str, bytes]] = {
     "1.0 redirected": post("/v3//kv/range", version="1.0"),
     "1.0 stream": post("/v3/lease/keepalive", body=b'{"ID":"5"}', version="1.0"),
     "1.0 stream kept": post("/v3/lease/keepalive", "Connection: keep-alive", body=b'{"ID":"5"}', version="1.0"),
+    "bare line feeds": b"GET /health HTTP/1.1\nHost: x\n\n",
+    "1.0 with bare line feeds": b"GET /health HTTP/1.0\n\n",
+    "folded line": get("/health", "A: b", " c"),
+    "the same length twice": post("/v3/kv/range", f"Content-Length: {len(RANGE)}"),
+    "padded chunk size": request("POST /v3/kv/range HTTP/1.1", "Transfer-Encoding: chunked")
+    + b"%016x\r\n%b\r\n0 \r\n\r\n" % (len(RANGE), RANGE),
+    "a URL of another scheme": get("ws://other/health"),
     "1.2": get("/health", version="1.2"),
     "closed": get("/health", "Connection: close"),
     "no host": b"GET /health HTTP/1.1\r\n\r\n",
@@ -128,19 +135,12 @@ class Own(NamedTuple):
 
 TOO_LONG: Final = b"413 Request Entity Too Large"
 REFUSED: Final = b"400 Bad Request"
+_SILENT: Final = "etcd closes the connection without a response"
 _SMUGGLED: Final = "Go accepts this, which has allowed request smuggling through proxies that parse it differently"
 OWN: Final[dict[str, Own]] = {
-    "line of 9 KB": Own(
-        get("/health?" + "y" * 9_000), 414, b"414 Request-URI Too Long", "etcd closes the connection without a response"
-    ),
-    "version 2 in text": Own(get("/health", version="2.0"), 505, b"505 HTTP Version Not Supported", "as above"),
+    "version 2 in text": Own(get("/health", version="2.0"), 505, b"505 HTTP Version Not Supported", _SILENT),
     "version 0.9": Own(get("/health", version="0.9"), 505, b"505 HTTP Version Not Supported", "as above"),
     "no version": Own(b"GET /health\r\n\r\n", 400, REFUSED, "as above"),
-    "bare line feeds": Own(b"GET /health HTTP/1.1\nHost: x\n\n", 400, REFUSED, _SMUGGLED),
-    "folded line": Own(get("/health", "A: b", " c"), 400, REFUSED, _SMUGGLED),
-    "length and chunks": Own(
-        post("/v3/kv/range", "Transfer-Encoding: chunked", body=b"0\r\n\r\n"), 400, REFUSED, _SMUGGLED
-    ),
     "chunks of 1.0": Own(
         request("POST /v3/kv/range HTTP/1.0", "Transfer-Encoding: chunked") + b"0\r\n\r\n", 400, REFUSED, _SMUGGLED
     ),
@@ -313,8 +313,7 @@ def test_messages_and_metadata_of_every_size_get_etcds_results(server: Server, e
         # actcd.
         code, text = end_of(ours.kv.Range, pb.RangeRequest(key=b"a"), metadata=(("x", "y" * 100_000),))
         assert (code, text) == ("UNKNOWN", "Received http2 header with status: 431")
-        # Malformed by RFC 9113, section 8.2.1, which Go does not enforce.
-        assert end_of(ours.kv.Range, pb.RangeRequest(key=b"a"), metadata=(("x", " y"),))[0] == "INTERNAL"
-        assert end_of(theirs.kv.Range, pb.RangeRequest(key=b"a"), metadata=(("x", " y"),))[0] == "OK"
+        spaced = (("x", " y"),)  # malformed by RFC 9113, section 8.2.1, which Go does not enforce
+        compare("a space before a value", lambda client: end_of(client.kv.Range, small, metadata=spaced))
     assert not different, "\n".join(different)
     alive(server)

@@ -20,7 +20,7 @@ def _nginx(folder, port, targets, idle_s):
     (folder / "conf").write_text(
         f"daemon off; master_process off; pid {folder}/pid; error_log {folder}/log; events {{}}\n"
         f"http {{ access_log off; {temporary} grpc_read_timeout {idle_s}s;\n"
-        f"upstream etcd {{ {''.join(f'server {each};' for each in targets)} }}\n"
+        f"upstream etcd {{ {''.join(f'server {each};' for each in targets)} keepalive 4; }}\n"
         f"server {{ listen 127.0.0.1:{port} http2 reuseport; location / {{ grpc_pass grpc://etcd; }} }} }}\n"
     )
     return ["-e", f"{folder}/log", "-c", f"{folder}/conf"]
@@ -28,9 +28,10 @@ def _nginx(folder, port, targets, idle_s):
 
 def _haproxy(folder, port, targets, idle_s, mode="http"):
     protocol = " proto h2" if mode == "http" else ""
+    reuse = " http-reuse always\n" if mode == "http" else ""
     (folder / "conf").write_text(
         f"global\n maxconn 400\ndefaults\n mode {mode}\n timeout connect 5s\n timeout client {idle_s}s\n"
-        f" timeout server {idle_s}s\n option redispatch 1\nlisten etcd\n bind 127.0.0.1:{port}{protocol}\n"
+        f" timeout server {idle_s}s\n option redispatch 1\n{reuse}listen etcd\n bind 127.0.0.1:{port}{protocol}\n"
         + "".join(f" server m{number} {each}{protocol}\n" for number, each in enumerate(targets))
     )
     return ["-db", "-f", f"{folder}/conf"]

@@ -150,23 +150,19 @@ def test_chunked_answer() -> None:
 
 REFUSED: dict[str, tuple[bytes, int]] = {
     "no request": (b"hello\r\n\r\n", 400),
-    "bare line feeds": (b"GET / HTTP/1.1\nHost: h\n\n", 400),
     "space before the colon": (b"GET / HTTP/1.1\r\nHost : h\r\n\r\n", 400),
-    "folded line": (b"GET / HTTP/1.1\r\nHost: h\r\n folded\r\n\r\n", 400),
+    "folded first line": (b"GET / HTTP/1.1\r\n a: b\r\nHost: h\r\n\r\n", 400),
+    "bare carriage return": (b"GET / HTTP/1.1\r\nHost: h\r\na: b\rc: d\r\n\r\n", 400),
     "null in a value": (b"GET / HTTP/1.1\r\nHost: h\0\r\n\r\n", 400),
     "no host": (b"GET / HTTP/1.1\r\n\r\n", 400),
     "two hosts": (b"GET / HTTP/1.1\r\nHost: a\r\nHost: b\r\n\r\n", 400),
     "bad target": (b"GET a HTTP/1.1\r\nHost: h\r\n\r\n", 400),
-    "two lengths": (b"GET / HTTP/1.1\r\nHost: h\r\nContent-Length: 1\r\nContent-Length: 1\r\n\r\nx", 400),
+    "two lengths": (b"GET / HTTP/1.1\r\nHost: h\r\nContent-Length: 1\r\nContent-Length: 0\r\n\r\nx", 400),
     "signed length": (b"GET / HTTP/1.1\r\nHost: h\r\nContent-Length: +1\r\n\r\nx", 400),
-    "length and chunks": (
-        b"GET / HTTP/1.1\r\nHost: h\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\nx",
-        400,
-    ),
     "bad chunk size": (b"PUT / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\nxyz\r\n", 400),
     "chunk without end": (b"PUT / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nabc", 400),
     "chunk size line without end": (
-        b"PUT / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n1;" + b"x" * 300,
+        b"PUT / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n1;" + b"x" * 5000,
         400,
     ),
     "length above the limit": (b"PUT / HTTP/1.1\r\nHost: h\r\nContent-Length: 101\r\n\r\n", 413),
@@ -174,7 +170,6 @@ REFUSED: dict[str, tuple[bytes, int]] = {
         b"PUT / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n3c\r\n" + b"x" * 60 + b"\r\n3c\r\n",
         413,
     ),
-    "target too long": (b"GET /" + b"x" * 8192, 414),
     "expectation": (b"PUT / HTTP/1.1\r\nHost: h\r\nExpect: tea\r\nContent-Length: 1\r\n\r\n", 417),
     "headers too large": (b"GET / HTTP/1.1\r\nHost: h\r\nx: " + b"x" * 1000, 431),
     "trailers too large": (
@@ -205,6 +200,15 @@ def test_refusals(name: str) -> None:
     assert browser.requests == []
     browser.world.loop.advance(LINGER_S + 0.1)
     assert browser.transport.aborted
+
+
+def test_a_request_with_a_length_and_chunks_is_the_last_of_its_connection():
+    """A proxy that goes by the length would take the second request for a part of the body."""
+    browser = Browser()
+    head = b"PUT / HTTP/1.1\r\nHost: h\r\nContent-Length: 60\r\nTransfer-Encoding: chunked\r\n\r\n"
+    assert b"\r\nconnection: close\r\n" in browser.ask(head + b"1\r\nx\r\n0\r\n\r\n" + GET)
+    assert [request.body for request in browser.requests] == [b"x"]
+    assert browser.transport.sent_eof
 
 
 WORDS: dict[str, tuple[bytes, bytes]] = {

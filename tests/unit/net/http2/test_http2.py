@@ -18,7 +18,7 @@ from actcd.net.http2.stream import STREAM_WINDOW_BYTES
 from actcd.net.http2.writer import TURN_BYTES_MAX
 from actcd.net.lingering_close import LINGER_S
 from actcd.net.rpc import Call, Limits, Status
-from tests.unit.net.harness import Frame, FrameClient, World, data
+from tests.unit.net.harness import GRPC_HEADERS, Frame, FrameClient, World, data
 
 PREFACE = frames.PREFACE
 SETTINGS = frames.settings_frame({})
@@ -147,7 +147,6 @@ def test_every_batch_of_calls_has_an_end(contained, path: str) -> None:
 
 CONNECTION_FAULTS: dict[str, tuple[bytes, ErrorCode]] = {
     "DATA on stream 0": (frame(frames.DATA, 0, 0, b"x"), ErrorCode.PROTOCOL_ERROR),
-    "DATA on an idle stream": (frame(frames.DATA, 0, 5, b"x"), ErrorCode.PROTOCOL_ERROR),
     "HEADERS on stream 0": (frame(frames.HEADERS, END_HEADERS, 0, b"\x82"), ErrorCode.PROTOCOL_ERROR),
     "HEADERS on an even stream": (frame(frames.HEADERS, END_HEADERS, 2, b"\x82"), ErrorCode.PROTOCOL_ERROR),
     "HEADERS that do not decode": (frame(frames.HEADERS, END_HEADERS, 5, b"\xff"), ErrorCode.COMPRESSION_ERROR),
@@ -159,7 +158,6 @@ CONNECTION_FAULTS: dict[str, tuple[bytes, ErrorCode]] = {
     "DATA without its padding length": (frame(frames.DATA, frames.PADDED, 3, b""), ErrorCode.FRAME_SIZE_ERROR),
     "PRIORITY on stream 0": (frame(frames.PRIORITY, 0, 0, bytes(5)), ErrorCode.PROTOCOL_ERROR),
     "RST_STREAM on stream 0": (frame(frames.RST_STREAM, 0, 0, bytes(4)), ErrorCode.PROTOCOL_ERROR),
-    "RST_STREAM on an idle stream": (frame(frames.RST_STREAM, 0, 5, bytes(4)), ErrorCode.PROTOCOL_ERROR),
     "RST_STREAM of a wrong length": (frame(frames.RST_STREAM, 0, 3, bytes(3)), ErrorCode.FRAME_SIZE_ERROR),
     "SETTINGS on a stream": (frame(frames.SETTINGS, 0, 1, b""), ErrorCode.PROTOCOL_ERROR),
     "SETTINGS of a wrong length": (frame(frames.SETTINGS, 0, 0, bytes(5)), ErrorCode.FRAME_SIZE_ERROR),
@@ -167,10 +165,7 @@ CONNECTION_FAULTS: dict[str, tuple[bytes, ErrorCode]] = {
         frame(frames.SETTINGS, frames.ACK, 0, bytes(6)),
         ErrorCode.FRAME_SIZE_ERROR,
     ),
-    "ENABLE_PUSH 2": (frames.settings_frame({2: 2}), ErrorCode.PROTOCOL_ERROR),
     "INITIAL_WINDOW_SIZE 2^31": (frames.settings_frame({4: 1 << 31}), ErrorCode.FLOW_CONTROL_ERROR),
-    "MAX_FRAME_SIZE too small": (frames.settings_frame({5: 16_383}), ErrorCode.PROTOCOL_ERROR),
-    "MAX_FRAME_SIZE too large": (frames.settings_frame({5: 1 << 24}), ErrorCode.PROTOCOL_ERROR),
     "PUSH_PROMISE": (frame(frames.PUSH_PROMISE, 0, 1, bytes(4)), ErrorCode.PROTOCOL_ERROR),
     "PING on a stream": (frame(frames.PING, 0, 1, bytes(8)), ErrorCode.PROTOCOL_ERROR),
     "PING of a wrong length": (frame(frames.PING, 0, 0, bytes(7)), ErrorCode.FRAME_SIZE_ERROR),
@@ -178,11 +173,6 @@ CONNECTION_FAULTS: dict[str, tuple[bytes, ErrorCode]] = {
     "GOAWAY too short": (frame(frames.GOAWAY, 0, 0, bytes(7)), ErrorCode.FRAME_SIZE_ERROR),
     "WINDOW_UPDATE of a wrong length": (frame(frames.WINDOW_UPDATE, 0, 0, bytes(3)), ErrorCode.FRAME_SIZE_ERROR),
     "WINDOW_UPDATE with an increment of 0": (frame(frames.WINDOW_UPDATE, 0, 0, bytes(4)), ErrorCode.PROTOCOL_ERROR),
-    "WINDOW_UPDATE on an idle stream": (frame(frames.WINDOW_UPDATE, 0, 5, uint32(1)), ErrorCode.PROTOCOL_ERROR),
-    "connection window overflow": (
-        frame(frames.WINDOW_UPDATE, 0, 0, uint32(frames.WINDOW_BYTES_MAX)),
-        ErrorCode.FLOW_CONTROL_ERROR,
-    ),
     "CONTINUATION without HEADERS": (frame(frames.CONTINUATION, END_HEADERS, 3, b""), ErrorCode.PROTOCOL_ERROR),
     "block interrupted": (
         frame(frames.HEADERS, 0, 5, b"\x82") + frame(frames.PING, 0, 0, bytes(8)),
@@ -219,6 +209,50 @@ def test_connection_faults(name: str) -> None:
     assert client.transport.aborted
 
 
+TOLERATED = {
+    "DATA on an idle stream": frame(frames.DATA, 0, 5, b"x"),
+    "RST_STREAM on an idle stream": frame(frames.RST_STREAM, 0, 5, bytes(4)),
+    "WINDOW_UPDATE on an idle stream": frame(frames.WINDOW_UPDATE, 0, 5, uint32(1)),
+    "ENABLE_PUSH 2": frames.settings_frame({2: 2}),
+    "MAX_FRAME_SIZE 0": frames.settings_frame({5: 0}),
+    "MAX_FRAME_SIZE too large": frames.settings_frame({5: 1 << 24}),
+    "connection window overflow": frame(frames.WINDOW_UPDATE, 0, 0, uint32(frames.WINDOW_BYTES_MAX)),
+    "stream window overflow": frame(frames.WINDOW_UPDATE, 0, 1, uint32(frames.WINDOW_BYTES_MAX)),
+    "overflow by SETTINGS": frames.window_update_frame(1, 9) + frames.settings_frame({4: frames.WINDOW_BYTES_MAX}),
+}
+
+
+@pytest.mark.parametrize("name", TOLERATED)
+def test_frames_that_grpc_go_tolerates_disturb_no_call(name):
+    client = FrameClient()
+    client.feed(client.headers(1), TOLERATED[name], data(1, b"hello"))
+    body, fields = client.outcome(1)
+    assert (body[5:], fields["grpc-status"], client.transport.sent_eof) == (b"hello", "0", False)
+
+
+@pytest.mark.parametrize("name", [name for name in TOLERATED if "idle" in name])
+def test_a_flood_of_frames_on_idle_streams_ends_the_connection(name):
+    client = FrameClient()
+    client.feed(TOLERATED[name] * 2 * guard.PATIENCE_MAX)
+    assert client.goaway()[0] == ErrorCode.ENHANCE_YOUR_CALM
+
+
+@pytest.mark.parametrize("field", [("a", " x "), ("transfer-encoding", "chunked"), ("te", "gzip"), ("keep-alive", "5")])
+def test_fields_that_grpc_go_tolerates_are_accepted(field):
+    client = FrameClient()
+    client.feed(client.headers(1, field), data(1, b"x"))
+    assert client.outcome(1)[1]["grpc-status"] == "0"
+
+
+def test_a_cached_block_fills_the_table_after_that_has_grown():
+    client = FrameClient()
+    request = b"".join(encode_literal(name.encode(), value.encode()) for name, value in dict(GRPC_HEADERS).items())
+    adding, growing, referring = request + b"\x40\x01a\x011", b"\x3f\xe1\x1f" + request, request + b"\xbe"
+    for number, block in enumerate((b"\x20" + request, adding, growing, adding, referring)):
+        client.feed(frame(frames.HEADERS, END_HEADERS, 2 * number + 1, block), data(2 * number + 1, b"x"))
+        assert client.outcome(2 * number + 1)[1]["grpc-status"] == "0"
+
+
 def test_first_frame_must_be_settings() -> None:
     """Section 3.4."""
     client = FrameClient(greet=False)
@@ -231,10 +265,6 @@ def test_first_frame_must_be_settings() -> None:
 STREAM_FAULTS: dict[str, tuple[list[bytes], ErrorCode]] = {
     "PRIORITY of a wrong length": ([frame(frames.PRIORITY, 0, 1, bytes(4))], ErrorCode.FRAME_SIZE_ERROR),
     "WINDOW_UPDATE with an increment of 0": ([frame(frames.WINDOW_UPDATE, 0, 1, bytes(4))], ErrorCode.PROTOCOL_ERROR),
-    "stream window overflow": (
-        [frame(frames.WINDOW_UPDATE, 0, 1, uint32(frames.WINDOW_BYTES_MAX))],
-        ErrorCode.FLOW_CONTROL_ERROR,
-    ),
     "DATA after END_STREAM": ([data(1, b""), data(1, b"")], ErrorCode.STREAM_CLOSED),
     "HEADERS after END_STREAM": (
         [data(1, b""), frame(frames.HEADERS, END_HEADERS | END_STREAM, 1, b"")],
@@ -265,10 +295,7 @@ MALFORMED: dict[str, list[tuple[str, str]]] = {
     "space in a name": [("a b", "x")],
     "empty name": [("", "x")],
     "line feed in a value": [("a", "x\ny")],
-    "space around a value": [("a", " x")],
     "connection": [("connection", "close")],
-    "transfer-encoding": [("transfer-encoding", "chunked")],
-    "te other than trailers": [("te", "gzip")],
     "unknown pseudo field": [(":other", "x")],
     "pseudo field of a response": [(":status", "200")],
     "empty path": [(":path", "")],
@@ -290,7 +317,7 @@ def test_malformed_requests(name: str) -> None:
 @pytest.mark.parametrize(
     "fields",
     [
-        [(":method", "POST"), (":path", "/"), ("a", "b")],
+        [(":method", "POST"), (":scheme", "http"), ("a", "b")],
         [(":method", "POST"), (":scheme", "http"), ("a", "b"), (":path", "/")],
         [(":method", "POST"), (":method", "POST"), (":scheme", "http"), (":path", "/")],
         [(":method", "POST"), (":scheme", "http"), (":path", "/"), ("host", "a"), ("host", "b")],
@@ -322,7 +349,7 @@ def test_stream_ids() -> None:
 def test_late_frames_of_a_stream_that_we_reset_are_ignored() -> None:
     """The client may have sent them before it received the RST_STREAM (section 5.1)."""
     client = FrameClient()
-    client.feed(client.headers(1, ("te", "gzip")), data(1, b"x", end=False), client.headers(1, flags=5))
+    client.feed(client.headers(1, ("connection", "close")), data(1, b"x", end=False), client.headers(1, flags=5))
     kinds = [received.kind for received in client.received()]
     assert kinds == [frames.RST_STREAM]
     client.feed(frame(frames.RST_STREAM, 0, 1, bytes(4)), frame(frames.WINDOW_UPDATE, 0, 1, uint32(5)))

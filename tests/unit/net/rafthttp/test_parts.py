@@ -86,7 +86,7 @@ def test_invalid_responses(data: bytes) -> None:
         ResponseReader().feed(data)
 
 
-@pytest.mark.parametrize("data", [b"zz\r\n", b"2\r\nabc\r\n", b"1" * 300])
+@pytest.mark.parametrize("data", [b"zz\r\n", b"2\r\nabc\r\n", b"1" * 5000])
 def test_bad_chunks(data: bytes) -> None:
     """The length and the end of each chunk are checked."""
     with pytest.raises(BodyFault):
