@@ -28,10 +28,11 @@ from actcd.config.effective import changed_settings
 from actcd.config.rotation import parse_rotation
 from actcd.core.printable import printable, shortened
 from actcd.core.secret import REDACTED, without_secrets
+from actcd.daemon.logging.backlog import Backlog, finish_logs
 from actcd.daemon.logging.event_ids import EVENTS, LIBRARY
 from actcd.daemon.logging.journal import JournalStream
 from actcd.daemon.logging.rotation import RotatingFile
-from actcd.daemon.logging.text_stream import bytes_stream
+from actcd.daemon.logging.text_stream import PipeStream, bytes_stream, file_stream
 
 if TYPE_CHECKING:
     from types import FrameType
@@ -101,7 +102,7 @@ def open_stream(output: str, rotation: Rotation | None = None) -> LogStream:
         return bytes_stream(sys.stderr)
     if output == "systemd/journal":
         return JournalStream()
-    return Path(output).open("ab") if rotation is None else RotatingFile(Path(output), rotation, now)
+    return file_stream(Path(output).open("ab")) if rotation is None else RotatingFile(Path(output), rotation, now)
 
 
 def now() -> datetime:
@@ -129,6 +130,12 @@ def make_logger(
     newest = _Newest(clock)
     levelled.newest = newest  # type: ignore[attr-defined]  # see newest_lines
     processors: list[structlog.typing.Processor] = [_Shape(clock), newest, _render_console if console else _render_json]
+
+    def notice(count: int) -> bytes:
+        log = structlog.stdlib.BoundLogger(structlog.ReturnLogger(), processors, {})
+        return str(log.warning("dropped lines of the log, because its output was not read", count=count)).encode()
+
+    streams = tuple(Backlog(each, notice) if isinstance(each, PipeStream | JournalStream) else each for each in streams)
     return levelled(_Lines(streams), processors=processors, context={})
 
 
@@ -191,7 +198,13 @@ class _Lines:
                     stream.write(data)
                     stream.flush()
 
-    debug = info = warning = warn = error = exception = critical = fatal = _write
+    def _write_last(self, line: str) -> None:
+        """Write a fatal line, and wait for the outputs, because the process ends next."""
+        self._write(line)
+        finish_logs()
+
+    debug = info = warning = warn = error = exception = _write
+    critical = fatal = _write_last
 
 
 class _Shape:

@@ -1,8 +1,12 @@
-"""Standard output and standard error as log outputs, also in programs that have replaced them."""
+"""Open files as log outputs, including standard output and standard error in programs that have replaced them."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, TextIO
+import os
+import select
+import stat
+from contextlib import suppress
+from typing import TYPE_CHECKING, BinaryIO, TextIO
 
 if TYPE_CHECKING:
     from actcd.daemon.logging.logger import LogStream
@@ -10,7 +14,43 @@ if TYPE_CHECKING:
 
 def bytes_stream(stream: TextIO | None) -> LogStream:
     """Return the LogStream for *stream*, which is sys.stdout or sys.stderr."""
-    return getattr(stream, "buffer", None) or TextStream(stream)
+    buffer = getattr(stream, "buffer", None)
+    return TextStream(stream) if buffer is None else file_stream(buffer)
+
+
+def file_stream(file: BinaryIO) -> LogStream:
+    """Return the LogStream for *file*."""
+    with suppress(OSError, ValueError):  # it is in memory, or closed
+        if not stat.S_ISREG(os.fstat(file.fileno()).st_mode):
+            return PipeStream(file)
+    return file
+
+
+class PipeStream:
+    """A LogStream on a pipe, socket or terminal.
+
+    It bypasses the file's buffer: a blocked write would hold its lock, which the interpreter needs at its end.
+    """
+
+    def __init__(self, file: BinaryIO) -> None:
+        self._file = file
+
+    def write(self, line: bytes, /) -> None:
+        """Write all of *line*, also if another process has made the descriptor non-blocking."""
+        while line:
+            try:
+                line = line[os.write(self._file.fileno(), line) :]
+            except BlockingIOError:
+                select.select((), (self._file,), ())
+
+    def flush(self) -> None:
+        """Do nothing: there is no buffer."""
+
+    def isatty(self) -> bool:
+        return self._file.isatty()
+
+    def close(self) -> None:
+        self._file.close()
 
 
 class TextStream:

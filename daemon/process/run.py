@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING
 
 from actcd.config.load import Loaded
 from actcd.daemon.discovery.cancellation import Cancelled
+from actcd.daemon.logging.backlog import finish_logs
 from actcd.daemon.logging.logger import make_logger, route_standard_library, write_notes
 from actcd.daemon.process.actor_system import ThreadActorSystem
 from actcd.daemon.process.merge_priority import lower_merge_priority
@@ -107,6 +108,7 @@ class StopSignal:
         """End the process with the caught signal.  As process 1, which signals do not end, exit with 0 like etcd."""
         if self.number is not None:
             signal.signal(self.number, signal.SIG_DFL)
+            finish_logs()
             sys.stdout.flush()
             if os.getpid() == 1:
                 os._exit(0)  # the interpreter would wait for the threads of a cancelled start

@@ -1,0 +1,69 @@
+"""A log output whose reader is slow or has stalled."""
+
+import io
+import threading
+import time
+
+from actcd.daemon.logging import backlog
+from actcd.daemon.logging.backlog import Backlog, finish_logs
+
+
+class Stalling(io.BytesIO):
+    def __init__(self):
+        super().__init__()
+        self.is_entered, self.reads = threading.Event(), threading.Event()
+
+    def write(self, line):
+        self.is_entered.set()
+        self.reads.wait()
+        return super().write(line)
+
+
+class Slow(io.BytesIO):
+    def write(self, line):
+        time.sleep(0.05)
+        return super().write(line)
+
+
+def notice(count):
+    return b"(%d dropped)" % count
+
+
+def test_the_oldest_lines_beyond_the_bound_are_replaced_by_their_number():
+    output = Stalling()
+    log = Backlog(output, notice, bytes_max=3)
+    log.write(b"a")
+    assert output.is_entered.wait(30)
+    for line in b"b c d e f g h".split():
+        log.write(line)
+    output.reads.set()
+    finish_logs()
+    assert output.getvalue() == b"a(4 dropped)fgh"
+
+
+def test_the_end_waits_for_a_slow_reader_however_long_it_takes(monkeypatch):
+    monkeypatch.setattr(backlog, "STALL_S", 1.5)
+    output = Slow()
+    log = Backlog(output, notice)
+    for number in range(40):
+        log.write(bytes([number]))
+    finish_logs()
+    assert output.getvalue() == bytes(range(40))
+
+
+def test_the_end_does_not_wait_for_later_lines():
+    """After a crash, the other threads go on logging."""
+    output, is_over = Slow(), threading.Event()
+    log = Backlog(output, notice, bytes_max=5)
+
+    def chatter():
+        while not is_over.wait(0.001):
+            log.write(b"x")
+
+    log.write(b"a")
+    thread = threading.Thread(target=chatter)
+    thread.start()
+    finish_logs()
+    is_over.set()
+    thread.join()
+    assert output.getvalue().startswith(b"a")
