@@ -68,6 +68,16 @@ def alternatives(certificate: Certificate, kind: str) -> list[str]:
     return [str(value) for found, value in certificate.get("subjectAltName", ()) if found == kind]
 
 
+def client_addresses(source: str, destination: str) -> tuple[str, ...]:
+    """Return the addresses that a connection proves for its client.
+
+    Between loopback addresses, the client is this machine, so the destination is its address, too.  Linux connects to
+    all of them from 127.0.0.1, while Debian's /etc/hosts gives the machine's own name the address 127.0.1.1.
+    """
+    found = {host: address_in(host) for host in (source, destination)}
+    return tuple(found) if all(address and address.is_loopback for address in found.values()) else (source,)
+
+
 def fits_address(certificate: Certificate, host: str) -> bool | None:
     """Whether the certificate is valid for a client at the address *host*; None if that requires a DNS lookup.
 

@@ -20,7 +20,7 @@ from actcd.net.buffered_protocol import SharedBufferProtocol
 from actcd.net.lingering_close import lingering_close, peer_name, unmapped
 from actcd.net.mux import MuxConnection, has_room
 from actcd.net.reverse_dns import names_of
-from actcd.net.tls.certificates import fits_address, fits_names
+from actcd.net.tls.certificates import client_addresses, fits_address, fits_names
 
 if TYPE_CHECKING:
     from actcd.net.server_state import ServerState
@@ -262,13 +262,13 @@ class AddressCheckProtocol(asyncio.Protocol):
             # Clients of a unix socket have no address.
             self._connection.hand_over(transport)
             return
-        host = unmapped(name[0])
-        fits = fits_address(certificate, host)
-        if fits is None:
+        hosts = client_addresses(unmapped(name[0]), unmapped(transport.get_extra_info("sockname")[0]))
+        fits = {fits_address(certificate, host) for host in hosts}
+        if True not in fits and None in fits:
             transport.pause_reading()
-            self._check_with_dns(transport, certificate, host)
+            self._check_with_dns(transport, certificate, hosts)
         else:
-            self._serve_or_reject(transport, host, fits=fits)
+            self._serve_or_reject(transport, hosts[0], fits=True in fits)
 
     def connection_lost(self, exc: Exception | None) -> None:
         """Cancel the DNS lookup.  Called by asyncio."""
@@ -276,14 +276,16 @@ class AddressCheckProtocol(asyncio.Protocol):
         if self._lookup is not None:
             self._lookup.cancel()
 
-    def _check_with_dns(self, transport: asyncio.Transport, certificate: Certificate, host: str) -> None:
-        loop = asyncio.get_running_loop()
-        looking = self._lookup = loop.run_in_executor(None, fits_names, certificate, host, names_of, addresses_of)
+    def _check_with_dns(self, transport: asyncio.Transport, certificate: Certificate, hosts: tuple[str, ...]) -> None:
+        def look_up() -> bool:
+            return any(fits_names(certificate, host, names_of, addresses_of) for host in hosts)
+
+        looking = self._lookup = asyncio.get_running_loop().run_in_executor(None, look_up)
 
         def found(future: asyncio.Future[bool]) -> None:
             if not future.cancelled() and not transport.is_closing():
-                self._serve_or_reject(transport, host, fits=future.result())
-                transport.resume_reading()
+                transport.resume_reading()  # first: with an unread request, OpenSSL would close without an alert
+                self._serve_or_reject(transport, hosts[0], fits=future.result())
 
         looking.add_done_callback(partial(supervision.run, self._connection.abort, found))
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 import asyncio
 import socket
 import ssl
+import time
 import tracemalloc
-from contextlib import suppress
+from contextlib import closing, suppress
 from random import Random
 from typing import TYPE_CHECKING, Any, NamedTuple, Self
 
@@ -18,8 +19,10 @@ from structlog.testing import CapturingLogger
 from actcd.net.listener import NativeListener
 from actcd.net.rpc import Call, HttpRequest, HttpResponder, Limits, Routes
 from actcd.net.tls import handshake as door
+from actcd.net.tls.certificates import client_addresses
 from actcd.net.tls.context import ClientTls, ServerTls, TlsConfigurationError, TlsFiles, trusting_context
 from actcd.net.tls.handshake import NOT_TLS, TlsPolicy
+from tests.linux import needs_linux
 from tests.pki import Authority, Issued, replace
 
 if TYPE_CHECKING:
@@ -266,8 +269,14 @@ def ends_with_alert(context: ssl.SSLContext, port: int) -> bool:
         return connection.recv(100) == b""
 
 
-def test_a_certificate_for_another_address(pki: Pki) -> None:
+def test_a_certificate_for_another_address(pki: Pki, monkeypatch: pytest.MonkeyPatch) -> None:
     """If this check is enabled, a stolen certificate is useless at other addresses. Names are looked up in DNS."""
+
+    def addresses_of(name: str) -> list[str]:
+        time.sleep(0.2)  # the request arrives during the lookup
+        return ["127.0.0.1"] if name == "localhost" else []
+
+    monkeypatch.setattr(door, "addresses_of", addresses_of)
     authority = pki.authority
     clients = {
         "address": (authority.issue("a", dns=()), True),
@@ -293,6 +302,38 @@ def test_a_certificate_for_another_address(pki: Pki) -> None:
             ]
 
     asyncio.run(run())
+
+
+@needs_linux
+@pytest.mark.parametrize(("name", "is_served"), [("a.example.org", True), ("b.example.org", False)])
+def test_the_own_machine_is_served_with_debians_hosts_file(pki, monkeypatch, name, is_served):
+    """Its name has the address 127.0.1.1, to which Linux connects from 127.0.0.1."""
+    monkeypatch.setattr(door, "addresses_of", {"a.example.org": ["127.0.1.1"], "b.example.org": ["192.0.2.2"]}.get)
+    context = pki.context(pki.authority.issue("peer", dns=(name,), addresses=()))
+
+    async def run():
+        served = Served(pki.files(), address_must_fit=True, for_peers=True)
+        bound = socket.create_server(("127.0.1.1", 0))
+        await served.listener.start([bound])
+        answer = b""
+        with suppress(OSError):
+            reader, writer = await asyncio.open_connection(
+                *bound.getsockname(), ssl=context, server_hostname="localhost"
+            )
+            writer.write(REQUEST)
+            with closing(writer):
+                answer = await reader.read()
+        await served.listener.close()
+        return answer
+
+    assert asyncio.run(run()).endswith(b"True peer") == is_served
+
+
+@pytest.mark.parametrize(
+    "ends", [("192.0.2.2", "192.0.2.1"), ("192.0.2.2", "127.0.1.1"), ("127.0.0.1", "192.0.2.1"), ("::1", "::1")]
+)
+def test_only_the_source_counts_unless_both_ends_are_loopback(ends):
+    assert client_addresses(*ends) == ends[:1]
 
 
 def test_replaced_files_take_effect_at_the_next_handshake(pki: Pki) -> None:
