@@ -9,7 +9,7 @@ import sys
 from io import TextIOWrapper
 from typing import NoReturn
 
-from actcd.cli.names import is_for_client
+from actcd.cli.names import command_first, is_for_client
 from actcd.cli.signals import end_on
 
 
@@ -21,10 +21,11 @@ def main() -> NoReturn:
     """
     gc.disable()
     end_on(signal.SIGTERM)  # until a command has a handler of its own
-    if os.environ.get("ACTCD_IMAGE"):
+    if os.environ.get("ACTCD_IMAGE") or sys.argv[0].endswith(("/etcdctl", "/etcdutl")):
         from actcd.cli.image.programs import actcd_arguments
 
         sys.argv[1:] = actcd_arguments(sys.argv)
+    sys.argv[1:] = command_first(sys.argv[1:])
     if is_for_client(sys.argv[1:]):
         # SIGINT and SIGPIPE end client commands silently, as with etcdctl.
         for number in (signal.SIGINT, signal.SIGPIPE):

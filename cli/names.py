@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Collection, Sequence
 
 CHECK_CONFIG: Final = "check-config"
 TOOL_NAMES: Final = frozenset(
@@ -34,37 +34,72 @@ DATA_DIR: Final = "data-dir"
 SNAPSHOT: Final = "snapshot"
 """A tool for files, except for ``snapshot save``, which is a client command."""
 
-GLOBAL_FLAGS: Final = frozenset(
-    {
-        "endpoints",
-        "write-out",
-        "w",
-        "hex",
-        "user",
-        "password",
-        "cacert",
-        "cert",
-        "key",
-        "insecure-transport",
-        "insecure-skip-tls-verify",
-        "dial-timeout",
-        "command-timeout",
-        "proxy-from-environment",
-    }
+GLOBAL_SWITCHES: Final = frozenset(
+    {"hex", "debug", "insecure-transport", "insecure-skip-tls-verify", "insecure-discovery", "proxy-from-environment"}
 )
-"""Flags of all client commands.  They can also precede the command: ``actcd --endpoints=10.0.0.1:2379 get a``."""
+GLOBAL_FLAGS: Final = GLOBAL_SWITCHES | {
+    *("endpoints", "discovery-srv", "d", "discovery-srv-name", "write-out", "w"),
+    *("user", "password", "auth-jwt-token", "cacert", "cert", "key"),
+    *("dial-timeout", "command-timeout", "keepalive-time", "keepalive-timeout", "max-request-bytes", "max-recv-bytes"),
+}
+"""Flags of all client commands."""
+ALSO_OF_MEMBERS: Final = frozenset({"debug", "discovery-srv", "discovery-srv-name", "max-request-bytes"})
+"""Without a command, these flags start a member."""
+
+COMMAND_NAMES: Final = frozenset({*MODULES, *TOOL_NAMES, "help", "version"})
 
 
 def is_for_client(arguments: Sequence[str]) -> bool:
     """Return whether a command line (without the program's name) is that of a client command."""
-    first = arguments[0] if arguments else ""
-    if first == "help" and len(arguments) > 1:
-        first = arguments[1]
-    if first == "defrag" and any(flag_name(each) == DATA_DIR for each in arguments):
+    first, *rest = command_first(arguments) or [""]
+    if first == "help" and rest:
+        first, *rest = rest
+    if first == "defrag" and DATA_DIR in map(flag_name, rest):
         return False  # the tool for the data of a stopped member
     if first == SNAPSHOT:
-        return "save" in arguments[1:]
-    return first in MODULES or (first.startswith("-") and flag_name(first) in GLOBAL_FLAGS)
+        at = first_word_at(rest)
+        return at is not None and completed(rest[at], ("save", "status", "restore")) == "save"
+    return first in MODULES or (first.startswith("-") and flag_name(first) in GLOBAL_FLAGS - ALSO_OF_MEMBERS)
+
+
+def command_first(arguments: Sequence[str]) -> list[str]:
+    """Return *arguments* with the name of their command before the flags: ``--endpoints=10.0.0.1:2379 get a``."""
+    at = first_word_at(arguments)
+    if at is None or arguments[at] not in COMMAND_NAMES:
+        return list(arguments)
+    return [arguments[at], *arguments[:at], *arguments[at + 1 :]]
+
+
+def first_word_at(arguments: Sequence[str], switches: Collection[str] = GLOBAL_SWITCHES) -> int | None:
+    """Return the position of the first argument that is neither a flag nor its value, as cobra finds a command.
+
+    The flags of the command are not known yet, so any flag but one of the *switches* may have a value.
+    """
+    flag = ""  # the previous argument, if it may still get a value
+    for at, argument in enumerate(arguments):
+        if flag and (flag in GLOBAL_FLAGS or not argument.startswith("-")):
+            flag = ""
+        elif argument == "--":
+            break
+        elif not argument.startswith("-"):
+            return at
+        else:
+            flag = flag_name(argument)
+            if "=" in argument or _is_joined(argument) or flag in {*switches, "h", "help"}:
+                flag = ""
+    return None
+
+
+def _is_joined(argument: str) -> bool:
+    """Whether it is a short flag with its value, as ``-wtable`` and ``-dmy-site.org`` are, and ``-wal-dir`` is not."""
+    value = argument[2:]
+    return argument[1:2] in GLOBAL_FLAGS and bool(value) and ("." in value or "-" not in value)
+
+
+def completed(word: str, names: Collection[str]) -> str:
+    """Return the only one of *names* that begins with *word*, or else *word*.  etcd's programs accept such prefixes."""
+    found = [name for name in names if name.startswith(word)]
+    return found[0] if word and len(found) == 1 else word
 
 
 def flag_name(argument: str) -> str:

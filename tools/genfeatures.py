@@ -8,16 +8,21 @@ from __future__ import annotations
 
 import json
 import sys
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Callable, Iterable, Mapping
+
+    from actcd.cli.tools.commands import Command, Option
 
 ROOT = Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT))  # so that it runs from a checkout that is not installed
 
+from actcd.cli.client.options import GLOBAL, from_variables, variable_of  # noqa: E402
 from actcd.cli.client.program import commands  # noqa: E402
+from actcd.cli.client.watch import END_VARIABLE, KEY_VARIABLE  # noqa: E402
 from actcd.cli.tools.programs import TOOLS  # noqa: E402
 from actcd.config.deprecated import RETIRED_FLAGS  # noqa: E402
 from actcd.config.feature_gates import GATES  # noqa: E402
@@ -33,7 +38,12 @@ from tests.fake_node import FakeNode  # noqa: E402
 PAGE = ROOT / "docs" / "compatibility.md"
 ETCD = ROOT / "tools" / "etcd_3_7.json"
 
-WORKS, NOT_YET, WITHOUT_EFFECT, ETCDCTL = "works", "not yet", "accepted, without effect", "missing; use `etcdctl`"
+WORKS, NOT_YET, WITHOUT_EFFECT, ETCDCTL = (
+    "works",
+    "not yet",
+    "accepted, without effect",
+    "refused; use etcd's `etcdctl`",
+)
 ALWAYS, IN_PROXY = "always", "works in the gRPC proxy; 0 in a member, as in etcd"
 _TRACES = "works with `--log-level debug`; actcd's own tables"
 _PAGES = {
@@ -60,6 +70,31 @@ _PROGRAMS = {
     "etcd-dump-db": "dump-db",
 }
 """Our command for each of etcd's programs."""
+
+_COMMANDS = {
+    "completion": "`actcd completion`, which completes the name `actcd`; PowerShell is refused",
+    "options": "only under the name `etcdctl`",
+    "version": "`actcd version`",
+}
+"""Commands of etcdctl and etcdutl that cli/image/programs.py handles."""
+_FLAGS = {
+    "auth-jwt-token": "works; overrides `--user`, as in etcdctl",
+    "discovery-srv": "works; without a usable record the command fails, where etcdctl may use `--endpoints`",
+    "endpoints": "works; `--discovery-srv` overrides it, except for `endpoint` and `defrag` without `--cluster`",
+    "max-recv-bytes": "works; it does not limit snapshots and administration",
+    "max-request-bytes": "works; by default only the member limits a request",
+}
+_SYNTAX = """
+## Command lines of etcdctl and etcdutl
+
+actcd acts as these programs if it is started by a link with their name, as in the image. Their commands also
+work after `actcd`.
+
+- Flags can stand before, between and after the words of a command: `etcdctl -wtable endpoint --cluster status`.
+  A repeated `--endpoints` adds to the list.
+- A command can be abbreviated, as in `etcdctl endp stat`. After `actcd`, the first word must be complete.
+- A flag overrides its variable, where etcdctl fails. Surplus words and negative numbers are refused.
+"""
 
 Row = tuple[str, str]
 
@@ -135,22 +170,52 @@ def program_rows(names: Iterable[str]) -> list[Row]:
     return [(name, state(name)) for name in names]
 
 
+def _declared(name: str, top: Mapping[str, Command]) -> Command | None:
+    word, _, below = name.partition(" ")
+    return top[word].command(below) if word in top and below else top.get(word)
+
+
+def _client_commands() -> dict[str, Command]:
+    return commands() | {name: TOOLS[name] for name in ("snapshot", "completion")}
+
+
 def command_rows(names: Iterable[str]) -> list[Row]:
     """Return each command of etcdctl, and our command of the same name if there is one."""
-    words = {each.name: {below.name for below in each.commands} for each in commands().values()}
-    words |= {each: {below.name for below in TOOLS[each].commands} for each in ("snapshot", "completion")}
-    words["version"] = set()  # a command of the main program
-
-    def state(name: str) -> str:
-        word, _, below = name.partition(" ")
-        return f"`actcd {name}`" if word in words and (not below or below in words[word]) else ETCDCTL
-
-    return [(name, state(name)) for name in names]
+    top = _client_commands()
+    return [(name, _COMMANDS.get(name) or (f"`actcd {name}`" if _declared(name, top) else ETCDCTL)) for name in names]
 
 
-SECTIONS: tuple[tuple[str, str, str, Callable[[Iterable[str]], list[Row]]], ...] = (
+def _flag_state(flag: str, options: Iterable[Option[Any]]) -> str:
+    option = next((each for each in options if each.name == flag), None)
+    return NOT_YET if option is None else _FLAGS.get(flag, WORKS) if option.has_effect else WITHOUT_EFFECT
+
+
+def global_flag_rows(flags: Iterable[str]) -> list[Row]:
+    """Return each flag of all of etcdctl's commands with its variable, and then the other variables."""
+    rows = [(f"--{flag}`, `{variable_of(flag)}", _flag_state(flag, GLOBAL)) for flag in flags]
+    cluster = variable_of("cluster")
+    rows.append((cluster, f"{WORKS} for `endpoint`" if from_variables({cluster: "true"}, "endpoint") else NOT_YET))
+    return rows + [(name, f"{WORKS} for `watch`") for name in (KEY_VARIABLE, END_VARIABLE)]
+
+
+def command_flag_rows(top: Mapping[str, Command], flags_of: Mapping[str, Iterable[str]]) -> list[Row]:
+    """Return each flag of each command of a program of etcd.  *top* has our commands for that program."""
+
+    def state(name: str, flag: str) -> str:
+        if name in _COMMANDS:
+            return WITHOUT_EFFECT
+        command = _declared(name, top)
+        return ETCDCTL if command is None else _flag_state(flag, command.all_options)
+
+    return [(f"{name} --{flag}", state(name, flag)) for name, flags in flags_of.items() for flag in flags]
+
+
+SECTIONS: tuple[tuple[str, str, str, Callable[[Any], list[Row]]], ...] = (
     ("programs", "Programs", "of etcd", program_rows),
-    ("commands", "Client commands", "of etcdctl", command_rows),
+    ("etcdctl", "Client commands", "of etcdctl", command_rows),
+    ("global flags", "Global flags and variables of etcdctl", "flag, variable", global_flag_rows),
+    ("etcdctl", "Flags of etcdctl's commands", "flag", partial(command_flag_rows, _client_commands())),
+    ("etcdutl", "Flags of etcdutl's commands", "flag", partial(command_flag_rows, TOOLS)),
     ("rpcs", "RPCs", "gRPC method", rpc_rows),
     ("routes", "JSON gateway", "route", route_rows),
     ("pages", "Pages", "of client, metrics and peer listeners", page_rows),
@@ -178,6 +243,7 @@ def page() -> str:
         shown = ", ".join(f"`{name}`" for name in missing) or "nothing"
         idle_count = sum(state.startswith((WITHOUT_EFFECT, ALWAYS)) for _, state in rows)
         parts.append(f"| {title} | {len(rows)} | {len(rows) - len(missing) - idle_count} | {idle_count} | {shown} |\n")
+    parts.append(_SYNTAX)
     for title, what, rows in tables:
         parts.append(f"\n## {title}\n\n| {what} | state |\n| --- | --- |\n")
         parts.extend(f"| `{name}` | {state} |\n" for name, state in rows)

@@ -19,19 +19,7 @@ from actcd.archive.writing.takeover import adopt
 from actcd.cli.archive.common import KEEP_FLAGS, checked_url, filled_option, objects_at, place, reported
 from actcd.cli.client.connection import client_settings
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
-from actcd.cli.client.options import (
-    CACERT,
-    CERT,
-    COMMAND_TIMEOUT,
-    DIAL_TIMEOUT,
-    ENDPOINTS,
-    INSECURE,
-    KEY,
-    PASSWORD,
-    SKIP_VERIFY,
-    USER,
-    settings_of,
-)
+from actcd.cli.client.options import CONNECTION, settings_of
 from actcd.cli.tools.commands import Command, Word, duration_option, switch, text_option
 from actcd.cli.tools.output import put_line
 from actcd.client.errors import EtcdError
@@ -57,7 +45,6 @@ METRICS = text_option("metrics", "Serve metrics for Prometheus at http://HOST:PO
 ENCRYPT_TO = filled_option("encrypt-to", "Public keys of age, or files with them, separated by commas", "KEY")
 PRUNE = switch("prune", "Remove old segments each hour, as 'actcd archive prune' does with the same --keep flags")
 _URL = Word("URL", "The archive: a folder, s3://BUCKET/PREFIX, gs:// or az://", optional=True)
-_CONNECTION = (ENDPOINTS, USER, PASSWORD, CACERT, CERT, KEY, INSECURE, SKIP_VERIFY, DIAL_TIMEOUT, COMMAND_TIMEOUT)
 
 
 def _options(given: Invocation) -> Options:
@@ -120,7 +107,7 @@ RUN: Final = Command(
     "authentication is on. Credentials of buckets are taken from the environment, such as AWS_ACCESS_KEY_ID.",
     _run,
     (_URL,),
-    (TO, EVERY, BASE_EVERY, NAME, WORK_DIR, METRICS, ENCRYPT_TO, PRUNE, *KEEP_FLAGS, *_CONNECTION),
+    (TO, EVERY, BASE_EVERY, NAME, WORK_DIR, METRICS, ENCRYPT_TO, PRUNE, *KEEP_FLAGS, *CONNECTION),
     examples=(
         "actcd archive run --endpoints 10.0.0.1:2379,10.0.0.2:2379 --to s3://backups/etcd",
         "actcd archive run /backup/etcd",
@@ -132,7 +119,7 @@ ADD_BASE: Final = Command(
     "'actcd archive run', and works beside the writer.",
     _base,
     (_URL,),
-    (TO, WORK_DIR, ENCRYPT_TO, *_CONNECTION),
+    (TO, WORK_DIR, ENCRYPT_TO, *CONNECTION),
     examples=("actcd archive base s3://backups/etcd --endpoints 10.0.0.1:2379",),
 )
 ADOPT: Final = Command(
@@ -142,6 +129,6 @@ ADOPT: Final = Command(
     "timelines remain. It is refused while another cluster is being archived there.",
     _adopt,
     (_URL,),
-    _CONNECTION,
+    CONNECTION,
     examples=("actcd archive adopt s3://backups/etcd --endpoints 10.0.0.1:2379",),
 )

@@ -20,7 +20,7 @@ from actcd.archive.timelines.retention import DAY_MS, Policy
 from actcd.cli.archive.common import IDENTITY, KEEP_FLAGS, TIMELINE, URL, YES, described, opened, place, reported
 from actcd.cli.client.connection import Method
 from actcd.cli.client.errors import CallError, CommandError
-from actcd.cli.client.options import ENDPOINTS, GLOBAL, client_of
+from actcd.cli.client.options import DISCOVERY_SRV, ENDPOINTS, GLOBAL, client_of
 from actcd.cli.tools.commands import Command
 from actcd.cli.tools.output import Progress, put_line
 from actcd.core.mvcc.upkeep.compaction import NEVER
@@ -83,7 +83,7 @@ def _verify(given: Invocation) -> None:
         except ArchiveError as error:
             faults.append(str(error))
             put_line(f"the last state cannot be restored: {error}")
-        if given[_LIVE] and not faults:
+        if (given[_LIVE] or given[DISCOVERY_SRV]) and not faults:
             put_line(_compared(plan, given))
     if faults:
         raise CommandError(f"{url} has {len(faults)} faults")

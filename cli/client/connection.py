@@ -7,6 +7,7 @@ Writes are never repeated, because the first attempt may have taken effect.
 from __future__ import annotations
 
 import os
+import re
 import warnings
 from contextlib import suppress
 from getpass import GetPassWarning, getpass
@@ -20,7 +21,8 @@ from actcd.client.blocking.caller import Caller, Exchange, Login
 from actcd.client.drivers.blocking import now
 from actcd.client.endpoints import read_endpoints
 from actcd.client.errors import EtcdError, Unavailable, error_of
-from actcd.client.settings import USER_AGENT
+from actcd.client.http2 import LIMITS
+from actcd.client.settings import USER_AGENT, checked_token
 from actcd.client.settings import Settings as ClientSettings
 from actcd.net.http_proxy import DIRECT, proxies_in
 
@@ -38,6 +40,8 @@ _SERVERS_OWN: Final = "etcdserver: "
 MAY_PASS: Final = frozenset((13, 14))
 """INTERNAL and UNAVAILABLE: a retry may succeed."""
 _TIMED_OUT: Final = "context deadline exceeded"
+_NO_HOST: Final = re.compile(r"^(https?://)?(?=:\d)")
+"""Matches up to the missing host of ``:2379``, which is this machine for Go's programs."""
 
 
 class Method(NamedTuple):
@@ -94,6 +98,15 @@ class Settings(NamedTuple):
     command_timeout_s: float = 5.0
     user_agent: str = ""
     proxy_from_environment: bool = False
+    token: str = ""
+    server_name: str = ""
+    """The name that the members' certificates must have, if not that of each endpoint."""
+    keepalive_time_s: float = 0.0
+    keepalive_timeout_s: float = 0.0
+    """0 is the default of the client library."""
+    request_bytes_max: int = 0
+    response_bytes_max: int = 0
+    """0 is no limit."""
 
     def __repr__(self) -> str:
         """Omit the password."""
@@ -109,6 +122,8 @@ class CommandClient:
             raise CommandError("at least one Endpoint is required in client config", EXIT_BAD_ARGUMENTS)
         self._settings = client_settings(settings)
         self._dial_timeout_s = settings.dial_timeout_s
+        self._request_bytes_max = settings.request_bytes_max
+        self._response_bytes_max = settings.response_bytes_max
         self._login = Login()
         self._caller: Caller | None = None
         self._exchange: Exchange | None = None
@@ -123,9 +138,10 @@ class CommandClient:
 
     def call(self, method: Method, request: Message) -> Any:  # of the method's type
         """Return the response to *request*.  Raises CallError."""
+        _within(self._request_bytes_max, request, "trying to send")
         caller = self._connected()
         try:
-            return caller.call(method.known, request)
+            return _within(self._response_bytes_max, caller.call(method.known, request), "grpc: received")
         except EtcdError as error:
             raise _failure(error) from error
 
@@ -144,6 +160,7 @@ class CommandClient:
 
         Set *last* for methods with a single request.  Other streams fail, as with etcdctl, if the member has no leader.
         """
+        _within(self._request_bytes_max, request, "trying to send")
         caller, known = self._connected(), method.known._replace(needs_leader=not last)
         deadline_s = None if timeout_s is None else now() + timeout_s
         try:
@@ -151,7 +168,7 @@ class CommandClient:
             self._exchange = exchange
             try:
                 while (answer := exchange.receive(deadline_s)) is not None:
-                    yield method.response.FromString(answer)
+                    yield _within(self._response_bytes_max, method.response.FromString(answer), "grpc: received")
                 outcome = exchange.outcome
             finally:
                 self._exchange = None
@@ -198,6 +215,14 @@ class CommandClient:
         return caller
 
 
+def _within(bytes_max: int, message: Message, action: str) -> Message:
+    """Return *message*.  Raises CallError, with grpc-go's text, if it exceeds a limit other than 0."""
+    if bytes_max and (size := message.ByteSize()) > bytes_max:
+        text = f"{action} message larger than max ({size} vs. {bytes_max})"
+        raise CallError(f"rpc error: code = ResourceExhausted desc = {text}")
+    return message
+
+
 def client_settings(settings: Settings) -> ClientSettings:
     """Return *settings* in the client library's type.  Raises CommandError for invalid endpoints."""
     name, _, password = settings.user.partition(":")
@@ -208,9 +233,15 @@ def client_settings(settings: Settings) -> ClientSettings:
         or settings.insecure_skip_tls_verify
         or not settings.insecure_transport
     )
+    endpoints = [_NO_HOST.sub(r"\1localhost", each) for each in settings.endpoints]
+    limits = LIMITS._replace(
+        ping_after_s=settings.keepalive_time_s or LIMITS.ping_after_s,
+        ping_interval_s=max(settings.keepalive_time_s, LIMITS.ping_interval_s),
+        ping_timeout_s=settings.keepalive_timeout_s or LIMITS.ping_timeout_s,
+    )
     try:
         return ClientSettings(
-            read_endpoints(settings.endpoints, {}, tls=wants_tls),
+            read_endpoints(endpoints, {}, tls=wants_tls, server_name=settings.server_name),
             name,
             password,
             settings.command_timeout_s,
@@ -219,7 +250,9 @@ def client_settings(settings: Settings) -> ClientSettings:
             settings.cert or None,
             settings.key or None,
             verify=not settings.insecure_skip_tls_verify,
-            server_name="",
+            server_name=settings.server_name,
+            limits=limits,
+            token=checked_token(settings.token),
             wants_tls=wants_tls,
             user_agent=settings.user_agent or USER_AGENT,
             proxies=proxies_in(os.environ) if settings.proxy_from_environment else DIRECT,

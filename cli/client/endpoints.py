@@ -13,7 +13,7 @@ from actcd.cli.client import connection
 from actcd.cli.client.calls import calling
 from actcd.cli.client.connection import CommandClient, Method, named
 from actcd.cli.client.errors import CallError, CommandError
-from actcd.cli.client.options import GLOBAL, client_of, print_options, settings_of
+from actcd.cli.client.options import ENDPOINTS, GLOBAL, client_of, print_options, settings_of
 from actcd.cli.client.printing import EndpointHash, EndpointHealth, EndpointStatus, print_response
 from actcd.cli.tools.commands import Command, number_option, switch
 from actcd.cli.tools.output import put_line
@@ -42,8 +42,8 @@ _LOGIN_OPTIONAL = switch("login-optional", "Pass without a user if the member ha
 
 
 def each_endpoint(given: Invocation) -> list[Settings]:
-    """Return separate settings for each endpoint."""
-    settings = settings_of(given)
+    """Return separate settings for each endpoint.  As in etcdctl, --endpoints can select members despite discovery."""
+    settings = settings_of(given, discovers=given[WHOLE_CLUSTER] or ENDPOINTS not in given)
     endpoints = list(settings.endpoints)
     if given[WHOLE_CLUSTER]:
         with CommandClient(settings) as client:

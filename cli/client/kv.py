@@ -12,12 +12,12 @@ from typing import TYPE_CHECKING, Final
 from actcd.cli.client import connection
 from actcd.cli.client.calls import calling
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
-from actcd.cli.client.options import GLOBAL, client_of, print_options
+from actcd.cli.client.options import COMMAND_TIMEOUT, GLOBAL, client_of, print_options
 from actcd.cli.client.printing import print_response
 from actcd.cli.tools.commands import Command, Word, choice_option, number_option, switch, text_option
 from actcd.cli.tools.output import put_line
 from actcd.client.items import prefix_end
-from actcd.proto.rpc_pb2 import CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest
+from actcd.proto.rpc_pb2 import CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse
 
 if TYPE_CHECKING:
     from actcd.cli.tools.commands import Invocation, Option
@@ -53,6 +53,7 @@ _MAX_MOD = number_option("max-mod-rev", "Only keys that were last changed at thi
 _KEYS_ONLY = switch("keys-only", "Print only keys")
 _COUNT_ONLY = switch("count-only", "Only count the keys (with --write-out=fields)")
 _VALUES_ONLY = switch("print-value-only", "Print only values (with --write-out=simple)")
+_STREAM = switch("stream", "Receive the keys in several messages, by RangeStream")
 _ORDER = _in_any_case(choice_option("order", "Order of the keys", ("ASCEND", "DESCEND"), ""))
 _SORT_BY = _in_any_case(choice_option("sort-by", "Sort key", ("CREATE", "KEY", "MODIFY", "VALUE", "VERSION"), ""))
 CONSISTENCY = choice_option("consistency", "l is linearizable; s may be stale, and needs only one member", ("l", "s"))
@@ -159,7 +160,13 @@ def _get(given: Invocation) -> None:
         raise CommandError("print-value-only is only for `--write-out=simple`", EXIT_BAD_ARGUMENTS)
     request = range_request(given)
     with client_of(given) as client:
-        print_response(client.call(connection.RANGE, request), options)
+        if given[_STREAM]:
+            response, method = RangeResponse(), connection.named("RangeStream")
+            for chunk in client.stream(method, request, last=True, timeout_s=given[COMMAND_TIMEOUT]):
+                response.MergeFrom(chunk.range_response)
+        else:
+            response = client.call(connection.RANGE, request)
+        print_response(response, options)
 
 
 def _delete(given: Invocation) -> None:
@@ -205,7 +212,7 @@ GET = Command(
     (_KEY, _END),
     (
         *(PREFIX, FROM_KEY_ON, REVISION, _LIMIT, _KEYS_ONLY, _COUNT_ONLY, _VALUES_ONLY, _ORDER, _SORT_BY, CONSISTENCY),
-        *(_MIN_CREATE, _MAX_CREATE, _MIN_MOD, _MAX_MOD),
+        *(_MIN_CREATE, _MAX_CREATE, _MIN_MOD, _MAX_MOD, _STREAM),
     ),
     examples=(
         "actcd get greeting",

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import sys
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
 from actcd.cli.client.connection import CommandClient, Settings, password_of
+from actcd.cli.client.errors import CommandError
 from actcd.cli.client.printing import FORMATS, PrintOptions
-from actcd.cli.tools.commands import duration_option, switch, text_option, write_out
+from actcd.cli.tools.commands import duration_option, number_option, switch, text_option, without_effect, write_out
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -15,13 +18,23 @@ if TYPE_CHECKING:
 
 DEFAULT_ENDPOINT: Final = "127.0.0.1:2379"
 
-ENDPOINTS = text_option(
-    "endpoints", "Addresses of members; the first one that responds is used", DEFAULT_ENDPOINT, "HOST:PORT,..."
+_ENDPOINTS_MEANING: Final = "Addresses of members; the first one that responds is used. Can be repeated"
+ENDPOINTS = replace(text_option("endpoints", _ENDPOINTS_MEANING, DEFAULT_ENDPOINT, "HOST:PORT,..."), adds_up=True)
+DISCOVERY_SRV = replace(
+    text_option("discovery-srv", "Domain whose SRV records list the members; overrides --endpoints", "", "DOMAIN"),
+    short="d",
+)
+_SRV_NAME = text_option("discovery-srv-name", "Suffix of the service's name in those records")
+_INSECURE_DISCOVERY = switch(
+    "insecure-discovery",
+    "Also use records without TLS. If false, the members' certificates must be valid for the domain",
+    default=True,
 )
 WRITE_OUT = write_out(*FORMATS)
 HEX = switch("hex", "Print keys and values as hexadecimal escapes, and ids in hexadecimal")
 USER = text_option("user", "User name; asks for the password if it is missing", "", "NAME[:PASSWORD]")
 PASSWORD = text_option("password", "The password of --user")
+_TOKEN = text_option("auth-jwt-token", "A token that the cluster accepts; overrides --user")
 CACERT = text_option("cacert", "Certificate authority of the members, a PEM file; enables TLS", "", "FILE")
 CERT = text_option("cert", "Client certificate, a PEM file", "", "FILE")
 KEY = text_option("key", "Private key of the client certificate, a PEM file", "", "FILE")
@@ -29,40 +42,67 @@ INSECURE = switch("insecure-transport", "No TLS unless the scheme or another fla
 SKIP_VERIFY = switch("insecure-skip-tls-verify", "Do not verify the certificates of members; for tests only")
 DIAL_TIMEOUT = duration_option("dial-timeout", "Timeout of a connection attempt", 2.0)
 COMMAND_TIMEOUT = duration_option("command-timeout", "Timeout of a request", 5.0)
+_KEEPALIVE_TIME = duration_option("keepalive-time", "Ping a member that has been silent for this time", 0.0)
+_KEEPALIVE_TIMEOUT = duration_option("keepalive-timeout", "Close the connection if a ping takes this time", 0.0)
+_SEND_MAX = number_option("max-request-bytes", "Fail instead of sending a larger request; 0 is no limit")
+_RECEIVE_MAX = number_option("max-recv-bytes", "Fail instead of printing a larger response; 0 is no limit")
 PROXY = switch("proxy-from-environment", "Follow HTTPS_PROXY and NO_PROXY, as etcdctl does")
 
+CONNECTION: Final[tuple[Option[Any], ...]] = (
+    *(ENDPOINTS, DISCOVERY_SRV, _SRV_NAME, _INSECURE_DISCOVERY),
+    *(USER, PASSWORD, _TOKEN, CACERT, CERT, KEY, INSECURE, SKIP_VERIFY),
+    *(DIAL_TIMEOUT, COMMAND_TIMEOUT, _KEEPALIVE_TIME, _KEEPALIVE_TIMEOUT, PROXY),
+)
+"""Every command that connects needs all of these.  Otherwise it would ignore their variables."""
 GLOBAL: Final[tuple[Option[Any], ...]] = (
-    ENDPOINTS,
-    WRITE_OUT,
-    HEX,
-    USER,
-    PASSWORD,
-    CACERT,
-    CERT,
-    KEY,
-    INSECURE,
-    SKIP_VERIFY,
-    DIAL_TIMEOUT,
-    COMMAND_TIMEOUT,
-    PROXY,
+    *CONNECTION,
+    *(WRITE_OUT, HEX, _SEND_MAX, _RECEIVE_MAX, without_effect(switch("debug", ""))),
 )
 
 
-def settings_of(given: Invocation) -> Settings:
+def settings_of(given: Invocation, *, discovers: bool = True) -> Settings:
     """Return the addresses and credentials in the flags.  Ask for the password if it is missing."""
+    domain = given[DISCOVERY_SRV] if discovers else ""
+    user = "" if given[_TOKEN] else given[USER]
+    endpoints = _discovered(given) if domain else given[ENDPOINTS].split(",")
     return Settings(
-        endpoints=tuple(each.strip() for each in given[ENDPOINTS].split(",") if each.strip()),
+        endpoints=tuple(filter(None, map(str.strip, endpoints))),
         cacert=given[CACERT],
         cert=given[CERT],
         key=given[KEY],
         insecure_transport=given[INSECURE],
         insecure_skip_tls_verify=given[SKIP_VERIFY],
-        user=given[USER],
-        password=password_of(given[USER], given[PASSWORD]),
+        user=user,
+        password=password_of(user, given[PASSWORD]),
         dial_timeout_s=given[DIAL_TIMEOUT],
         command_timeout_s=given[COMMAND_TIMEOUT],
         proxy_from_environment=given[PROXY],
+        token=given[_TOKEN],
+        server_name="" if given[_INSECURE_DISCOVERY] else domain,
+        keepalive_time_s=given[_KEEPALIVE_TIME],
+        keepalive_timeout_s=given[_KEEPALIVE_TIMEOUT],
+        request_bytes_max=given[_SEND_MAX],
+        response_bytes_max=given[_RECEIVE_MAX],
     )
+
+
+def _discovered(given: Invocation) -> list[str]:
+    """Return the endpoints in DNS.  Without any, raise CommandError: --endpoints may be another cluster."""
+    from actcd.net.dns_srv import LookupFailed, find_clients  # rarely needed
+
+    try:
+        records = find_clients(given[DISCOVERY_SRV], given[_SRV_NAME])
+    except LookupFailed as failure:
+        raise CommandError(str(failure)) from failure
+    urls = []
+    for url, _ in records:
+        if given[_INSECURE_DISCOVERY] or url.startswith("https:"):
+            urls.append(url)
+        else:
+            sys.stderr.write(f'ignoring discovered insecure endpoint "{url}"\n')
+    if not urls:
+        raise CommandError(f"the SRV records of {given[DISCOVERY_SRV]} list no usable endpoint")
+    return urls
 
 
 def client_of(given: Invocation) -> CommandClient:
@@ -75,7 +115,14 @@ def print_options(given: Invocation) -> PrintOptions:
     return PrintOptions(given[WRITE_OUT], given[HEX])
 
 
-def from_variables(environ: Mapping[str, str]) -> list[str]:
-    """Return the ETCDCTL_* variables as flags.  Flags on the command line take precedence."""
-    names = {f"ETCDCTL_{option.name.upper().replace('-', '_')}": option.name for option in GLOBAL}
-    return [f"--{names[name]}={value}" for name, value in environ.items() if name in names and value]
+def variable_of(flag: str) -> str:
+    """Return the name of the environment variable for the name of a flag."""
+    return f"ETCDCTL_{flag.upper().replace('-', '_')}"
+
+
+def from_variables(environ: Mapping[str, str], command: str) -> dict[str, str]:
+    """Return the ETCDCTL_* variables for *command*, by the names of their flags."""
+    names = [option.name for option in GLOBAL]
+    if command == "endpoint":  # as in etcdctl, where `defrag --cluster` has no variable
+        names.append("cluster")
+    return {name: text for name in names if (text := environ.get(variable_of(name)))}

@@ -8,8 +8,8 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Final, NoReturn
 
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, EXIT_BAD_FEATURE, EXIT_FAILED, CommandError
-from actcd.cli.client.options import GLOBAL, from_variables
-from actcd.cli.names import GLOBAL_FLAGS, MODULES, SNAPSHOT, flag_name
+from actcd.cli.client.options import from_variables
+from actcd.cli.names import GLOBAL_FLAGS, MODULES, SNAPSHOT, command_first, flag_name
 from actcd.cli.tools.commands import BadArguments, BadChoice, BadFlag, HelpWanted, read
 from actcd.cli.tools.output import put_line
 from actcd.core.secret import without_secrets
@@ -20,7 +20,6 @@ if TYPE_CHECKING:
     from actcd.cli.tools.commands import Command
 
 _ALSO: Final = {"compact": "compaction"}
-_SWITCHES: Final = frozenset(option.name for option in GLOBAL if option.is_switch)
 
 
 def commands() -> dict[str, Command]:
@@ -45,8 +44,8 @@ def main() -> NoReturn:
 def run(arguments: Sequence[str], environ: Mapping[str, str]) -> int:
     """Run the command in *arguments* (without the program's name), and return the exit code."""
     try:
-        command, rest = split_command(arguments, from_variables(environ))
-        asked = read(command, rest)
+        command, rest = split_command(arguments)
+        asked = read(command, rest, from_variables(environ, command.name))
         if isinstance(asked, HelpWanted):
             put_line(asked.text)
             return 0
@@ -69,28 +68,14 @@ def _failed(text: str, exit_code: int) -> int:
     return exit_code
 
 
-def split_command(arguments: Sequence[str], defaults: Sequence[str]) -> tuple[Command, list[str]]:
-    """Return the command and its arguments, with all flags after the names of the subcommands.
-
-    *defaults* are flags from variables, which are used if the command supports them.  Raises BadArguments.
-    """
-    rest, before = list(arguments), list[str]()
-    if rest[:1] == ["help"]:
-        rest = [*rest[1:], "--help"]
-    while rest and rest[0].startswith("-"):
-        if flag_name(rest[0]) not in GLOBAL_FLAGS:
-            raise BadFlag(f"unknown flag: {rest[0].partition('=')[0]}; see 'actcd --help'")
-        before.append(rest.pop(0))
-        if "=" not in before[-1] and flag_name(before[-1]) not in _SWITCHES and rest:
-            before.append(rest.pop(0))
-    name = rest.pop(0) if rest else ""
-    if name not in {*MODULES, SNAPSHOT}:
-        raise BadArguments(f'one of {", ".join(MODULES)} is needed after these flags, not "{name}"')
-    command = leaf = load(name)
-    path = []
-    while leaf.commands and rest and any(each.name == rest[0] for each in leaf.commands):
-        leaf = leaf.command(rest[0])
-        path.append(rest.pop(0))
-    known = {option.name for option in leaf.all_options}
-    meant = [each for each in defaults if flag_name(each) in known]
-    return command, [*path, *([*meant, *before] if leaf.run else ()), *rest]
+def split_command(arguments: Sequence[str]) -> tuple[Command, list[str]]:
+    """Return the command, and the other arguments.  Raises BadArguments."""
+    name, *rest = command_first(arguments) or [""]
+    if name == "help":
+        name, *rest = command_first([*rest, "--help"])
+    if name in {*MODULES, SNAPSHOT}:
+        return load(name), rest
+    for each in arguments:  # an unknown switch hides the command, which counts as its value
+        if each.startswith("--") and flag_name(each) not in GLOBAL_FLAGS:
+            raise BadFlag(f"unknown flag: {each.partition('=')[0]}; see 'actcd --help'")
+    raise BadArguments(f"one of {', '.join(MODULES)} is needed after these flags")

@@ -18,7 +18,7 @@ from actcd.cli.cluster.asking import ask_cluster
 from actcd.cli.cluster.backups import BACKUP_FLAGS, Backup, read_backup
 from actcd.cli.cluster.settings import CONFIG_FILE, SHARED, config_of
 from actcd.cli.cluster.showing import status_text
-from actcd.cli.data.convert import give_to_owner
+from actcd.cli.data.owners import give_to_owner
 from actcd.cli.data.recover import save_whole_log
 from actcd.cli.data.restore import RestoreOptions, restore
 from actcd.cli.tools.commands import (

@@ -13,6 +13,7 @@ from random import SystemRandom
 from typing import TYPE_CHECKING, NoReturn
 
 from actcd.cli.commands.declarations import GATEWAY, read_start
+from actcd.cli.image import health
 from actcd.cli.signals import end_on
 from actcd.cli.tools.commands import BadArguments, HelpWanted
 from actcd.config.errors import message_line
@@ -62,6 +63,7 @@ def run(arguments: Sequence[str]) -> int:
     # There is nothing to complete: connections end as they would after a crash of the machine.
     end_on(signal.SIGINT)
     raise_limit(logger)
+    health.record_gateway(flags.listen_addr)
     notify_ready(logger)
     gateway = TcpProxy(Remotes(endpoints, SystemRandom()), flags.retry_delay or RETRY_DELAY_0_S, logger)
     try:

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING
 from actcd.actors.messages.serve import Drain, StartServing
 from actcd.actors.metrics import MetricsActor
 from actcd.cli.commands.declarations import GRPC_PROXY, read_start
+from actcd.cli.image import health, volume
 from actcd.cli.tools.commands import BadArguments, HelpWanted
 from actcd.config.errors import message_line
 from actcd.config.grpc_proxy import ProxyFlags
@@ -26,6 +27,7 @@ from actcd.config.schema import Logging
 from actcd.config.tls import CIPHER_SUITES, TLS_13_SUITES
 from actcd.core.metrics import Sample
 from actcd.core.version import SERVER_VERSION
+from actcd.daemon.bootstrap.datadir import DataDirectoryError
 from actcd.daemon.listeners.engines import NativeEngine
 from actcd.daemon.listeners.sockets import listen_tcp
 from actcd.daemon.logging.logger import make_logger, route_standard_library
@@ -33,7 +35,7 @@ from actcd.daemon.process.actor_system import ThreadActorSystem
 from actcd.daemon.process.pprof import PROFILES
 from actcd.daemon.process.rlimit import raise_limit
 from actcd.daemon.process.run import SWITCH_INTERVAL_S, StopSignal, tune_gc
-from actcd.daemon.process.system import SystemClock
+from actcd.daemon.process.system import THIS_MACHINE, SystemClock
 from actcd.daemon.process.systemd import notify_ready, notify_stopping
 from actcd.daemon.process.ticker import Ticker
 from actcd.daemon.server import close_listeners
@@ -103,13 +105,21 @@ def run(arguments: Sequence[str]) -> int:
         if isinstance(flags, HelpWanted):
             print(flags.text)  # noqa: T201 - requested output
             return 0
-    except BadArguments as refused:
+        if THIS_MACHINE.container is not None:
+            _prepare_image(flags)
+    except (BadArguments, DataDirectoryError) as refused:
         print(message_line(str(refused)), file=sys.stderr)  # noqa: T201 - there is no logger yet
         return EXIT_FAILED
     logging = Logging(log_level="debug" if flags.debug else "info")
     logger = make_logger(logging)
     route_standard_library(logger, logging)
     return run_plan(lambda _stopped: plan(flags, logger), logger)
+
+
+def _prepare_image(flags: ProxyFlags) -> None:
+    volume.check_readable((flags.key_file, flags.cert_file, flags.trusted_ca_file, flags.key, flags.cert, flags.cacert))
+    url = f"{'https' if flags.cert_file or flags.auto_tls else 'http'}://{flags.listen_addr}"
+    health.record_url(url, *((flags.cert_file, flags.key_file) if flags.trusted_ca_file else ()))
 
 
 def run_plan(make_plan: Callable[[Callable[[], bool]], ProxyPlan | None], logger: structlog.stdlib.BoundLogger) -> int:

@@ -11,6 +11,7 @@ import os
 import platform
 import sys
 from functools import partial
+from pathlib import PurePath
 from typing import TYPE_CHECKING, NoReturn
 
 from actcd.cli.commands.arguments import (
@@ -33,7 +34,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from actcd.cli.commands.arguments import Command
-    from actcd.config.image import Container
 
 
 def main() -> NoReturn:
@@ -59,13 +59,11 @@ def action(command: Command) -> Callable[[], int]:
         case RunServer():
             from actcd.daemon.process.run import run as run_member  # import only what this command needs
 
-            run = partial(run_member, command.config, command.notes, command.path)
-            container = THIS_MACHINE.container
-            return run if container is None else partial(_run_in_image, run, command, container)
+            return _in_image(partial(run_member, command.config, command.notes, command.path), command)
         case ShowHelp():
             return partial(_print, command.on_terminal if command.on_terminal and os.isatty(1) else command.text)
         case ShowVersion():
-            return partial(_print, version_text())
+            return partial(_print, version_text(as_etcd=PurePath(sys.argv[0]).name == "etcd"))
         case CheckConfig():
             return partial(_check, command)
         case RunTool(name="gateway"):
@@ -83,21 +81,30 @@ def action(command: Command) -> Callable[[], int]:
         case RunOldProxy():
             from actcd.cli.commands.v2_proxy import run as run_old_proxy
 
-            return partial(run_old_proxy, command.config, command.notes)
+            return _in_image(partial(run_old_proxy, command.config, command.notes), command)
         case Refused():
             return partial(_refuse, command)
 
 
-def _run_in_image(run: Callable[[], int], command: RunServer, container: Container) -> int:
+def _in_image(run: Callable[[], int], command: RunServer | RunOldProxy) -> Callable[[], int]:
+    """Return *run*, after the image's preparations if this is its container."""
+    container = THIS_MACHINE.container
+    if container is None:
+        return run
     from actcd.cli.image import health, volume
     from actcd.daemon.bootstrap.datadir import DataDirectoryError
 
-    try:
-        volume.prepare(command.config, container)
-    except DataDirectoryError as error:
-        return _refuse(Refused(EXIT_REFUSED, (str(error),)))
-    health.record(command.config)
-    return run()
+    def prepare_and_run() -> int:
+        try:
+            volume.check_readable(volume.tls_files(command.config))
+            if isinstance(command, RunServer):
+                volume.prepare(command.config, container)
+        except DataDirectoryError as error:
+            return _refuse(Refused(EXIT_REFUSED, (str(error),)))
+        health.record(command.config)
+        return run()
+
+    return prepare_and_run
 
 
 def _print(text: str) -> int:
@@ -116,18 +123,17 @@ def _refuse(refused: Refused) -> int:
     return refused.exit_code
 
 
-def version_text() -> str:
-    """Return the output of --version: our own version, then etcd's lines, with Python instead of Go.
+def version_text(*, as_etcd: bool = False) -> str:
+    """Return the output of --version: our own version, and etcd's lines with Python instead of Go.
 
-    "etcd Version" is the release with which this server is compatible.
+    "etcd Version" is the release with which this server is compatible.  Scripts for etcd read it from the first line.
     """
-    return "\n".join(
-        (
-            f"actcd Version: {VERSION}",
-            f"etcd Version: {SERVER_VERSION}",
-            f"Git SHA: {COMMIT}",
-            f"API Version: {CLUSTER_VERSION.rpartition('.')[0]}",
-            f"Python Version: {platform.python_version()}",
-            f"Python OS/Arch: {sys.platform}/{platform.machine()}",
-        )
+    own = f"actcd Version: {VERSION}"
+    lines = (
+        f"etcd Version: {SERVER_VERSION}",
+        f"Git SHA: {COMMIT}",
+        f"API Version: {CLUSTER_VERSION.rpartition('.')[0]}",
+        f"Python Version: {platform.python_version()}",
+        f"Python OS/Arch: {sys.platform}/{platform.machine()}",
     )
+    return "\n".join((*lines, own) if as_etcd else (own, *lines))

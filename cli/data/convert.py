@@ -10,7 +10,6 @@ the last file to be added, and the last one to be removed, so that one of the tw
 
 from __future__ import annotations
 
-import os
 import shutil
 import time
 from contextlib import closing
@@ -19,6 +18,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from google.protobuf.message import DecodeError
 
 from actcd.cli.data.members_in_log import membership_from_log
+from actcd.cli.data.owners import give_to_owner
 from actcd.core.alarms.quota import NO_QUOTA
 from actcd.core.apply.applier import Applier
 from actcd.core.apply.conf_state import decode_conf_state, encode_conf_state
@@ -358,14 +358,6 @@ def _converted(store: Store, log: MemberLog) -> Converted:
         )
     version = (store.bucket_get(Bucket.CLUSTER, _CLUSTER_VERSION) or b"").decode(errors="replace")
     return Converted(log.metadata, store.revision, store.applied_index, last, version)
-
-
-def give_to_owner(data_dir: Path, made: Path) -> None:
-    """If root runs the conversion, change the owner of *made* to that of the data directory."""
-    if os.geteuid() == 0:
-        owner = data_dir.stat()
-        for path in (made, *made.rglob("*")):
-            os.chown(path, owner.st_uid, owner.st_gid)
 
 
 def _sync_tree(folder: Path) -> None:

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from google.protobuf.message import DecodeError
 
 from actcd.cli.data.convert import keep_level
+from actcd.cli.data.owners import give_to_owner, nearest_existing
 from actcd.config.schema import Config
 from actcd.config.validation import validate_bootstrap
 from actcd.core.alarms.quota import NO_QUOTA
@@ -102,6 +103,7 @@ class Restored:
 def restore(options: RestoreOptions, fs: FileSystem, progress: Callable[[str, int], None]) -> Restored:
     """Create the data directory, or leave nothing behind.
 
+    If root runs this, the files get the owner of the data directory, or of the folder in which that is created.
     *progress* is called with the kind of data that is being written, and the amount.  Raises RestoreError, BoltError,
     StorageError, WalError or OSError.
     """
@@ -110,8 +112,12 @@ def restore(options: RestoreOptions, fs: FileSystem, progress: Callable[[str, in
         check_trailer(options.snapshot)
     member = options.data_dir / "member"
     made = [path for path in (options.data_dir, options.wal_dir, member) if not path.exists()]
+    owned = nearest_existing(options.data_dir)
+    tops = [_first_missing(member), _first_missing(options.wal_dir.resolve()), options.data_dir / RESTORED_REVISION]
     try:
-        return _restore(options, fs, progress)
+        restored = _restore(options, fs, progress)
+        for path in tops:
+            give_to_owner(owned, path)
     except BaseException:
         for path in (*made, member / "snap", member / "db"):
             shutil.rmtree(path, ignore_errors=True)
@@ -120,6 +126,12 @@ def restore(options: RestoreOptions, fs: FileSystem, progress: Callable[[str, in
             for path in (*options.wal_dir.glob("*.wal"), *options.wal_dir.glob("*.tmp")):
                 path.unlink()
         raise
+    return restored
+
+
+def _first_missing(path: Path) -> Path:
+    """Return the highest folder that has to be created for *path*; *path* itself if it exists."""
+    return next((each for each in reversed(path.absolute().parents) if not each.exists()), path)
 
 
 def check(options: RestoreOptions) -> None:

@@ -7,16 +7,25 @@ import shutil
 import signal
 import sys
 from pathlib import PurePath
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NoReturn
 
 from actcd.cli.image import health
-from actcd.cli.names import DATA_DIR, MODULES, TOOL_NAMES, flag_name, is_for_client
+from actcd.cli.names import COMMAND_NAMES, DATA_DIR, TOOL_NAMES, completed, first_word_at, flag_name, is_for_client
 from actcd.core.version import CLUSTER_VERSION, SERVER_VERSION
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-_COMMANDS: Final = frozenset({*MODULES, *TOOL_NAMES, "help", "version"})
+_OF_BOTH: Final = ("completion", "defrag", "help", "snapshot", "version")
+_COMMANDS_OF: Final = {
+    "etcdctl": (
+        *_OF_BOTH,
+        *("alarm", "auth", "check", "compaction", "del", "downgrade", "elect", "endpoint", "get", "lease", "lock"),
+        *("make-mirror", "member", "move-leader", "options", "put", "role", "txn", "user", "watch"),
+    ),
+    "etcdutl": (*_OF_BOTH, "hashkv", "migrate"),
+}
+"""The commands of etcd's programs, which decide what an abbreviation means."""
 
 
 def actcd_arguments(argv: Sequence[str]) -> list[str]:
@@ -38,21 +47,38 @@ def actcd_arguments(argv: Sequence[str]) -> list[str]:
 
 def _is_program(word: str) -> bool:
     """Our commands come first, because `du` is also a program."""
-    return word not in _COMMANDS and not word.startswith("-") and ("/" in word or bool(shutil.which(word)))
+    return word not in COMMAND_NAMES and not word.startswith("-") and ("/" in word or bool(shutil.which(word)))
 
 
 def _tool_arguments(name: str, arguments: list[str]) -> list[str]:
     """Return arguments that never start a member."""
     if arguments in ([], ["-h"], ["--help"]):
         return ["help"]
-    at = next((at for at, word in enumerate(arguments) if word in _COMMANDS), 0)
-    if arguments[0] == "version" or arguments[at:] == ["version"]:
-        sys.stdout.write(f"{name} version: {SERVER_VERSION}\nAPI version: {CLUSTER_VERSION.rpartition('.')[0]}\n")
-        sys.exit(0)
-    if name == "etcdctl" and is_for_client(arguments):
-        return arguments
-    if arguments[at] == "defrag" and DATA_DIR not in map(flag_name, arguments):
-        sys.exit(f'Error: required flag(s) "{DATA_DIR}" not set')  # `actcd defrag` would go to a running member
-    if arguments[at] not in {*TOOL_NAMES, "help"}:
+    at = first_word_at(arguments)
+    if at is None:
         sys.exit(f'Error: unknown command or flag "{arguments[0].partition("=")[0]}" for "{name}"')
-    return [*arguments[at:], *arguments[:at]]  # etcd's tools accept any flag before the command
+    command, rest = completed(arguments[at], _COMMANDS_OF[name]), [*arguments[:at], *arguments[at + 1 :]]
+    match command:
+        case "version":
+            _finish(f"{name} version: {SERVER_VERSION}\nAPI version: {CLUSTER_VERSION.rpartition('.')[0]}")
+        case "options" if name == "etcdctl":
+            from actcd.cli.client.options import GLOBAL
+            from actcd.cli.tools.commands import option_lines
+
+            _finish("\n".join(option_lines("Flags of all client commands", GLOBAL)).lstrip())
+        case "check" if name == "etcdctl":
+            sys.exit('Error: "check perf" and "check datascale" are not supported: use the etcdctl of etcd')
+        case "completion" if (shell_at := first_word_at(rest)) is not None:
+            return [command, rest[shell_at]]  # without the flags of an alias
+    if name == "etcdctl" and is_for_client([command, *rest]):
+        return [command, *rest]
+    if command == "defrag" and DATA_DIR not in map(flag_name, rest):
+        sys.exit(f'Error: required flag(s) "{DATA_DIR}" not set')  # `actcd defrag` would go to a running member
+    if command not in {*TOOL_NAMES, "help"}:
+        sys.exit(f'Error: unknown command "{command}" for "{name}"')
+    return [command, *rest]
+
+
+def _finish(text: str) -> NoReturn:
+    sys.stdout.write(f"{text}\n")
+    sys.exit(0)

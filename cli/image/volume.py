@@ -1,4 +1,4 @@
-"""Prepares the volume before a member starts in the image: checks its place and owner, and converts etcd's data.
+"""Prepares the volume before a member starts in the image: checks its place and owners, and converts etcd's data.
 
 Its advice names lines of a Compose file, because no command can be run in a container that does not start.
 """
@@ -10,10 +10,13 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from actcd.cli.data.owners import nearest_existing
 from actcd.config.bitnami import is_yes
 from actcd.daemon.bootstrap.datadir import ETCD_ORIGINAL, DataDirectoryError
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
     from actcd.config.image import Container
     from actcd.config.schema import Config
 
@@ -30,7 +33,7 @@ def prepare(config: Config, container: Container) -> None:
             f"data-dir (ETCD_DATA_DIR), so that {unused[0]} is used"
         )
     for path in (*(data_dir / "member" / name for name in ("snap", "db", "lock")), wal_dir):
-        _check_owner(path)
+        _check_writable(path)
     if not container.exists(f"{data_dir}/member/snap/db"):
         return
     if not is_yes(container.environ.get(CONVERT, "")):
@@ -38,21 +41,44 @@ def prepare(config: Config, container: Container) -> None:
             f"the data directory {data_dir} was written by etcd: set {CONVERT}=yes to convert it at the start, which "
             f"keeps the original in {data_dir / ETCD_ORIGINAL}"
         )
-    _check_owner(data_dir / ETCD_ORIGINAL)
+    _check_writable(data_dir / ETCD_ORIGINAL)
     _convert(data_dir, wal_dir)
 
 
-def _check_owner(wanted: Path) -> None:
-    """Refuse if only another user can write or create *wanted*.  The member reports all other obstacles itself."""
-    path = next(filter(os.path.exists, (wanted, *wanted.absolute().parents)))
+def tls_files(config: Config) -> Iterator[str]:
+    """Yield the settings for TLS files of those sides that use TLS."""
+    member, tls = config.member, config.security
+    if any(url.secure for url in (*member.listen_client_urls, *config.metrics.listen_metrics_urls)):
+        yield from (tls.key_file, tls.cert_file, tls.trusted_ca_file)
+    if any(url.secure for url in member.listen_peer_urls):
+        yield from (tls.peer_key_file, tls.peer_cert_file, tls.peer_trusted_ca_file)
+        yield from (tls.peer_client_key_file, tls.peer_client_cert_file)
+
+
+def check_readable(files: Iterable[str]) -> None:
+    """Raise DataDirectoryError if only another user can read one of *files*.  Empty names are skipped."""
+    for wanted in map(Path, filter(None, files)):
+        path = nearest_existing(wanted)
+        if not os.access(path, os.X_OK if path.is_dir() else os.R_OK):
+            _advise_owner(path, f"cannot read {'it' if path == wanted else wanted}")
+
+
+def _check_writable(wanted: Path) -> None:
+    """Refuse if only another user can write or create *wanted*."""
+    path = nearest_existing(wanted)
+    if not (os.access(path, os.W_OK) or os.statvfs(path).f_flag & os.ST_RDONLY):
+        _advise_owner(path, "cannot keep data there")
+
+
+def _advise_owner(path: Path, problem: str) -> None:
+    """Refuse if *path* belongs to another user.  The member reports all other obstacles itself."""
     owner = path.stat()
-    if os.access(path, os.W_OK) or owner.st_uid == os.geteuid() or os.statvfs(path).f_flag & os.ST_RDONLY:
-        return
-    user = f"{owner.st_uid}:{owner.st_gid}"
-    raise DataDirectoryError(
-        f"{path} belongs to the user {owner.st_uid}, so the user {os.geteuid()} cannot keep data there: add "
-        f'`user: "{user}"` to the service (docker run: --user {user}; Kubernetes: runAsUser)'
-    )
+    if owner.st_uid != os.geteuid():
+        user = f"{owner.st_uid}:{owner.st_gid}"
+        raise DataDirectoryError(
+            f"{path} belongs to the user {owner.st_uid}, so the user {os.geteuid()} {problem}: add "
+            f'`user: "{user}"` to the service (docker run: --user {user}; Kubernetes: runAsUser)'
+        )
 
 
 def _convert(data_dir: Path, wal_dir: Path) -> None:

@@ -1,27 +1,28 @@
 """Declarations of commands with their flags and words, the parser, and the generated help.
 
 Each command is declared once, for parsing, help and shell completion.  The syntax of flags is that of etcdctl and
-etcdutl: ``--name value``, ``--name=value``, ``-name value``, switches without a value, flags and words in any order,
-and ``--`` before words that begin with a dash.
+etcdutl: ``--name value``, ``--name=value``, ``-n value``, ``-nvalue``, switches without a value, flags before and
+among the words and the names of commands, and ``--`` before words that begin with a dash.  ``-name value`` works, too.
 """
 
 from __future__ import annotations
 
 import shlex
 import textwrap
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import groupby
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
+from actcd.cli.names import completed, first_word_at
+from actcd.config.arguments import Flag, split_arguments
 from actcd.config.arguments import Word as ArgumentWord
-from actcd.config.arguments import split_arguments
 from actcd.config.booleans import parse_bool
 from actcd.config.durations import parse_duration_s
 from actcd.config.errors import BadValue
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
+    from collections.abc import Callable, Iterator, Mapping, Sequence
 
 T = TypeVar("T")
 HELP_WIDTH = 100
@@ -61,6 +62,8 @@ class Option(Generic[T]):
     """The default in the help, if it is not the plain value."""
     section: str = "Flags"
     """Heading in the help."""
+    has_effect: bool = True
+    """Shown in docs/compatibility.md."""
 
     def spelled(self) -> str:
         """Return the flag in the format of the help."""
@@ -108,9 +111,10 @@ class Command:
         return self.meaning.split("\n\n", 1)[0]
 
     def command(self, name: str) -> Command:
-        """Return the subcommand *name*.  Raises BadArguments if it does not exist."""
+        """Return the subcommand *name*, which may be abbreviated.  Raises BadArguments if it does not exist."""
+        full_name = completed(name, [command.name for command in self.commands])
         for command in self.commands:
-            if command.name == name:
+            if command.name == full_name:
                 return command
         names = ", ".join(command.name for command in self.commands)
         raise BadArguments(f'unknown command "{name}" for "actcd {self.name}": expected one of {names}')
@@ -133,6 +137,10 @@ class Invocation:
         value: T = self._values.get(option.name, option.default)
         return value
 
+    def __contains__(self, option: Option[Any]) -> bool:
+        """Return whether a flag or a variable has set *option*."""
+        return option.name in self._values
+
     def with_words(self, words: Sequence[str]) -> Invocation:
         """Return the same options with other *words*."""
         return Invocation(words, self._values, self.program, self._typed)
@@ -143,7 +151,7 @@ class Invocation:
 
     def command_line(self, *flags: str, without: Sequence[Option[Any]] = ()) -> str:
         """Return this command for a shell, with further *flags*. Passwords are left out."""
-        omitted = {"--password", *(f"--{option.name}" for option in without)}
+        omitted = {"--password", "--auth-jwt-token", *(f"--{option.name}" for option in without)}
         kept = [each for each in self._typed if each.partition("=")[0] not in omitted]
         kept = [each.partition(":")[0] if each.startswith("--user=") else each for each in kept]
         if any(word.startswith("-") for word in self.words):
@@ -162,23 +170,38 @@ class HelpWanted:
     text: str
 
 
-def read(root: Command, arguments: Sequence[str]) -> tuple[Command, Invocation] | HelpWanted:
-    """Return the command and its parsed *arguments*.  Raises BadArguments."""
+def read(
+    root: Command, arguments: Sequence[str], defaults: Mapping[str, str] | None = None
+) -> tuple[Command, Invocation] | HelpWanted:
+    """Return the command and its parsed *arguments*.  Raises BadArguments.
+
+    *defaults* are texts by the names of flags, for those that the command has and the arguments lack.
+    """
     command, path, rest = root, f"actcd {root.name}", list(arguments)
     while command.commands:
-        if not rest or rest[0] in _HELP:
-            if rest:
+        at = first_word_at(rest, set(_switches(command)))
+        if at is None:
+            if _HELP.intersection(rest):
                 return HelpWanted(help_of(command, path))
             names = " and ".join(", ".join(each.name for each in command.commands).rsplit(", ", 1))
             raise BadArguments(f"one of {names} is needed; see '{path} --help'")
-        command = command.command(rest.pop(0))
+        command = command.command(rest.pop(at))
         path += f" {command.name}"
     words: list[str] = []
     program: list[str] = []
     values: dict[str, Any] = {}
-    typed = path.split()
+    typed: dict[str, str] = {}
     options = {name: option for option in command.all_options for name in (option.name, option.short) if name}
-    for given in split_arguments(rest, lambda name: options[name].is_switch if name in options else None):
+
+    def take(option: Option[Any], text: str) -> None:
+        typed[option.name] = f"--{option.name}" if option.is_switch and text == "true" else f"--{option.name}={text}"
+        try:
+            values[option.name] = option.read(text)
+        except BadValue as error:
+            kind = BadChoice if option.choices else BadFlag
+            raise kind(f'invalid argument "{text}" for "--{option.name}" flag: {error}') from error
+
+    for given in _split(rest, options):
         if isinstance(given, ArgumentWord):
             (program if given.follows_dashes and command.runs_program else words).append(given.text)
             continue
@@ -192,14 +215,10 @@ def read(root: Command, arguments: Sequence[str]) -> tuple[Command, Invocation] 
             raise BadFlag(f"unknown flag: {argument.partition('=')[0]}; see '{path} --help'")
         if text is None:
             raise BadFlag(f"flag needs an argument: --{option.name}")
-        typed.append(f"--{option.name}" if option.is_switch and text == "true" else f"--{option.name}={text}")
-        if option.adds_up and option.name in values:
-            text = f"{values[option.name]},{text}"
-        try:
-            values[option.name] = option.read(text)
-        except BadValue as error:
-            kind = BadChoice if option.choices else BadFlag
-            raise kind(f'invalid argument "{text}" for "--{option.name}" flag: {error}') from error
+        take(option, f"{values[option.name]},{text}" if option.adds_up and option.name in values else text)
+    for name, text in (defaults or {}).items():
+        if name in options and name not in values:
+            take(options[name], text)
     missing = [f'"{option.name}"' for option in command.all_options if option.is_needed and option.name not in values]
     if missing:
         raise BadArguments(f"required flag(s) {', '.join(missing)} not set; see '{path} --help'")
@@ -211,7 +230,31 @@ def read(root: Command, arguments: Sequence[str]) -> tuple[Command, Invocation] 
     for word, text in zip(command.words, words, strict=False):
         if word.choices and text not in word.choices:
             raise BadArguments(f'invalid argument "{text}" for {word.name}: expected one of {", ".join(word.choices)}')
-    return command, Invocation(words, values, program, typed)
+    return command, Invocation(words, values, program, [*path.split(), *typed.values()])
+
+
+def _switches(command: Command) -> Iterator[str]:
+    """Yield the names of the switches of *command* and of all commands below it."""
+    for option in command.all_options:
+        if option.is_switch:
+            yield from (option.name, option.short)
+    for each in command.commands:
+        yield from _switches(each)
+
+
+def _split(arguments: Sequence[str], options: Mapping[str, Option[Any]]) -> Iterator[Flag | ArgumentWord]:
+    """Yield the flags and words, also of joined short flags: ``-wtable``, ``-iw json``."""
+    rest = list(arguments)
+    at = 0
+    while at < len(rest) and (argument := rest[at]) != "--":
+        name, has_value, _ = argument.lstrip("-").partition("=")
+        if argument.startswith("-") and name in options:
+            at += not (has_value or options[name].is_switch)  # its value is no flag
+        elif argument.startswith("-") and (short := options.get(argument[1:2])):
+            joined = argument[2:]
+            rest[at : at + 1] = [argument[:2], f"-{joined}"] if short.is_switch else [f"{argument[:2]}={joined}"]
+        at += 1
+    return split_arguments(rest, lambda name: options[name].is_switch if name in options else None)
 
 
 def help_of(command: Command, path: str) -> str:
@@ -239,14 +282,15 @@ def _help_lines(command: Command, path: str) -> Iterator[str]:
     if command.runs_program:
         yield from _entry("PROGRAM ...", command.runs_program)
     for section, options in groupby(command.options, attrgetter("section")):
-        yield from _option_lines(section, tuple(options))
+        yield from option_lines(section, tuple(options))
     if command.examples:
         yield "\nExamples:"
         yield from (f"  {example}" for example in command.examples)
-    yield from _option_lines("Common flags", command.shared)
+    yield from option_lines("Common flags", command.shared)
 
 
-def _option_lines(title: str, options: Sequence[Option[Any]]) -> Iterator[str]:
+def option_lines(title: str, options: Sequence[Option[Any]]) -> Iterator[str]:
+    """Yield a section of the help."""
     if options:
         yield f"\n{title}:"
     for option in options:
@@ -324,6 +368,11 @@ def choice_option(
         return text
 
     return Option(name, read_choice, choices[0] if default is None else default, meaning, "", choices, short)
+
+
+def without_effect(option: Option[T]) -> Option[T]:
+    """Return *option* for a command that only accepts it, because a program of etcd does."""
+    return replace(option, meaning="Accepted for compatibility with etcd's programs; has no effect", has_effect=False)
 
 
 def write_out(*formats: str) -> Option[str]:

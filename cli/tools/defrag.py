@@ -7,11 +7,13 @@ from __future__ import annotations
 
 import json
 from contextlib import closing
+from dataclasses import replace
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
+from actcd.cli.signals import interruptible
 from actcd.cli.tools.commands import Command, text_option, write_out
-from actcd.cli.tools.offline import LOCK_TIMEOUT, Kind, find_member, lock_store
+from actcd.cli.tools.offline import LOCK_TIMEOUT, UTL_FORMATS, Kind, find_member, lock_store
 from actcd.cli.tools.output import Progress, put_line
 from actcd.core.mvcc.key_encoding import ATTACHED, CURRENT, HISTORY, RECORDS, Bucket
 from actcd.core.sizes import human_size
@@ -23,7 +25,7 @@ if TYPE_CHECKING:
     from actcd.cli.tools.commands import Invocation
 
 _DATA_DIR = text_option("data-dir", "The data directory", placeholder="DIR", is_needed=True)
-_WRITE_OUT = write_out("simple", "json")
+_WRITE_OUT = replace(write_out(*UTL_FORMATS), meaning="Output format; only json differs from simple")
 _BORDERS = sorted([RECORDS, CURRENT, HISTORY, ATTACHED, *(bucket.prefix for bucket in Bucket)])
 """Borders of the ranges that are compacted one after the other, so that progress can be shown."""
 
@@ -32,7 +34,7 @@ def _defrag(given: Invocation) -> None:
     data_dir = given[_DATA_DIR]
     advice = f"; use 'etcdutl defrag --data-dir {data_dir}', or convert it with 'actcd migrate --to actcd'"
     place = find_member(data_dir, Kind.LEVELDB, advice)
-    with lock_store(place, given[LOCK_TIMEOUT], change=True), Progress() as progress:
+    with interruptible(), lock_store(place, given[LOCK_TIMEOUT], change=True), Progress() as progress:
         ReserveFile(place.store.with_name("reserve"), PosixFileSystem()).give_up()  # the next start creates it again
         with closing(open_leveldb(place.store)) as backend:
             before = backend.size_bytes()

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 import google_crc32c
 
+from actcd.cli.image.snapshot_folder import located
 from actcd.cli.tools.commands import Command, Word, number_option, write_out
 from actcd.cli.tools.offline import LOCK_TIMEOUT, NotUsable, locate_store, lock_store, open_store
 from actcd.cli.tools.output import Progress, put_line, table
@@ -56,7 +57,7 @@ def hash_with_progress(view: View, revision: int, progress: Progress) -> HashKv:
 
 
 def _hashkv(given: Invocation) -> None:
-    place = locate_store(Path(given.words[0]))
+    place = locate_store(Path(located(given.words[0])))
     with lock_store(place, given[LOCK_TIMEOUT]), Progress() as progress, open_store(place, progress) as store:
         made = hash_with_progress(store.view(), given[_REVISION], progress)
     put_line(format_hash(made, given[_WRITE_OUT]))

@@ -17,7 +17,7 @@ from google.protobuf.unknown_fields import UnknownFieldSet
 
 from actcd.cli.data.convert import KEPT_BBOLT, read_log, to_actcd, to_etcd
 from actcd.cli.tools.commands import BadArguments, Command, Option, choice_option, switch, text_option
-from actcd.cli.tools.offline import LOCK_TIMEOUT, Kind, NotUsable, find_member, lock_store, open_store
+from actcd.cli.tools.offline import LOCK_TIMEOUT, UNUSED_FORMAT, Kind, NotUsable, find_member, lock_store, open_store
 from actcd.cli.tools.output import Progress, put_line
 from actcd.core.apply.foreign_entry import decode_request
 from actcd.core.apply.v2_request import v2_request
@@ -174,7 +174,7 @@ MIGRATE = Command(
     "first.",
     _migrate,
     (),
-    (_DATA_DIR, _WAL_DIR, _TO, _OUTPUT, _TARGET, _FORCE, LOCK_TIMEOUT),
+    (_DATA_DIR, _WAL_DIR, _TO, _OUTPUT, _TARGET, _FORCE, LOCK_TIMEOUT, UNUSED_FORMAT),
     examples=(
         "actcd migrate --data-dir infra1.etcd --to actcd",
         "actcd migrate --data-dir infra1.etcd --to etcd --output-dir back.etcd",

@@ -17,7 +17,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.cli.tools.commands import duration_option
+from actcd.cli.data.owners import give_to_owner
+from actcd.cli.tools.commands import duration_option, without_effect, write_out
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.rebuild import needs_rebuild
 from actcd.storage import plyvel
@@ -33,6 +34,9 @@ if TYPE_CHECKING:
 LOCK_TIMEOUT = duration_option(
     "timeout", "How long to wait for another process that uses the data; 0 waits without limit", 2.0
 )
+UTL_FORMATS = ("simple", "json", "fields", "table", "protobuf")
+"""etcdutl accepts these for each command."""
+UNUSED_FORMAT = without_effect(write_out(*UTL_FORMATS))
 _POLL_S = 0.05
 _NEVER_CHANGED = (".ldb", ".sst")
 """Suffixes of LevelDB's tables, which never change after they are written."""
@@ -94,7 +98,7 @@ def lock_store(place: Place, timeout_s: float, *, change: bool = False) -> Itera
     """Lock *place* against members, and against tools that change data.
 
     Waits up to *timeout_s* (0: without limit) for the current owner, and then raises NotUsable.  Creates no file unless
-    *change* is set.
+    *change* is set.  In that case, the files that root has created get the member's owner at the end.
     """
     path = place.store
     if place.kind is Kind.LEVELDB:
@@ -106,7 +110,12 @@ def lock_store(place: Place, timeout_s: float, *, change: bool = False) -> Itera
         return
     try:
         _lock(descriptor, place, timeout_s, fcntl.LOCK_EX if change else fcntl.LOCK_SH)
-        yield
+        try:
+            yield
+        finally:
+            if change:
+                folder = (place.data_dir / "member" if place.data_dir else place.store).resolve()
+                give_to_owner(folder, folder)
     finally:
         os.close(descriptor)
 

@@ -8,22 +8,26 @@ from __future__ import annotations
 
 import json
 import signal
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from actcd.cli.client.errors import CommandError
+from actcd.cli.client.options import COMMAND_TIMEOUT, GLOBAL, settings_of
 from actcd.cli.data.restore import restore
+from actcd.cli.data.snapshot_save import save
+from actcd.cli.image.snapshot_folder import located
 from actcd.cli.tools.commands import (
     BadArguments,
     Command,
     Word,
-    duration_option,
     number_option,
     switch,
     text_option,
+    without_effect,
     write_out,
 )
-from actcd.cli.tools.offline import NotUsable
+from actcd.cli.tools.offline import LOCK_TIMEOUT, UNUSED_FORMAT, NotUsable
 from actcd.cli.tools.output import Progress, put_line, table
 from actcd.cli.tools.restoring import BUMP_FLAGS, MEMBER_FLAGS, put_restored, restore_options
 from actcd.core.sizes import human_size
@@ -34,27 +38,14 @@ if TYPE_CHECKING:
     from actcd.cli.tools.commands import Invocation
     from actcd.storage.bbolt.status import Status
 
-DEFAULT_ENDPOINT = "127.0.0.1:2379"
-
 _WRITE_OUT = write_out("simple", "json", "fields", "table")
-_ENDPOINTS = text_option("endpoints", "Address of the member", DEFAULT_ENDPOINT, "HOST:PORT")
-_CACERT = text_option("cacert", "Certificate authority of the member, a PEM file; enables TLS", "", "FILE")
-_CERT = text_option("cert", "Client certificate, a PEM file", "", "FILE")
-_KEY = text_option("key", "Private key of the client certificate, a PEM file", "", "FILE")
-_INSECURE = switch("insecure-transport", "No TLS unless the scheme or another option asks for it", default=True)
-_SKIP_VERIFY = switch("insecure-skip-tls-verify", "Do not verify the certificate of the member; for tests only")
-_USER = text_option("user", "User name, with the password after a colon or in --password", "", "NAME[:PASSWORD]")
-_PASSWORD = text_option("password", "The password of --user")
-_DIAL_TIMEOUT = duration_option("dial-timeout", "Timeout of the connection attempt", 2.0)
-_COMMAND_TIMEOUT = duration_option("command-timeout", "Time limit of the whole command; none if not given", None)
+_COMMAND_TIMEOUT = replace(COMMAND_TIMEOUT, default=0.0, meaning="Time limit of the whole command; none if not given")
 _DATA_DIR = text_option("data-dir", "Read this data directory of a stopped member instead of an endpoint", "", "DIR")
 _WAL_DIR = text_option("wal-dir", "With --data-dir: the directory of the log, if it is elsewhere", "", "DIR")
 _END_INDEX = number_option("end-index", "With --data-dir: leave out this entry of the log, and all later ones")
 
 _SKIP_HASH = switch("skip-hash-check", "Accept a file without a hash, such as a copied database")
-_MEMORY_MAP = text_option(
-    "initial-memory-map-size", "Accepted for compatibility with etcdutl; has no effect", "", "BYTES"
-)
+_MEMORY_MAP = without_effect(text_option("initial-memory-map-size", "", "", "BYTES"))
 
 
 def format_status(status: Status, how: str) -> str:
@@ -98,7 +89,7 @@ def _save_directory(given: Invocation) -> None:
     from actcd.cli.data.recover import save_stopped, shortcomings  # imports the start of a member
     from actcd.daemon.seats.folder import SeatFolder
 
-    folder, path = SeatFolder(given[_DATA_DIR], given[_WAL_DIR]), Path(given.words[0])
+    folder, path = SeatFolder(given[_DATA_DIR], given[_WAL_DIR]), Path(located(given.words[0], is_new=True))
     if path.is_dir() or not path.parent.is_dir():
         raise BadArguments(f"{path} must be a file in a folder that exists")
     own_wal = SeatFolder(folder.path).wal
@@ -112,7 +103,7 @@ def _save_directory(given: Invocation) -> None:
         raise CommandError(str(error)) from error
     except KeyboardInterrupt:
         raise CommandError("interrupted") from None
-    put_line(f"Snapshot saved at {given.words[0]}")
+    put_line(f"Snapshot saved at {path}")
     log = "log" if saved.lacking else "whole log"
     put_line(f"It has revision {saved.revision}, and the {log} up to entry {saved.last_index}.")
     for sentence in shortcomings(saved, folder):
@@ -120,26 +111,24 @@ def _save_directory(given: Invocation) -> None:
 
 
 def _download(given: Invocation) -> None:
-    from actcd.cli.client.options import settings_of  # imports the client, which only this command needs
-    from actcd.cli.data.snapshot_save import save
-
-    if "," in given[_ENDPOINTS] or not given[_ENDPOINTS].strip():
+    settings, path = settings_of(given), located(given.words[0], is_new=True)
+    if len(settings.endpoints) != 1:
         raise BadArguments("snapshot must be requested to one selected node, not multiple ones: give one endpoint")
     with Progress() as progress:
-        version = save(Path(given.words[0]), settings_of(given), given[_COMMAND_TIMEOUT], progress)
-    put_line(f"Snapshot saved at {given.words[0]}")
+        version = save(Path(path), settings, given[_COMMAND_TIMEOUT] or None, progress)
+    put_line(f"Snapshot saved at {path}")
     if version:
         put_line(f"Server version {version}")
 
 
 def _status(given: Invocation) -> None:
     with Progress() as progress:
-        status = read_status(Path(given.words[0]), progress)
+        status = read_status(Path(located(given.words[0])), progress)
     put_line(format_status(status, given[_WRITE_OUT]))
 
 
 def _restore(given: Invocation) -> None:
-    options = restore_options(given, Path(given.words[0]), skip_hash_check=given[_SKIP_HASH])
+    options = restore_options(given, Path(located(given.words[0])), skip_hash_check=given[_SKIP_HASH])
     with Progress() as progress:
         restored = restore(options, PosixFileSystem(), progress)
     put_restored(given.words[0], options, restored)
@@ -160,33 +149,20 @@ SNAPSHOT = Command(
             "command names the entries that it lacks.",
             _save,
             (_FILE,),
-            (
-                _ENDPOINTS,
-                _CACERT,
-                _CERT,
-                _KEY,
-                _INSECURE,
-                _SKIP_VERIFY,
-                _USER,
-                _PASSWORD,
-                _DIAL_TIMEOUT,
-                _COMMAND_TIMEOUT,
-                _DATA_DIR,
-                _WAL_DIR,
-                _END_INDEX,
-            ),
+            (_COMMAND_TIMEOUT, _DATA_DIR, _WAL_DIR, _END_INDEX),
             examples=(
                 "actcd snapshot save backup.db",
                 "actcd snapshot save backup.db --endpoints https://10.0.0.1:2379 --cacert ca.pem --user root:secret",
                 "actcd snapshot save rescued.db --data-dir default.etcd",
             ),
+            shared=tuple(option for option in GLOBAL if option is not COMMAND_TIMEOUT),
         ),
         Command(
             "status",
             "Check a snapshot completely, and print a summary.",
             _status,
             (_FILE,),
-            (_WRITE_OUT,),
+            (_WRITE_OUT, without_effect(LOCK_TIMEOUT)),
             examples=("actcd snapshot status backup.db -w table",),
         ),
         Command(
@@ -201,6 +177,8 @@ SNAPSHOT = Command(
                 _SKIP_HASH,
                 *BUMP_FLAGS,
                 _MEMORY_MAP,
+                UNUSED_FORMAT,
+                without_effect(LOCK_TIMEOUT),
             ),
             examples=(
                 "actcd snapshot restore backup.db --data-dir new.etcd",

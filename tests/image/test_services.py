@@ -204,3 +204,33 @@ def test_a_volume_of_etcd_is_converted_on_request_despite_kills(engine, tmp_path
     etcd = Server(etcd.program, tmp_path / "again", {"data-dir": str(kept)})
     with running(etcd), Client(etcd.endpoint, timeout=60.0) as client:
         assert all(client.get(key).value == value for key, value in values.items())
+
+
+def test_a_snapshot_with_only_a_name_is_saved_and_found(engine):
+    serve(engine, one())
+    for command in ("etcdctl snapshot save backup.db", "etcdutl snapshot status backup.db", "etcdutl hashkv backup.db"):
+        done = engine.execute("etcd", *command.split())
+        assert done.returncode == 0, done.stderr
+
+
+@pytest.mark.parametrize("proxy", ["gateway", "grpc-proxy"])
+def test_the_check_passes_for_a_proxy(engine, proxy):
+    project = one()
+    project["services"]["proxy"] = {"command": f"etcd {proxy} start --endpoints=etcd:2379 --listen-addr=0.0.0.0:23790"}
+    up(engine, project)
+    wait_for(lambda: engine.execute("proxy", *engine.default_check).returncode == 0, PATIENCE_S, "the proxy is healthy")
+    assert "127.0.0.1:23790 is healthy" in engine.execute("proxy", *engine.default_check).stdout
+
+
+def test_an_unreadable_key_gets_the_advice_on_the_user(engine, tmp_path):
+    issued = Authority(tmp_path / "tls").issue("member")
+    run("chmod", "-R", "a+rX", tmp_path / "tls")
+    run("chown", "1001:0", issued.key)
+    issued.key.chmod(0o600)
+    flags = f"--cert-file=/tls/{issued.pem.name} --key-file=/tls/{issued.key.name}"
+    flags += " --listen-client-urls=https://0.0.0.0:2379 --advertise-client-urls=https://etcd:2379"
+    project = one(command=flags, volumes=["./tls:/tls:ro", "./data:/bitnami/etcd"])
+    run("install", "--directory", "--owner=1001", tmp_path / "data")
+    assert f"/tls/{issued.key.name} belongs to the user 1001" in refusal(engine, project)
+    assert follow_advice_on_user(engine, project) == "1001:0"
+    serve(engine, project)

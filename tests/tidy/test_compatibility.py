@@ -2,9 +2,18 @@
 
 from __future__ import annotations
 
-from tools.genfeatures import PAGE, page
+import json
+
+from tools.genfeatures import ETCD, ETCDCTL, NOT_YET, PAGE, SECTIONS, page
 
 
 def test_the_page_is_fresh() -> None:
     """An outdated table would promise removed features, or lack new ones."""
     assert PAGE.read_text() == page(), "run: python tools/genfeatures.py"
+
+
+def test_every_flag_of_etcdctl_and_etcdutl_is_accepted_or_its_command_is_refused():
+    listed = json.loads(ETCD.read_text())
+    rows = [row for key, _, _, rows in SECTIONS if key.startswith(("etcd", "global")) for row in rows(listed[key])]
+    assert [name for name, state in rows if state == NOT_YET] == []
+    assert {name.split()[0] for name, state in rows if state == ETCDCTL} == {"check"}

@@ -12,11 +12,11 @@ from hypothesis import strategies as st
 
 from actcd.cli.client import program
 from actcd.cli.client.errors import CommandError
-from actcd.cli.client.options import ENDPOINTS, GLOBAL, from_variables, settings_of
+from actcd.cli.client.options import CONNECTION, ENDPOINTS, GLOBAL, USER, WRITE_OUT, from_variables, settings_of
 from actcd.cli.client.program import commands, split_command
 from actcd.cli.client.quoting import QuotingError, quote, split, unquote
 from actcd.cli.client.txn import parse_compare, parse_request
-from actcd.cli.names import GLOBAL_FLAGS, MODULES, TOOL_NAMES, is_for_client
+from actcd.cli.names import ALSO_OF_MEMBERS, GLOBAL_FLAGS, GLOBAL_SWITCHES, MODULES, TOOL_NAMES, is_for_client
 from actcd.cli.tools.commands import BadArguments, HelpWanted, Invocation, read
 from actcd.config.flags import FLAG_NAMES
 from actcd.proto.rpc_pb2 import Compare, PutRequest, RequestOp
@@ -26,8 +26,8 @@ COMMANDS = commands()
 
 
 def given_by(arguments: list[str], **environ: str) -> Invocation:
-    command, rest = split_command(arguments, from_variables(environ))
-    asked = read(command, rest)
+    command, rest = split_command(arguments)
+    asked = read(command, rest, from_variables(environ, command.name))
     assert not isinstance(asked, HelpWanted)
     return asked[1]
 
@@ -40,7 +40,8 @@ def test_the_names_are_known_before_anything_is_loaded() -> None:
     assert offered == COMMANDS.keys() == MODULES.keys() - {"compact"}
     assert {name for option in GLOBAL for name in (option.name, option.short) if name} == GLOBAL_FLAGS
     assert MODULES.keys() & TOOL_NAMES == {"defrag"}
-    assert not GLOBAL_FLAGS & FLAG_NAMES
+    assert {option.name for option in GLOBAL if option.is_switch} == GLOBAL_SWITCHES
+    assert GLOBAL_FLAGS & FLAG_NAMES == ALSO_OF_MEMBERS
 
 
 @pytest.mark.parametrize(
@@ -54,6 +55,12 @@ def test_the_names_are_known_before_anything_is_loaded() -> None:
         (["help", "hashkv"], False),
         ([], False),
         (["--name=a"], False),
+        (["--discovery-srv", "example.org", "--name=a"], False),
+        (["--discovery-srv", "example.org", "del", "a"], True),
+        (["--enable-pprof", "--name", "status"], False),
+        (["-data-dir", "status", "-discovery-user", "user", "-name", "get"], False),
+        (["--limit", "1", "-wjson", "get", "a"], True),
+        (["snapshot", "status", "save"], False),
         (["hashkv"], False),
         (["snapshot", "save", "a"], True),
         (["--endpoints", "x", "snapshot", "save", "a"], True),
@@ -94,6 +101,24 @@ def test_flags_for_all_commands_stand_anywhere(arguments: list[str]) -> None:
     assert read_.words == ("60",)
     assert (settings.endpoints, settings.insecure_skip_tls_verify) == (("a:1", "b:2"), True)
     assert (settings.user, settings.cert) == ("ann:secret", "")
+
+
+def test_repeated_endpoints_add_up_and_replace_the_variable() -> None:
+    arguments = ["--endpoints=a:1", "endpoint", "--cluster", "--endpoints", "b:2", "health"]
+    assert settings_of(given_by(arguments, ETCDCTL_ENDPOINTS="c:3")).endpoints == ("a:1", "b:2")
+
+
+def test_short_flags_are_split_but_values_are_not() -> None:
+    given = given_by(["watch", "-iwjson", "--user", "-wx:y", "--", "-dx"])
+    assert (given[WRITE_OUT], given[USER], given.program) == ("json", "-wx:y", ("-dx",))
+
+
+def test_every_command_that_connects_has_all_flags_that_select_a_cluster_or_a_user() -> None:
+    """Otherwise it would ignore their variables."""
+    for name in (*COMMANDS, "snapshot"):
+        for command, words in walk(program.load(name), name):
+            names = {option.name for option in command.all_options}
+            assert ENDPOINTS.name not in names or names >= {option.name for option in CONNECTION}, words
 
 
 def test_variables_count_where_no_flag_is_given() -> None:
@@ -212,4 +237,4 @@ def test_a_start_loads_only_the_client() -> None:
 def test_an_unknown_command_is_rejected() -> None:
     """The error lists all commands."""
     with pytest.raises(BadArguments, match="compaction"):
-        split_command(["-w", "json", "nope"], [])
+        split_command(["-w", "json", "nope"])

@@ -1,7 +1,10 @@
 """The command lines of the image's programs."""
 
+import socket
+
 import pytest
 
+from actcd.cli.image import health
 from actcd.cli.image.programs import actcd_arguments
 
 
@@ -14,10 +17,13 @@ from actcd.cli.image.programs import actcd_arguments
         ("actcd-entrypoint du /", "du /"),
         ("actcd ls", "ls"),
         ("etcdctl", "help"),
-        ("etcdctl --user user put version 1", "--user user put version 1"),
-        ("etcdctl --password version get a", "--password version get a"),
-        ("etcdctl --data-dir d snapshot restore f", "snapshot restore f --data-dir d"),
-        ("etcdutl -w json hashkv f", "hashkv f -w json"),
+        ("etcdctl --user user put version 1", "put --user user version 1"),
+        ("etcdctl --password version get a", "get --password version a"),
+        ("etcdctl --data-dir d snapshot restore f", "snapshot --data-dir d restore f"),
+        ("etcdutl -w json hashkv f", "hashkv -w json f"),
+        ("etcdctl -wtable endp --cluster stat", "endpoint -wtable --cluster stat"),
+        ("etcdctl s save f", "snapshot save f"),
+        ("etcdctl --endpoints a:1 completion bash", "completion bash"),
         ("etcdutl --data-dir=d defrag", "defrag --data-dir=d"),
     ],
 )
@@ -36,3 +42,30 @@ def test_version_accepts_flags_on_either_side(given, capsys):
     with pytest.raises(SystemExit, match=r"^0$"):
         actcd_arguments(given.split())
     assert capsys.readouterr().out.startswith("etcdctl version: ")
+
+
+@pytest.fixture
+def in_image(tmp_path, monkeypatch):
+    monkeypatch.setenv("ACTCD_IMAGE", "1")
+    monkeypatch.setattr(health, "_RECORD", tmp_path / "record")
+
+
+@pytest.mark.usefixtures("in_image")
+def test_a_gateway_is_healthy_while_it_listens():
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        health.record_gateway(f"0.0.0.0:{listener.getsockname()[1]}")
+        with pytest.raises(SystemExit, match=r"^0$"):
+            health.check_arguments({})
+    with pytest.raises(SystemExit, match="is unhealthy"):
+        health.check_arguments({})
+
+
+@pytest.mark.usefixtures("in_image")
+def test_a_grpc_proxy_is_checked_at_its_own_listener():
+    health.record_url("https://:23790", "proxy.pem", "proxy.key")
+    assert {"--endpoints=https://127.0.0.1:23790", "--cert=proxy.pem"} <= set(health.check_arguments({}))
+
+
+def test_the_checks_of_etcdctl_are_refused_by_name():
+    with pytest.raises(SystemExit, match='"check perf"'):
+        actcd_arguments(["etcdctl", "check", "perf"])

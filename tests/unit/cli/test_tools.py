@@ -186,7 +186,7 @@ def test_bash_completes(line: list[str], expected: set[str], capsys: pytest.Capt
     words = " ".join(f"'{word}'" for word in ("actcd", *line))
     program = f"{completion('bash', capsys)}\nCOMP_WORDS=({words}); COMP_CWORD={len(line)}; _actcd\n"
     program += 'printf "%s\\n" "${COMPREPLY[@]}"'
-    done = subprocess.run(["bash", "-c", program], capture_output=True, text=True, check=True, cwd="/", timeout=20)
+    done = subprocess.run(["bash"], input=program, capture_output=True, text=True, check=True, cwd="/", timeout=20)
     assert done.stderr == ""
     assert expected <= set(done.stdout.split()) <= expected | {"--help"}
 
