@@ -206,10 +206,13 @@ def test_a_volume_of_etcd_is_converted_on_request_despite_kills(engine, tmp_path
         assert all(client.get(key).value == value for key, value in values.items())
 
 
-def test_a_snapshot_with_only_a_name_is_saved_and_found(engine):
-    serve(engine, one())
-    for command in ("etcdctl snapshot save backup.db", "etcdutl snapshot status backup.db", "etcdutl hashkv backup.db"):
-        done = engine.execute("etcd", *command.split())
+@pytest.mark.parametrize(("folder", "service"), [("/tmp", {"tmpfs": ["/tmp"]}), ("/var/lib/actcd", {})])
+def test_a_snapshot_with_only_a_name_is_saved_and_found(engine, folder, service):
+    serve(engine, one(**service))
+    saved = engine.execute("etcd", "etcdctl", "snapshot", "save", "backup.db")
+    assert f"Snapshot saved at {folder}/backup.db" in saved.stdout, saved.stderr
+    for command in ("status backup.db", f"restore backup.db --data-dir={folder}/restored"):
+        done = engine.execute("etcd", "etcdutl", "snapshot", *command.split())
         assert done.returncode == 0, done.stderr
 
 
