@@ -11,7 +11,7 @@ from actcd.client.aio.lease import wait_for_loss
 from actcd.client.aio.retries import Retries
 from actcd.client.aio.turn import AsyncTurn
 from actcd.client.cursor import Watched
-from actcd.client.drivers.aio import Job, current, for_caller, has_ended, now
+from actcd.client.drivers.aio import Job, current, for_caller, now
 from actcd.client.errors import Closed, Compacted, EtcdError, LeaseLost, LeaseNotFound
 from actcd.client.items import Item, encode, item_of, name_of, prefix_end
 from actcd.client.recipes import first_created, put_if_held
@@ -42,8 +42,6 @@ class AsyncElection(AsyncTurn):
         raise_on_lost: bool = False,
     ) -> None:
         super().__init__(connections, queue, ttl, on_lost, raise_on_lost)
-        self._entered: list[object] = []
-        """The tasks that are within a ``with`` block."""
         self._jobs: list[Job[Any]] = []
         """The functions that run() is running."""
         self._resignations_count = 0
@@ -52,10 +50,10 @@ class AsyncElection(AsyncTurn):
     async def campaign(self, value: Value = b"", timeout: Duration | None = None) -> bool:
         """Stand for election with *value*, and wait to lead; return False if that was not within *timeout* seconds.
 
-        The leader stays in office, and takes the new value.
+        The task that leads stays in office, and takes the new value.  Other tasks that share the object wait.
         """
-        encoded = encode(value)
-        if (place := self._office(encoded)) is not None:
+        encoded, place = encode(value), self._place()
+        if place is not None and place.revision and place.owner is current():
             if await self._stays(place, encoded):
                 self._clear_failure()
                 return True
@@ -75,7 +73,6 @@ class AsyncElection(AsyncTurn):
         """Give up the leadership, and end run().  Does nothing if this client is not a candidate."""
         await self._resign(may_raise=True)
 
-    @for_caller
     async def run(self, job: JobFunction[T], value: Value = b"") -> T | None:
         """Run *job* whenever this client leads: campaign with *value*, and again after each loss of the office.
 
@@ -143,28 +140,12 @@ class AsyncElection(AsyncTurn):
                 answer = await retries.persist(read)
 
     async def __aenter__(self) -> Self:
-        self._entered.append(current())
         return self
 
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        with suppress(IndexError):  # another task may have entered the block
-            self._entered.remove(current() if current() in self._entered else self._entered[0])
         await self._resign(may_raise=error is None)
-
-    def _office(self, value: bytes) -> Place | None:
-        """Return the place that a campaign with *value* has won already.
-
-        A scheduler may run each campaign in another task.  So the place of another task counts if it has the same
-        value, or if that task has ended.  But tasks that have their own ``with`` blocks take turns.
-        """
-        task = current()
-        for place in list(self._places):
-            is_same_candidate = (bool(value) and place.value == value) or has_ended(place.owner)
-            if place.revision and (place.owner is task or (is_same_candidate and task not in self._entered)):
-                return place
-        return None
 
     async def _stays(self, place: Place, value: bytes) -> bool:
         """Whether *place* still leads; it then has *value*."""

@@ -12,7 +12,7 @@ from actcd.client.blocking.lease import wait_for_loss
 from actcd.client.blocking.retries import Retries
 from actcd.client.blocking.turn import Turn
 from actcd.client.cursor import Watched
-from actcd.client.drivers.blocking import Job, current, for_caller, has_ended, now
+from actcd.client.drivers.blocking import Job, current, for_caller, now
 from actcd.client.errors import Closed, Compacted, EtcdError, LeaseLost, LeaseNotFound
 from actcd.client.items import Item, encode, item_of, name_of, prefix_end
 from actcd.client.recipes import first_created, put_if_held
@@ -43,8 +43,6 @@ class Election(Turn):
         raise_on_lost: bool = False,
     ) -> None:
         super().__init__(connections, queue, ttl, on_lost, raise_on_lost)
-        self._entered: list[object] = []
-        """The threads that are within a ``with`` block."""
         self._jobs: list[Job[Any]] = []
         """The functions that run() is running."""
         self._resignations_count = 0
@@ -53,10 +51,10 @@ class Election(Turn):
     def campaign(self, value: Value = b"", timeout: Duration | None = None) -> bool:
         """Stand for election with *value*, and wait to lead; return False if that was not within *timeout* seconds.
 
-        The leader stays in office, and takes the new value.
+        The thread that leads stays in office, and takes the new value.  Other threads that share the object wait.
         """
-        encoded = encode(value)
-        if (place := self._office(encoded)) is not None:
+        encoded, place = encode(value), self._place()
+        if place is not None and place.revision and place.owner is current():
             if self._stays(place, encoded):
                 self._clear_failure()
                 return True
@@ -76,7 +74,6 @@ class Election(Turn):
         """Give up the leadership, and end run().  Does nothing if this client is not a candidate."""
         self._resign(may_raise=True)
 
-    @for_caller
     def run(self, job: JobFunction[T], value: Value = b"") -> T | None:
         """Run *job* whenever this client leads: campaign with *value*, and again after each loss of the office.
 
@@ -144,28 +141,12 @@ class Election(Turn):
                 answer = retries.persist(read)
 
     def __enter__(self) -> Self:
-        self._entered.append(current())
         return self
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        with suppress(IndexError):  # another thread may have entered the block
-            self._entered.remove(current() if current() in self._entered else self._entered[0])
         self._resign(may_raise=error is None)
-
-    def _office(self, value: bytes) -> Place | None:
-        """Return the place that a campaign with *value* has won already.
-
-        A scheduler may run each campaign in another thread.  So the place of another thread counts if it has the same
-        value, or if that thread has ended.  But threads that have their own ``with`` blocks take turns.
-        """
-        thread = current()
-        for place in list(self._places):
-            is_same_candidate = (bool(value) and place.value == value) or has_ended(place.owner)
-            if place.revision and (place.owner is thread or (is_same_candidate and thread not in self._entered)):
-                return place
-        return None
 
     def _stays(self, place: Place, value: bytes) -> bool:
         """Whether *place* still leads; it then has *value*."""

@@ -34,7 +34,6 @@ __all__ = [
     "complete",
     "current",
     "for_caller",
-    "has_ended",
     "interrupts_client",
     "now",
     "opened",
@@ -60,11 +59,6 @@ def current() -> object:
     except RuntimeError:
         return None
     return _callers.get(task, task)
-
-
-def has_ended(task: object) -> bool:
-    """Whether *task*, a result of current(), has returned."""
-    return isinstance(task, asyncio.Future) and task.done()
 
 
 def for_caller(method: F) -> F:

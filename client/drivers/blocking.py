@@ -31,7 +31,6 @@ __all__ = [
     "complete",
     "current",
     "for_caller",
-    "has_ended",
     "interrupts_client",
     "now",
     "opened",
@@ -50,11 +49,6 @@ Cancelled = BaseException
 def current() -> object:
     """Return the calling thread."""
     return threading.current_thread()
-
-
-def has_ended(thread: object) -> bool:
-    """Whether *thread*, a result of current(), has returned."""
-    return isinstance(thread, threading.Thread) and thread not in threading.enumerate()
 
 
 def for_caller(method: T) -> T:

@@ -4,6 +4,8 @@ import asyncio
 import inspect
 import threading
 from collections.abc import Callable, Coroutine, Iterator
+from concurrent.futures import Future
+from contextlib import closing, contextmanager
 from typing import Any
 
 from actcd.client import AsyncClient, Client
@@ -36,10 +38,36 @@ class Loop:
         assert left == [], "tasks that outlive their client"
 
 
+class OneTask:
+    """Runs coroutines one after another in the same task of a loop."""
+
+    def __init__(self, loop: Loop) -> None:
+        self._loop = loop.loop
+        self._queue: asyncio.Queue[tuple[Coroutine[Any, Any, Any], Future[Any]] | None] = asyncio.Queue()
+        self._serving = asyncio.run_coroutine_threadsafe(self._serve(), self._loop)
+
+    def run(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
+        result: Future[Any] = Future()
+        self._loop.call_soon_threadsafe(self._queue.put_nowait, (coroutine, result))
+        return result.result()
+
+    def close(self) -> None:
+        self._loop.call_soon_threadsafe(self._queue.put_nowait, None)
+        self._serving.result()
+
+    async def _serve(self) -> None:
+        while (work := await self._queue.get()) is not None:
+            coroutine, result = work
+            try:
+                result.set_result(await coroutine)
+            except Exception as error:  # noqa: BLE001 - run() raises it
+                result.set_exception(error)
+
+
 class InLoop:
     """An object of the asyncio form, to be used as one of the blocking form."""
 
-    def __init__(self, loop: Loop, wrapped: Any) -> None:
+    def __init__(self, loop: Loop | OneTask, wrapped: Any) -> None:
         self._loop = loop
         self._wrapped = wrapped
 
@@ -93,6 +121,18 @@ class InLoop:
             return self
         ours = type(made).__module__.startswith("actcd.client.aio")
         return InLoop(self._loop, made) if ours or inspect.isasyncgen(made) else made
+
+
+@contextmanager
+def in_one_task(thing: Any) -> Iterator[Any]:
+    """Enter *thing*.  In the asyncio form, all its calls share a task, as those of the blocking form share a thread."""
+    if not isinstance(thing, InLoop):
+        with thing:
+            yield thing
+        return
+    assert isinstance(thing._loop, Loop)
+    with closing(OneTask(thing._loop)) as task, InLoop(task, thing._wrapped) as entered:
+        yield entered
 
 
 async def _awaited(awaitable: Any) -> Any:

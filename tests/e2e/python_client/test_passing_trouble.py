@@ -14,7 +14,7 @@ from actcd.client import HistoryLost, LeaseLost, PermissionDenied, Unauthenticat
 from tests.e2e import releases
 from tests.e2e.harness import actcd, real_etcd, wait_for
 from tests.e2e.python_client import troubles
-from tests.e2e.python_client.forms import Terms
+from tests.e2e.python_client.forms import Terms, in_one_task
 from tests.e2e.python_client.troubles import PATIENCE_S, Stage
 
 pytestmark = pytest.mark.e2e
@@ -104,12 +104,12 @@ def a_waiter(scene):
 
 
 def a_leader(scene):
-    election = scene.client.election("app/office", ttl=scene.ttl)
-    assert election.campaign("ann")
-    key = election.key
-    yield
-    assert election.campaign("ann", timeout=PATIENCE_S)
-    assert (election.key != key, election.leader().key) == (scene.is_restored, election.key)
+    with in_one_task(scene.client.election("app/office", ttl=scene.ttl)) as election:
+        assert election.campaign("ann")
+        key = election.key
+        yield
+        assert election.campaign("ann", timeout=PATIENCE_S)
+        assert (election.key != key, election.leader().key) == (scene.is_restored, election.key)
 
 
 def an_observer(scene):

@@ -14,7 +14,7 @@ import pytest
 
 from actcd.client import AsyncClient, Client, Closed, InvalidRequest, Put, TimedOut
 from tests.e2e.harness import wait_for
-from tests.e2e.python_client.forms import Terms
+from tests.e2e.python_client.forms import Terms, in_one_task
 
 pytestmark = pytest.mark.e2e
 
@@ -31,7 +31,7 @@ def other(member):
 
 
 def test_a_leader_that_campaigns_again_stays_in_office(client, other):
-    with client.election("e") as election:
+    with in_one_task(client.election("e")) as election:
         assert election.campaign("ann")
         first = election.leader()
         assert election.campaign("ann", timeout=0)
@@ -43,7 +43,7 @@ def test_a_leader_that_campaigns_again_stays_in_office(client, other):
 
 def test_a_leader_whose_key_was_deleted_queues_again(client, other):
     lost = threading.Event()
-    with client.election("e", on_lost=lost.set) as election, other.election("e") as theirs:
+    with in_one_task(client.election("e", on_lost=lost.set)) as election, other.election("e") as theirs:
         assert election.campaign("ann")
         other.delete(prefix="e/")
         assert theirs.campaign("bob")
@@ -52,20 +52,35 @@ def test_a_leader_whose_key_was_deleted_queues_again(client, other):
         assert lost.wait(WAIT_S)
 
 
-def test_threads_with_one_value_are_one_candidate_unless_they_have_blocks(other):
-    """A scheduler runs each round of a job on any thread of its pool."""
-
-    def campaign_in_block():
-        with election:
-            return election.campaign("ann", timeout=0)
-
-    with other.election("threads") as election, ThreadPoolExecutor(1) as second:
+def test_threads_that_share_an_election_take_turns_even_with_one_value(client):
+    """The first thread may still be in its critical section, or may have handed it over before it ended."""
+    with client.election("e") as election, ThreadPoolExecutor(1) as second:
         with ThreadPoolExecutor(1) as first:
-            assert all(pool.submit(election.campaign, "ann", 0).result() for pool in (first, second, first))
-            assert not second.submit(election.campaign, "bob", 0).result()
-            assert not second.submit(campaign_in_block).result()
-            assert election.leader().text == "ann"
-        assert second.submit(election.campaign, "bob", 0).result(), "the thread that has won has ended"
+            assert first.submit(election.campaign, "ann").result()
+            assert not second.submit(election.campaign, "ann", 0).result()
+        assert not second.submit(election.campaign, "ann", 0).result()
+        election.resign()
+        assert second.submit(election.campaign, "ann", WAIT_S).result()
+
+
+def test_the_task_that_has_started_a_run_does_not_share_its_office(member):
+    async def main():
+        began = asyncio.Event()
+
+        async def job():
+            began.set()
+            await asyncio.Event().wait()
+
+        async with asyncio.timeout(WAIT_S), AsyncClient(member.endpoint, timeout=WAIT_S) as client:
+            election = client.election("started", ttl=1000)
+            running = asyncio.create_task(election.run(job, "ann"))
+            await began.wait()
+            assert not election.lost
+            assert not await election.campaign("ann", timeout=0)
+            await election.resign()
+            assert await running is None
+
+    asyncio.run(main())
 
 
 def job_of(client, function):
