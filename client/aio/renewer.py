@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import math
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from actcd.client.aio.callbacks import notify
 from actcd.client.aio.caller import Caller
 from actcd.client.aio.retries import Retries
-from actcd.client.drivers.aio import Background, Cancelled, Lock, Signal, now
+from actcd.client.drivers.aio import Background, Cancelled, Job, Lock, Signal, interrupts_client, now
 from actcd.client.errors import Closed, EtcdError, LeaseNotFound, is_passing
 from actcd.client.forks import note_fork
 from actcd.client.lease_clock import Unanswered
@@ -24,6 +24,8 @@ if TYPE_CHECKING:
 
 REVOKE_TIMEOUT_S: Final = 3.0
 """Seconds that the program waits for a revocation.  After that, it is retried in the background."""
+STOP_TIMEOUT_S: Final = 3.0
+"""Seconds that close() waits for the jobs of elections to stop, before it revokes their leases."""
 ATTEMPT_SHARE: Final = 1 / 3
 """The share of a lease's remaining time for which a connection may be silent, before a further one is opened."""
 SILENT_S_MAX: Final = 5.0
@@ -51,6 +53,7 @@ class Renewer:
     def after_fork(self) -> None:
         """Start without leases: they belong to the parent process."""
         self._leases: set[Renewal] = set()
+        self._jobs: set[Job[Any]] = set()
         self._changed = Signal()
         self._callers: list[Caller] = []
         """One for each connection that renews the leases, the newest last."""
@@ -89,6 +92,15 @@ class Renewer:
             if on_lost is not None:  # in a task of its own: a slow callback must not delay those of other leases
                 self._workers.start(lambda: notify(on_lost), "etcd on_lost")
 
+    def add_job(self, job: Job[Any]) -> None:
+        """Make close() stop *job* before it revokes the leases, so that the next leader's job does not overlap."""
+        self._jobs.add(job)
+
+    def remove_job(self, job: Job[Any]) -> None:
+        """Record that *job* has ended, and has given up its office."""
+        self._jobs.discard(job)
+        self._changed.set()
+
     async def revoke(self, lease: Renewal) -> None:
         """Revoke *lease*.  If that takes long, continue in the background: others may wait for it, as for a lock."""
         self.remove(lease)
@@ -123,6 +135,7 @@ class Renewer:
         try:
             self.is_closed = True
             self._changed.set()
+            await self._stop_jobs()
             deadline_s = now() + REVOKE_TIMEOUT_S
             for lease in self._leases.copy():
                 if now() < deadline_s:
@@ -132,6 +145,17 @@ class Renewer:
                     self.remove(lease)
         finally:
             await self._close_callers()
+
+    async def _stop_jobs(self) -> None:
+        """Stop the jobs, and wait for their end, unless close() is called within one, as by a signal handler."""
+        for job in self._jobs.copy():
+            job.stop()
+        deadline_s = now() + STOP_TIMEOUT_S
+        while True:
+            seen_count = self._changed.count
+            if not self._jobs or now() >= deadline_s or interrupts_client():
+                return
+            await self._changed.wait(seen_count, deadline_s - now())
 
     async def _report(self) -> None:
         while not self.is_closed:

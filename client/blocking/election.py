@@ -94,7 +94,7 @@ class Election(Turn):
                 if not has_access:
                     self.leader()
                     has_access = True
-                place = self._begin(encoded, None, partial(self._depose, term))
+                place = self._begin(encoded, None, partial(self._depose, term), is_wanted)
                 if place is not None and (done := self._serve(place, term, is_wanted)) is not None:
                     return done[0]
                 retries.reset()
@@ -174,17 +174,22 @@ class Election(Turn):
 
     def _serve(self, place: Place, job: Job[T], is_wanted: Callable[[], bool]) -> tuple[T | None] | None:
         """Run *job* for one term, and end the turn.  Return its result if it has ended by itself, in office."""
+        renewer = self._connections.renewer
         self._jobs.append(job)
         try:
-            if job.is_stopped or not is_wanted():  # checked afterwards, because resign() takes no lock
+            renewer.add_job(job)
+            if job.is_stopped or not is_wanted():  # checked afterwards, because resign() and close() take no lock
                 return None
             self._connections.workers.start(partial(self._guard, place, job), "etcd election")
             result = job.run()
             return None if job.is_stopped or self._is_lost(place) else (result,)
         finally:
             self._jobs.remove(job)
-            with suppress(EtcdError):  # then the lease expires
-                self._end(place, may_raise=False)
+            try:
+                with suppress(EtcdError):  # then the lease expires
+                    self._end(place, may_raise=False)
+            finally:
+                renewer.remove_job(job)
 
     def _guard(self, place: Place, job: Job[T]) -> None:
         """Stop *job* when its key is deleted.  This may wait for a member, so the lease's clock stops it, too."""

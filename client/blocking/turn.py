@@ -149,9 +149,16 @@ class Turn:
         return created_at(self._queue.key(place.lease.id), place.revision)
 
     def _begin(
-        self, value: Value, timeout_s: Duration | None, on_lost: Callable[[], object] | None = None
+        self,
+        value: Value,
+        timeout_s: Duration | None,
+        on_lost: Callable[[], object] | None = None,
+        is_wanted: Callable[[], bool] = lambda: True,
     ) -> Place | None:
-        """Join the queue, and wait for the turn; return None after a timeout.  *on_lost* replaces the object's."""
+        """Join the queue, and wait for the turn; return None after a timeout, or when it is no longer wanted.
+
+        *on_lost* replaces the object's.
+        """
         connections = self._connections.within(timeout_s)
         place = Place(connections.lease(self._ttl, on_lost or self._on_lost), encode(value))
         lease, thread = place.lease, place.owner
@@ -166,7 +173,7 @@ class Turn:
             answer = connections.txn(self._queue.enqueue(lease.id, encode(value)), repeatable=True)
             revision = revision_of(answer)
             is_served = is_first(answer) or Retries(connections.calls, f"the wait for {self._name}").persist(
-                lambda: self._wait(connections, lease, revision),
+                lambda: self._wait(connections, lease, revision, is_wanted),
                 lambda: min(connections.deadline_s, now() + lease.remaining),
             )
             lease.check()
@@ -213,7 +220,7 @@ class Turn:
                 return False  # the lease has lasted until now
             raise
 
-    def _wait(self, connections: Connections, lease: Lease, revision: int) -> bool:
+    def _wait(self, connections: Connections, lease: Lease, revision: int, is_wanted: Callable[[], bool]) -> bool:
         queue = self._queue
         while True:
             older = connections.read(queue.older(revision))
@@ -230,7 +237,7 @@ class Turn:
                 try:
                     while watch.next(min(lease.remaining, connections.left_s, CHECK_S)) is None:
                         lease.check()
-                        if not connections.left_s:
+                        if not (connections.left_s and is_wanted()):
                             return False
                 except Compacted:
                     pass  # the read shows the result

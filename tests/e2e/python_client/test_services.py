@@ -5,6 +5,7 @@ import contextvars
 import subprocess
 import sys
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from datetime import timedelta
@@ -138,6 +139,73 @@ def test_resigning_ends_a_run_that_waits(client, other):
         election.resign()
         assert running.result(WAIT_S) is None
     assert (terms.log, other.count(prefix="e/")) == ([], 1)
+
+
+def test_resigning_ends_a_run_that_has_not_joined_the_queue_yet(make_client, member, other):
+    asks, has_resigned = threading.Event(), threading.Event()
+
+    def token():
+        asks.set()
+        assert has_resigned.wait(WAIT_S)
+        return ""
+
+    client = make_client(
+        member.endpoint, timeout=WAIT_S, token=lambda: token() if is_blocking else asyncio.to_thread(token)
+    )
+    is_blocking = isinstance(client, Client)
+    terms, election = Terms(client), client.election("early", ttl=1000)
+    other.put("early/leader", "")
+    with ThreadPoolExecutor() as pool, client:
+        running = pool.submit(election.run, terms.job)
+        assert asks.wait(WAIT_S)
+        election.resign()
+        has_resigned.set()
+        assert running.result(WAIT_S) is None
+        assert (terms.log, other.count(prefix="early/")) == ([], 1)
+
+
+@pytest.mark.parametrize("is_stuck", [False, True])
+def test_closing_the_client_keeps_the_office_until_the_job_has_stopped(client, other, is_stuck, monkeypatch):
+    """Otherwise the jobs of two instances overlap in each rolling restart.  A stuck job delays the next one briefly."""
+    for form in ("aio", "blocking"):
+        monkeypatch.setattr(f"actcd.client.{form}.renewer.STOP_TIMEOUT_S", 0.1 if is_stuck else WAIT_S)
+    began = threading.Event()
+
+    def clean_up():
+        if is_stuck:
+            wait_for(lambda: other.count(prefix="e/") == 0, WAIT_S, "the office is given up")
+        time.sleep(0.2)
+        return other.count(prefix="e/")
+
+    def blocking(stop):
+        began.set()
+        stop.wait()
+        counts.append(clean_up())
+
+    async def awaiting():
+        began.set()
+        try:
+            await asyncio.Event().wait()
+        finally:
+            counts.append(await asyncio.to_thread(clean_up))
+
+    counts = []
+    with ThreadPoolExecutor() as pool, client:
+        running = pool.submit(client.election("e", ttl=1000).run, blocking if isinstance(client, Client) else awaiting)
+        assert began.wait(WAIT_S)
+    assert (running.result(), counts, other.count(prefix="e/")) == (None, [0 if is_stuck else 1], 0)
+
+
+@pytest.mark.parametrize("method", ["resign", "close"])
+def test_a_signal_handler_may_stop_the_job_that_it_interrupts(other, method):
+    election = other.election("signalled")
+
+    def job(stop):
+        with stop._cond:  # as when the signal arrives within stop.wait()
+            (election.resign if method == "resign" else other.close)()
+        assert stop.wait(WAIT_S)
+
+    assert election.run(job) is None
 
 
 @pytest.mark.extended
