@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Self, TypeVar
@@ -42,7 +43,7 @@ class AsyncElection(AsyncTurn):
         raise_on_lost: bool = False,
     ) -> None:
         super().__init__(connections, queue, ttl, on_lost, raise_on_lost)
-        self._jobs: list[Job[Any]] = []
+        self._jobs: dict[Place, Job[Any]] = {}
         """The functions that run() is running."""
         self._resignations_count = 0
 
@@ -54,7 +55,7 @@ class AsyncElection(AsyncTurn):
         """
         encoded, place = encode(value), self._place()
         if place is not None and place.revision and place.owner is current():
-            if await self._stays(place, encoded):
+            if await self._stays(place, encoded, timeout):
                 self._clear_failure()
                 return True
             place.lease.clock.end(now())  # the renewer reports the loss
@@ -147,34 +148,37 @@ class AsyncElection(AsyncTurn):
     ) -> None:
         await self._resign(may_raise=error is None)
 
-    async def _stays(self, place: Place, value: bytes) -> bool:
+    async def _stays(self, place: Place, value: bytes, timeout_s: Duration | None) -> bool:
         """Whether *place* still leads; it then has *value*."""
         if place.lease.lost:
             return False
-        is_held = not await self._is_lost(place) if place.value == value else await self._change(place, value)
+        is_held = (
+            not await self._is_lost(place) if place.value == value else await self._change(place, value, timeout_s)
+        )
         return is_held and not place.lease.lost
 
-    async def _change(self, place: Place, value: bytes) -> bool:
+    async def _change(self, place: Place, value: bytes, timeout_s: Duration | None = None) -> bool:
         """Set the value of the key; return False if the key is gone."""
         change = put_if_held(self._queue.key(place.lease.id), place.revision, value, place.lease.id)
         place.value = None
-        answer = await self._connections.txn(change, repeatable=False)
+        answer = await self._connections.within(timeout_s).txn(change, repeatable=False)
         place.value = value
         return bool(answer.succeeded)
 
     async def _resign(self, *, may_raise: bool) -> None:
         """End the turn.  A running job ends it when it has stopped, so that two leaders' jobs do not overlap."""
         self._resignations_count += 1
-        jobs = list(self._jobs)
-        for job in jobs:
-            job.stop()
-        if not jobs:
-            await self._end(self._released(), may_raise=may_raise)
+        jobs, released = self._jobs.copy(), self._released()
+        for place, job in jobs.items():
+            if place.process_id == os.getpid():
+                job.stop()
+        if released not in jobs:
+            await self._end(released, may_raise=may_raise)
 
     async def _serve(self, place: Place, job: Job[T], is_wanted: Callable[[], bool]) -> tuple[T | None] | None:
         """Run *job* for one term, and end the turn.  Return its result if it has ended by itself, in office."""
         renewer = self._connections.renewer
-        self._jobs.append(job)
+        self._jobs[place] = job
         try:
             renewer.add_job(job)
             if job.is_stopped or not is_wanted():  # checked afterwards, because resign() and close() take no lock
@@ -183,7 +187,7 @@ class AsyncElection(AsyncTurn):
             result = await job.run()
             return None if job.is_stopped or await self._is_lost(place) else (result,)
         finally:
-            self._jobs.remove(job)
+            del self._jobs[place]
             try:
                 with suppress(EtcdError):  # then the lease expires
                     await self._end(place, may_raise=False)

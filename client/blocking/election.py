@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import os
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Self, TypeVar
@@ -43,7 +44,7 @@ class Election(Turn):
         raise_on_lost: bool = False,
     ) -> None:
         super().__init__(connections, queue, ttl, on_lost, raise_on_lost)
-        self._jobs: list[Job[Any]] = []
+        self._jobs: dict[Place, Job[Any]] = {}
         """The functions that run() is running."""
         self._resignations_count = 0
 
@@ -55,7 +56,7 @@ class Election(Turn):
         """
         encoded, place = encode(value), self._place()
         if place is not None and place.revision and place.owner is current():
-            if self._stays(place, encoded):
+            if self._stays(place, encoded, timeout):
                 self._clear_failure()
                 return True
             place.lease.clock.end(now())  # the renewer reports the loss
@@ -148,34 +149,35 @@ class Election(Turn):
     ) -> None:
         self._resign(may_raise=error is None)
 
-    def _stays(self, place: Place, value: bytes) -> bool:
+    def _stays(self, place: Place, value: bytes, timeout_s: Duration | None) -> bool:
         """Whether *place* still leads; it then has *value*."""
         if place.lease.lost:
             return False
-        is_held = not self._is_lost(place) if place.value == value else self._change(place, value)
+        is_held = not self._is_lost(place) if place.value == value else self._change(place, value, timeout_s)
         return is_held and not place.lease.lost
 
-    def _change(self, place: Place, value: bytes) -> bool:
+    def _change(self, place: Place, value: bytes, timeout_s: Duration | None = None) -> bool:
         """Set the value of the key; return False if the key is gone."""
         change = put_if_held(self._queue.key(place.lease.id), place.revision, value, place.lease.id)
         place.value = None
-        answer = self._connections.txn(change, repeatable=False)
+        answer = self._connections.within(timeout_s).txn(change, repeatable=False)
         place.value = value
         return bool(answer.succeeded)
 
     def _resign(self, *, may_raise: bool) -> None:
         """End the turn.  A running job ends it when it has stopped, so that two leaders' jobs do not overlap."""
         self._resignations_count += 1
-        jobs = list(self._jobs)
-        for job in jobs:
-            job.stop()
-        if not jobs:
-            self._end(self._released(), may_raise=may_raise)
+        jobs, released = self._jobs.copy(), self._released()
+        for place, job in jobs.items():
+            if place.process_id == os.getpid():
+                job.stop()
+        if released not in jobs:
+            self._end(released, may_raise=may_raise)
 
     def _serve(self, place: Place, job: Job[T], is_wanted: Callable[[], bool]) -> tuple[T | None] | None:
         """Run *job* for one term, and end the turn.  Return its result if it has ended by itself, in office."""
         renewer = self._connections.renewer
-        self._jobs.append(job)
+        self._jobs[place] = job
         try:
             renewer.add_job(job)
             if job.is_stopped or not is_wanted():  # checked afterwards, because resign() and close() take no lock
@@ -184,7 +186,7 @@ class Election(Turn):
             result = job.run()
             return None if job.is_stopped or self._is_lost(place) else (result,)
         finally:
-            self._jobs.remove(job)
+            del self._jobs[place]
             try:
                 with suppress(EtcdError):  # then the lease expires
                     self._end(place, may_raise=False)

@@ -7,14 +7,15 @@ import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from datetime import timedelta
 
 import anyio
 import pytest
 
-from actcd.client import AsyncClient, Client, Closed, InvalidRequest, Put, TimedOut
+from actcd.client import AsyncClient, Client, Closed, InvalidRequest, OutcomeUnknown, Put, TimedOut
 from tests.e2e.harness import wait_for
+from tests.e2e.python_client.balancers import Relay
 from tests.e2e.python_client.forms import Terms, in_one_task
 
 pytestmark = pytest.mark.e2e
@@ -51,6 +52,19 @@ def test_a_leader_whose_key_was_deleted_queues_again(client, other):
         assert not election.campaign("ann", timeout=0)
         assert election.lost
         assert lost.wait(WAIT_S)
+
+
+def test_a_leader_that_changes_its_value_keeps_to_the_timeout(make_client, member, monkeypatch):
+    with closing(Relay(member)) as relay:
+        client = make_client(relay.endpoint, timeout=None, keepalive_time=1000)
+        with in_one_task(client.election("silent", ttl=1000)) as election:
+            assert election.campaign("ann")
+            for form in ("aio", "blocking"):
+                monkeypatch.setattr(f"actcd.client.{form}.connections.CALL_S_MIN", 0.1)
+            relay.silence()
+            with pytest.raises(OutcomeUnknown):
+                election.campaign("anne", timeout=0)
+        client.close()
 
 
 def test_threads_that_share_an_election_take_turns_even_with_one_value(client):
@@ -139,6 +153,18 @@ def test_resigning_ends_a_run_that_waits(client, other):
         election.resign()
         assert running.result(WAIT_S) is None
     assert (terms.log, other.count(prefix="e/")) == ([], 1)
+
+
+def test_a_thread_resigns_while_the_job_of_an_earlier_term_is_still_stopping(other):
+    election, began, may_end = other.election("slow", ttl=1000), threading.Event(), threading.Event()
+    with ThreadPoolExecutor() as pool, other:
+        running = pool.submit(election.run, lambda _: (began.set(), may_end.wait(WAIT_S)))
+        assert began.wait(WAIT_S)
+        other.delete(prefix="slow/")
+        assert election.campaign("ann", timeout=WAIT_S)
+        election.resign()
+        may_end.set()
+        assert (running.result(WAIT_S), election.leader()) == (None, None)
 
 
 def test_resigning_ends_a_run_that_has_not_joined_the_queue_yet(make_client, member, other):
