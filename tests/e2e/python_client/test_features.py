@@ -322,6 +322,20 @@ def test_any_method_can_be_called(client):
         client.call("Hashes", request)
 
 
+def test_requests_for_alarms_are_repeated_if_their_answer_is_lost(make_client, member):
+    with closing(Relay(member)) as relay:
+        client = make_client(relay.endpoint, timeout=40)
+        alarm = Alarm(client.admin.members()[0].id, "NOSPACE")
+        request = rpc_pb2.AlarmRequest(action="ACTIVATE", memberID=alarm.member_id, alarm=alarm.kind)
+        for call, active in (
+            (lambda: client.call("Alarm", request), [alarm]),
+            (lambda: client.admin.disarm(alarm), []),
+        ):
+            relay.cuts_answer_to = b"Maintenance/Alarm"
+            call()
+            assert (relay.cuts_answer_to, client.admin.alarms()) == (None, active)
+
+
 def test_a_member_is_maintained(client, member, tmp_path):
     admin = client.admin
     (only,) = admin.members()
