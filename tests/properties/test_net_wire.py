@@ -113,7 +113,8 @@ def check_alive_or_ended(client: FrameClient) -> None:
     if connection.ended:
         assert client.transport.sent_eof
         assert connection.streams == {}
-    assert connection.queued_bytes == sum(stream.unsent_bytes for stream in connection.streams.values())
+    single_responses = [stream for stream in connection.streams.values() if stream.counted_bytes_max]
+    assert connection.queued_bytes == sum(stream.unsent_bytes for stream in single_responses)
     client.connection.connection_lost(None)
     client.world.loop.turn()
     assert connection.queued_bytes == 0
