@@ -34,6 +34,8 @@ FOLDERS = {
 }
 """The suites that a folder of tests may contain. Other suites do not import the folder, which saves seconds."""
 ELSEWHERE = {FAST, "extended", "archive"}
+LONG_FOLDERS = ("archive_sim", "properties", "sim")
+"""Simulations and property tests get the mark `long`. They take half of the time of the fast suite."""
 
 
 def suite_of(marks):
@@ -60,6 +62,11 @@ def pytest_configure(config):
 
 def pytest_ignore_collect(collection_path, config):
     return (collection_path.parent == TESTS and _suites_in(collection_path).isdisjoint(_selected(config))) or None
+
+
+def pytest_itemcollected(item):
+    if any(item.path.is_relative_to(TESTS / folder) for folder in LONG_FOLDERS):
+        item.add_marker("long")
 
 
 def pytest_collection_modifyitems(config, items):
