@@ -37,13 +37,13 @@ cluster: $(VENV)/run.stamp ## three members on 127.0.0.1:2379, :22379 and :32379
 
 ## Checking a change or a release
 
-check: $(VENV)/dev.stamp ## lint, types and fast, in parallel
-	@$(CHECKS) fast -- lint types
+check: $(VENV)/dev.stamp ## lint, types, compilable and fast, in parallel
+	@$(CHECKS) fast -- lint types compilable
 
-test: $(VENV)/dev.stamp ## check without the long simulations, and test-smoke; compiles nothing
+test: $(VENV)/dev.stamp ## lint, types, fast without its long tests, and test-smoke; compiles nothing
 	@FAST_MARKS='not long' $(CHECKS) fast test-smoke -- lint types
 
-test-all: test-e2e ## the rest of what CI tests: test-e2e, compiled, and the long simulations
+test-all: test-e2e compilable ## the rest of what CI tests: test-e2e, compiled, simulations and property tests
 	$(PYTEST) $(PARALLEL) 2 --suite=fast -m long
 
 lint: $(VENV)/dev.stamp ## formatting, lint rules and generated files
@@ -51,6 +51,8 @@ lint: $(VENV)/dev.stamp ## formatting, lint rules and generated files
 	$(BIN)/ruff check .
 	$(BIN)/python tools/genproto.py --check
 	$(BIN)/python tools/genclient.py --check
+
+compilable: $(VENV)/dev.stamp ## whether mypyc supports the hot path; takes no time if it is compiled
 	$(BIN)/python -m tools.compiled check
 
 types: $(VENV)/dev.stamp ## mypy, for Linux and macOS

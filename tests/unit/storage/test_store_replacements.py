@@ -50,6 +50,8 @@ if TYPE_CHECKING:
     from actcd.core.apply.applier import Applier
     from actcd.core.raft.messages import Entry, Snapshot
 
+pytestmark = pytest.mark.long
+
 KEY_COUNT = 20
 URLS = "http://m1:1"
 CLUSTER = f"a={URLS},b=http://m2:1,c=http://m3:1"

@@ -161,7 +161,7 @@ def test_a_library_that_fails_a_probe_is_not_installed(tree, capfd, correction, 
 
 @pytest.mark.extended
 def test_code_that_cannot_be_compiled_is_reported(tree: Path) -> None:
-    """`make lint` names the place, without a build."""
+    """`make compilable` names the place, without a build."""
     pytest.importorskip("mypyc", reason="the extra 'compile' is not installed")
     with (tree / "core" / "tuples.py").open("a") as edited:
         edited.write("for _ in ():\n    with open(''):\n        break\n")

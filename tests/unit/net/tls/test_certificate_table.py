@@ -20,6 +20,8 @@ from tests.pki import Authority
 if TYPE_CHECKING:
     from pathlib import Path
 
+pytestmark = pytest.mark.long
+
 LOG = structlog.get_logger()
 
 
