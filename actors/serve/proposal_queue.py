@@ -88,7 +88,7 @@ class ProposalQueue:
         if self._decide(write, write.since_s) is Decision.PROPOSE:
             self._propose(write, write.since_s)
         else:
-            self._queued.add(write, is_overloaded=self.admission.overload.is_active)
+            self._queued.add(write, is_paced=self._is_paced(write))
 
     def propose_as_leader(self, write: PendingWrite, term: Term) -> None:
         """Send a proposal that raft rejects unless this member leads *term*. It is never forwarded or repeated."""
@@ -114,14 +114,9 @@ class ProposalQueue:
             self._raft.tell(make_tuple(Propose, (batch, self._proposer, None)))
 
     def _dequeue(self, now_s: float) -> None:
-        queued, is_overloaded = self._queued, self.admission.overload.is_active
-        while queued.count:
-            write = queued.peek(is_overloaded=is_overloaded)
-            decision = self._decide_again(write, now_s)
-            if decision is Decision.WAIT:
-                break
-            queued.remove_peeked(is_overloaded=is_overloaded)
-            if decision is Decision.PROPOSE:
+        queued = self._queued
+        while write := queued.take_next(lambda each: self._decide_again(each, now_s) is not Decision.WAIT):
+            if self._decide_again(write, now_s) is Decision.PROPOSE:
                 self._propose(write, now_s)
             else:
                 self._reject(write, now_s)
@@ -203,7 +198,7 @@ class ProposalQueue:
                 continue
             if isinstance(error, LeaderChanged) and write.state is WriteState.PROPOSED:
                 write.state = WriteState.QUEUED
-                self._queued.add(write, is_overloaded=self.admission.overload.is_active)
+                self._queued.add(write, is_paced=self._is_paced(write))
             else:
                 self._fail(write, error, now_s)
                 self._remember_claim(write)

@@ -1,8 +1,8 @@
 """The writes of one listener that wait before they are proposed.
 
-They leave in their order of arrival, except in an overload. Connections then take turns, so that a light client does
-not wait for a heavy one, and the newest write is first, because it has the most time left. As in etcd, concurrent calls
-have no order.
+They leave in their order of arrival, except those that an overload paces. Their connections take turns, so that a light
+client does not wait for a heavy one, and the newest write is first, because it has the most time left. As in etcd,
+concurrent calls have no order.
 """
 
 from __future__ import annotations
@@ -20,26 +20,27 @@ class QueuedWrites:
     def __init__(self) -> None:
         self.count = 0
         self.size_bytes = 0
-        self._lanes: OrderedDict[str, deque[PendingWrite]] = OrderedDict()
-        """Writes that arrived in an overload by their client's address, and the others under "". The last is next."""
+        self._lanes: OrderedDict[str | None, deque[PendingWrite]] = OrderedDict()
+        """Paced writes by their client's address, and the others under None. The last lane has the turn."""
 
-    def add(self, write: PendingWrite, *, is_overloaded: bool) -> None:
-        self._lanes.setdefault(write.call.peer if is_overloaded else "", deque()).append(write)
+    def add(self, write: PendingWrite, *, is_paced: bool) -> None:
+        self._lanes.setdefault(write.call.peer if is_paced else None, deque()).append(write)
         self.count += 1
         self.size_bytes += len(write.data)
 
-    def peek(self, *, is_overloaded: bool) -> PendingWrite:
-        """Give the turn to the next lane, and return its next write."""
-        lane = next(reversed(self._lanes))
-        self._lanes.move_to_end(lane, last=False)
-        return self._lanes[lane][-1 if is_overloaded else 0]
-
-    def remove_peeked(self, *, is_overloaded: bool) -> None:
-        lane, writes = next(iter(self._lanes.items()))
-        self.count -= 1
-        self.size_bytes -= len((writes.pop() if is_overloaded else writes.popleft()).data)
-        if not writes:
-            del self._lanes[lane]
+    def take_next(self, may_leave: Callable[[PendingWrite], bool]) -> PendingWrite | None:
+        """Remove and return the write that has the turn or, if that must wait, the oldest one that is not paced."""
+        for lane in (next(reversed(self._lanes), None), None):
+            writes = self._lanes.get(lane)
+            if writes and may_leave(writes[0 if lane is None else -1]):
+                write = writes.popleft() if lane is None else writes.pop()
+                self.count -= 1
+                self.size_bytes -= len(write.data)
+                self._lanes.move_to_end(lane, last=False)
+                if not writes:
+                    del self._lanes[lane]
+                return write
+        return None
 
     def take_all(self, is_chosen: Callable[[PendingWrite], bool]) -> list[PendingWrite]:
         """Remove and return the chosen writes."""

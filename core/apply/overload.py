@@ -34,10 +34,6 @@ class Overload:
         self._next_timeout_s = 0.0
         """The longest timeout of the paced writes that have failed in this period."""
 
-    @property
-    def is_active(self) -> bool:
-        return self.timeout_s > 0.0
-
     def paces(self, timeout_s: float) -> bool:
         """Whether a write with this timeout needs credit. Equal timeouts of clients arrive slightly different."""
         return timeout_s <= 1.1 * self.timeout_s

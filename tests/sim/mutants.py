@@ -188,7 +188,7 @@ class KeepWrites:
         kept = queued.take_all(lambda write: write.call.done)
         inbox.dispatcher.run(lambda: inbox.hand_over(message))
         for write in kept:
-            queued.add(write, is_overloaded=False)
+            queued.add(write, is_paced=False)
 
 
 class KeepView(SimBackend):

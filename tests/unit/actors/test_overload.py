@@ -35,7 +35,7 @@ class Member:
 
     @property
     def is_overloaded(self):
-        return self.queue.admission.overload.is_active
+        return self.queue.admission.overload.timeout_s > 0.0
 
     def metric(self, name):
         return next(sample.value for sample in self.queue.samples() if sample.family == name)
@@ -216,3 +216,27 @@ def test_in_an_overload_the_fastest_member_waits_for_a_majority():
     calls = member.offer(0.45, 1)
     member.offer(0, 1)
     assert all(call.is_in_time for call in calls)
+
+
+@pytest.mark.parametrize("data", [DATA, tags.ENTRY_LEASE_GRANT], ids=["patient write", "lease"])
+def test_what_is_not_paced_does_not_wait_behind_paced_writes_after_an_election(data):
+    member = overloaded()
+    member.queue.admission.has_leader = False
+    call = member.write(None, data=data)
+    member.offer(3, 0.1)
+    member.queue.follow_leader()
+    member.offer(3, 1)
+    assert call.is_in_time
+
+
+def test_in_an_overload_of_the_disk_patient_writes_keep_their_order_and_their_turn():
+    member = Member(0.2)
+    member.offer(0.6, 10, 2.0, LARGE)
+    assert member.is_overloaded
+    calls = []
+    for _ in range(20):
+        calls.append(member.write(None, data=LARGE))
+        member.offer(0.6, 0.1, 2.0, LARGE)
+    member.offer(0.6, 1, 2.0, LARGE)
+    assert all(call.is_in_time for call in calls)
+    assert [member.calls[number] for number in member.applied if member.calls[number] in calls] == calls
