@@ -139,7 +139,7 @@ class ProposalQueue:
 
     def _propose(self, write: PendingWrite, now_s: float) -> None:
         if self._is_paced(write):
-            self.admission.overload.credit -= 1.0
+            self.admission.overload.spend(now_s)
         self._register(write, now_s)
         self._batch.append((write.request_id, write.data))
 

@@ -30,7 +30,9 @@ class Overload:
         timeouts are not paced, so impatient clients cannot delay patient ones."""
         self.credit = 0.0
         """The number of paced writes that may be proposed."""
-        self._excess_s = self._period_began_s = 0.0
+        self._foreign_s = 0.0
+        """The backlog that remains without paced writes. Holding them back cannot shorten it."""
+        self._excess_s = self._period_began_s = self._spent_s = 0.0
         self._next_timeout_s = 0.0
         """The longest timeout of the paced writes that have failed in this period."""
 
@@ -53,16 +55,21 @@ class Overload:
         """Prolong the overload for writes with this timeout."""
         self._next_timeout_s = max(self._next_timeout_s, min(timeout_s, self.timeout_s))
 
-    def earn(self, timeout_s: float) -> None:
-        """Count a paced write that was answered in time. It earns up to 1.5 more, and 1 at the target.
+    def spend(self, now_s: float) -> None:
+        """Count a paced write that is proposed."""
+        self.credit, self._spent_s = self.credit - 1.0, now_s
 
-        A member that does not cause the backlog cannot shorten it, and its writes only need their place in the log.
-        """
-        fullness = self.backlog_s / min(timeout_s / 5, TARGET_S_MAX) if self.is_cause else 0.0
+    def earn(self, timeout_s: float) -> None:
+        """Count a paced write that was answered in time. It earns up to 1.5 more, and 1 at the target."""
+        fullness = (
+            max(self.backlog_s - self._foreign_s, 0.0) / min(timeout_s / 5, TARGET_S_MAX) if self.is_cause else 0.0
+        )
         self.credit += max(0.0, 1.5 - 0.5 * fullness)
 
     def tick(self, now_s: float) -> None:
-        if self.backlog_s <= (0.0 if self.is_cause else self.timeout_s):
+        is_foreign = now_s - self._spent_s > 2 * self.backlog_s  # twice, because other members report it late
+        self._foreign_s = self.backlog_s if is_foreign else min(self._foreign_s, self.backlog_s)
+        if self.backlog_s < self.timeout_s and (self.backlog_s <= self._foreign_s or not self.is_cause):
             self.credit = max(self.credit, 1.0)  # the writes in flight may be too few, or never end
         if now_s - self._period_began_s >= min(max(self.timeout_s, 1.0), PERIOD_S_MAX):
             self.timeout_s, self._next_timeout_s, self._period_began_s = self._next_timeout_s, 0.0, now_s

@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import Enum
 from typing import Final
 
-from actcd.core.apply.overload import Overload
+from actcd.core.apply.overload import TARGET_S_MAX, Overload
 
 IN_FLIGHT_BYTES_MAX: Final = 32 << 20
 """Changes of keys wait while the proposals without a result have this size. A follower would lose what its connection
@@ -48,7 +48,7 @@ class WriteAdmission:
         if not changes_keys:
             return Decision.PROPOSE
         if self.overload.paces(timeout_s):
-            if now_s - since_s > timeout_s / 2:
+            if now_s - since_s > timeout_s - min(timeout_s / 2, TARGET_S_MAX):  # it could no longer be applied in time
                 return Decision.REJECT
             if self.overload.credit < 1.0:
                 return Decision.WAIT

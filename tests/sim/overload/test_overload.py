@@ -90,3 +90,16 @@ def test_a_member_that_does_not_cause_the_backlog_recovers_with_it():
     *_, writes = writes_of(Mix((importer, burst, Writer(2, 0.0002, 1.0, per_s=80, lasts_s=12.0)), (FAST,) * 3))
     assert any(write.error for write in writes)
     assert {write.error for write in writes if write.began_s > 7.0} == {""}
+
+
+def test_an_overload_ends_although_a_patient_client_of_the_same_member_keeps_a_backlog():
+    importer = Writer(0, 0.025, 60.0, workers=16, lasts_s=18.0)
+    burst = Writer(0, 0.02, 1.0, per_s=150, begins_s=1.0, lasts_s=2.0)
+    *_, writes = writes_of(Mix((importer, burst, Writer(0, 0.0002, 1.0, per_s=20, lasts_s=17.0))))
+    assert any(write.error for write in writes)
+    assert {write.error for write in writes if write.began_s > 12.0} == {""}
+
+
+def test_the_writes_of_a_killed_client_cost_no_other_write():
+    killed = Writer(0, 0.02, 0.5, workers=200, begins_s=1.0, lasts_s=0.0, hides_timeout=True)
+    assert harm_of(Mix((killed, Writer(0, per_s=40, **PUTS)))) == ("", 1)
