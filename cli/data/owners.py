@@ -6,6 +6,8 @@ import os
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from actcd.wal.log import VOLUME_NAMES
+
 if TYPE_CHECKING:
     from pathlib import Path
 
@@ -18,10 +20,10 @@ def nearest_existing(path: Path) -> Path:
 def give_to_owner(model: Path, made: Path) -> None:
     """If this is root, give its files in and below *made* to the owner of *model*.
 
-    Links are not followed, because the service's user could point one at any file.
+    Links are not followed, because the service's user could point one at any file.  A volume keeps its own entries.
     """
     if os.geteuid() == 0 and (owner := model.stat()).st_uid:
         for path in (made, *(() if made.is_symlink() else made.rglob("*"))):
             with suppress(FileNotFoundError):
-                if path.lstat().st_uid == 0:
+                if VOLUME_NAMES.isdisjoint(path.relative_to(made).parts) and path.lstat().st_uid == 0:
                     os.chown(path, owner.st_uid, owner.st_gid, follow_symlinks=False)

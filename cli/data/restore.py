@@ -8,8 +8,9 @@ start.  Spec: `etcdutl snapshot restore`.
 from __future__ import annotations
 
 import shutil
+import stat
 from contextlib import closing, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from google.protobuf.message import DecodeError
@@ -113,11 +114,11 @@ def restore(options: RestoreOptions, fs: FileSystem, progress: Callable[[str, in
     member = options.data_dir / "member"
     made = [path for path in (options.data_dir, options.wal_dir, member) if not path.exists()]
     owned = nearest_existing(options.data_dir)
+    is_shared = owned != options.data_dir and owned.stat().st_mode & stat.S_IWOTH  # its owner is not the service
     tops = [_first_missing(member), _first_missing(options.wal_dir.resolve()), options.data_dir / RESTORED_REVISION]
     try:
         restored = _restore(options, fs, progress)
-        for path in tops:
-            give_to_owner(owned, path)
+        notes = () if is_shared else _give_away(owned, tops)
     except BaseException:
         for path in (*made, member / "snap", member / "db"):
             shutil.rmtree(path, ignore_errors=True)
@@ -126,7 +127,17 @@ def restore(options: RestoreOptions, fs: FileSystem, progress: Callable[[str, in
             for path in (*options.wal_dir.glob("*.wal"), *options.wal_dir.glob("*.tmp")):
                 path.unlink()
         raise
-    return restored
+    return replace(restored, notes=restored.notes + notes)
+
+
+def _give_away(owned: Path, tops: list[Path]) -> tuple[str, ...]:
+    """Give *tops* to the owner of *owned*, and return the notes for the operator."""
+    try:
+        for path in tops:
+            give_to_owner(owned, path)
+    except PermissionError:  # root has no capabilities, as in many containers
+        return (f"the files still belong to root, which may not give them to the owner of {owned}",)
+    return ()
 
 
 def _first_missing(path: Path) -> Path:

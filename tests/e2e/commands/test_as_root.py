@@ -61,3 +61,36 @@ def test_a_link_gives_the_service_no_other_file(tmp_path):
     for made in (data, data / "link"):
         give_to_owner(data, made)
     assert (other.stat().st_uid, (other / "file").stat().st_uid) == (0, 0)
+
+
+def restore(saved, *flags):
+    assert programs.run(programs.TOOLS["snapshot"], ["restore", str(saved / "snapshot"), *flags]) == 0
+
+
+def test_a_volume_keeps_its_own_entries(saved, tmp_path):
+    data, wal = tmp_path / "data", tmp_path / "wal"
+    data.mkdir()
+    os.chown(data, *SERVICE)
+    (wal / "lost+found/file").mkdir(parents=True)
+    restore(saved, f"--data-dir={data}", f"--wal-dir={wal}")
+    assert {path.name for path in (wal, *wal.rglob("*")) if path.stat().st_uid == 0} == {"lost+found", "file"}
+
+
+def test_the_owner_of_a_folder_for_everybody_gets_no_restored_data(saved, tmp_path):
+    os.chown(tmp_path, *SERVICE)
+    tmp_path.chmod(0o1777)
+    restore(saved, f"--data-dir={tmp_path / 'new'}")
+    assert {path.stat().st_uid for path in tmp_path.rglob("*")} == {0}
+
+
+def test_a_restore_stays_if_root_may_not_give_files_away(saved, tmp_path, monkeypatch, capfd):
+    """That is so in a container without capabilities."""
+
+    def refuse(path, *_owner, **_options):
+        raise PermissionError(1, "Operation not permitted", str(path))
+
+    os.chown(tmp_path, *SERVICE)
+    monkeypatch.setattr(os, "chown", refuse)
+    restore(saved, f"--data-dir={tmp_path}")
+    assert (tmp_path / "member/db").is_dir()
+    assert "the files still belong to root" in "".join(capfd.readouterr())
