@@ -6,6 +6,7 @@ A thread writes the lines, so that logging never waits for the reader.  It runs 
 from __future__ import annotations
 
 import atexit
+import os
 import time
 from collections import deque
 from contextlib import suppress
@@ -35,6 +36,10 @@ class Backlog:
         self._stream = stream
         self._notice = notice
         self._bytes_max = bytes_max
+        self.reset()
+
+    def reset(self) -> None:
+        """Begin without lines.  No other thread may use the backlog meanwhile."""
         self._lock = Lock()
         self._lines: deque[bytes] = deque()
         self._size_bytes = 0
@@ -98,3 +103,13 @@ def finish_logs() -> None:
     """Wait until all lines are written, except to stalled outputs.  Call it before ending the process abruptly."""
     for backlog in _busy.copy():
         backlog.finish()
+
+
+def _after_fork() -> None:
+    """Leave the present lines to the parent, which has kept the threads that write them."""
+    while _busy:
+        _busy.pop().reset()
+
+
+if hasattr(os, "register_at_fork"):  # Windows has no fork
+    os.register_at_fork(after_in_child=_after_fork)

@@ -8,6 +8,7 @@ A disabled level costs one call of an empty method.
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import json
 import logging
@@ -199,9 +200,15 @@ class _Lines:
                     stream.flush()
 
     def _write_last(self, line: str) -> None:
-        """Write a fatal line, and wait for the outputs, because the process ends next."""
+        """Write a fatal line, and wait for the outputs, because the process ends next.
+
+        A loop never waits: there, the line is that of a library or an extension, and the member goes on.
+        """
         self._write(line)
-        finish_logs()
+        try:
+            asyncio.get_running_loop()
+        except RuntimeError:
+            finish_logs()
 
     debug = info = warning = warn = error = exception = _write
     critical = fatal = _write_last

@@ -1,10 +1,14 @@
 """A log output whose reader is slow or has stalled."""
 
+import asyncio
 import io
+import subprocess
+import sys
 import threading
 import time
 
-from actcd.daemon.logging import backlog
+from actcd.config.schema import Logging
+from actcd.daemon.logging import backlog, logger
 from actcd.daemon.logging.backlog import Backlog, finish_logs
 
 
@@ -67,3 +71,46 @@ def test_the_end_does_not_wait_for_later_lines():
     is_over.set()
     thread.join()
     assert output.getvalue().startswith(b"a")
+
+
+def test_a_fatal_line_waits_for_the_output_except_on_a_loop(monkeypatch):
+    waits = []
+    monkeypatch.setattr(logger, "finish_logs", lambda: waits.append(1))
+    log = logger.make_logger(Logging(), lambda *_: io.BytesIO())
+
+    async def extension():
+        log.critical("the member goes on")
+
+    asyncio.run(extension())
+    assert not waits
+    log.critical("the process ends")
+    assert waits
+
+
+FORKING = """
+import os, threading, warnings
+from actcd.daemon.logging.backlog import Backlog
+
+class Output:
+    def write(self, line):
+        if os.getpid() == parent:
+            reads.wait()
+        os.write(1, line)
+
+    def flush(self):
+        pass
+
+warnings.simplefilter("ignore")
+parent, reads, log = os.getpid(), threading.Event(), Backlog(Output(), bytes)
+log.write(b"a")
+log.write(b"b")
+if os.fork():
+    os.wait()
+    reads.set()
+else:
+    log.write(b"child ")
+"""
+
+
+def test_a_forked_process_writes_its_own_lines_and_none_of_its_parent():
+    assert subprocess.run([sys.executable, "-c", FORKING], capture_output=True, check=True).stdout == b"child ab"
