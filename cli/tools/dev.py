@@ -40,6 +40,8 @@ def _serve(given: Invocation) -> None:
     with members as cluster, ControlServer(cluster, given[CONTROL]) as control:
         endpoints = ",".join(node.url for node in cluster.nodes)
         variables = {"ACTCD_CONTROL": control.url, "ETCD_ENDPOINTS": endpoints}
+        if os.environ.get("ETCDCTL_DISCOVERY_SRV"):  # it would override any endpoints, and lead to another cluster
+            variables["ETCDCTL_DISCOVERY_SRV"] = ""
         if given.program:
             ran = subprocess.run(given.program, env={**os.environ, **variables}, check=False)  # noqa: S603 - its user's own
             sys.exit(ran.returncode)

@@ -169,6 +169,13 @@ def test_a_program_gets_the_cluster_in_its_environment() -> None:
     assert (ran.stdout, ran.returncode) == ("1 200\n", 3), ran.stderr
 
 
+def test_discovery_does_not_lead_a_program_to_another_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
+    """ETCDCTL_DISCOVERY_SRV overrides the endpoints that the program names."""
+    monkeypatch.setenv("ETCDCTL_DISCOVERY_SRV", "example.org")
+    command = [*actcd().command, "dev", "--members=1", "--", "printenv", "ETCDCTL_DISCOVERY_SRV"]
+    assert run(command, capture_output=True, text=True, timeout=60.0, check=True).stdout == "\n"
+
+
 @pytest.mark.extended
 def test_invalid_arguments_are_rejected(tmp_path: Path) -> None:
     """Invalid arguments are rejected with an error of one sentence."""
