@@ -122,6 +122,10 @@ class RequestParser:
         if end is None:
             if len(self._buffer) > self._head_bytes_max:
                 raise HttpFaultError(HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE)
+            line_end = self._buffer.find(b"\n")
+            # A client of another protocol, such as TLS, never ends its head, and would wait for its timeout.
+            if line_end >= self._searched_bytes and not _REQUEST_LINE.fullmatch(self._buffer[:line_end].rstrip(b"\r")):
+                raise HttpFaultError(HTTPStatus.BAD_REQUEST)
             self._searched_bytes = len(self._buffer)
             return
         line, _, fields = bytes(self._buffer[: end.start() + 1]).replace(b"\r\n", b"\n").partition(b"\n")

@@ -230,6 +230,14 @@ def test_errors_are_those_of_go(name: str) -> None:
     assert Browser().ask(request).partition(b"\r\n\r\n")[2] == text
 
 
+@pytest.mark.parametrize("start", [b"\x16\x03\x01\x02\x00\x01\x00\x0a\x00", b"PING\r\n"])
+def test_a_malformed_first_line_is_refused_before_the_end_of_the_head(start):
+    parser = RequestParser(1000, 1000)
+    parser.feed(start)
+    with pytest.raises(HttpFaultError, match="Bad Request"):
+        parser.next_request()
+
+
 def test_any_method_and_any_later_version_of_http_1() -> None:
     """The service decides about methods. A minor version changes nothing (RFC 9110, section 2.5)."""
     browser = Browser()
