@@ -69,6 +69,7 @@ RIGHT = {
 SPECIAL = {
     "call": {"method": "/etcdserverpb.KV/Put", "request": PutRequest(key=b"k"), "response": PutResponse},
     "answer_http": {"status": 200},
+    "extension": {"name": "Careless"},
     "follow": {"reload_keys": True},
     "publish": {
         "samples": [
@@ -126,7 +127,7 @@ def try_out(node, method, names, path, wrong):
     def call():
         try:
             getattr(puppet.node, method)(**dict(zip(names, replaced(values, path, wrong), strict=True)))
-        except (TypeError, ValueError, AttributeError, OverflowError, RuntimeError, SystemExit):
+        except (TypeError, ValueError, LookupError, AttributeError, OverflowError, RuntimeError, SystemExit):
             return False
         return True
 
