@@ -70,7 +70,7 @@ SPECIAL = {
     "call": {"method": "/etcdserverpb.KV/Put", "request": PutRequest(key=b"k"), "response": PutResponse},
     "answer_http": {"status": 200},
     "extension": {"name": "Careless"},
-    "follow": {"reload_keys": True},
+    "follow": {"reload_keys": True, "previous": True},
     "publish": {
         "samples": [
             Sample("own_total", 1),
