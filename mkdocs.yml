@@ -29,6 +29,7 @@ markdown_extensions:
   - md_in_html
   - pymdownx.highlight
   - pymdownx.superfences
+  - sane_lists # a list that continues after a paragraph keeps its numbers
   - toc: {permalink: true, toc_depth: 3}
 
 plugins:
@@ -53,54 +54,57 @@ plugins:
             show_signature_annotations: true
             show_source: false
 
+# Pages appear under their own titles, in the groups of README's table.
 nav:
   - Start:
       - Overview: index.md
       - Quick start: quick-start.md
-      - Benchmark: benchmark.md
+      - Tutorials:
+          - adding-an-extension.md
+          - testing.md
       - Changelog: changelog.md
   - Guides:
       - Run:
-          - Run a cluster: cluster.md
-          - Recover from a disaster: recovery.md
-          - Configure and run members: operating.md
-          - Size and tune: sizing.md
-          - Limits and overload: limits.md
-          - Maintain: maintenance.md
-          - Upgrade: upgrading.md
-          - Know what happens in a failure: failures.md
-          - Secure: securing.md
-          - Check values with schemas: schemas.md
-          - Send webhooks: webhooks.md
-          - Add proxies: proxies.md
+          - cluster.md
+          - operating.md
+          - securing.md
+          - sizing.md
+          - maintenance.md
+          - upgrading.md
+          - proxies.md
       - Observe:
-          - Monitor: monitoring.md
-          - Troubleshoot: troubleshooting.md
-          - Use the console: console.md
-          - Find and limit heavy users: tenants.md
-          - Handle a full disk: full-disks.md
+          - monitoring.md
+          - console.md
+          - tenants.md
+      - Repair:
+          - troubleshooting.md
+          - recovery.md
+          - failures.md
+          - full-disks.md
       - Back up and move:
-          - Back up continuously: archive.md
-          - Use buckets and encryption: archive-buckets.md
-          - Migrate from and to etcd: migrating.md
-          - Mix with etcd, and downgrade: levels.md
+          - archive.md
+          - archive-buckets.md
+          - migrating.md
+          - levels.md
       - Program:
-          - Use the Python client: client.md
-          - Test your programs: testing.md
-          - Embed members: embedding.md
-          - Write an extension: adding-an-extension.md
-          - Deploy extensions: deploying-extensions.md
-          - Run PyTorch jobs: torchrun.md
+          - client.md
+          - embedding.md
+          - deploying-extensions.md
+          - schemas.md
+          - webhooks.md
+          - torchrun.md
   - Reference:
       - Settings: reference/settings.md
       - Commands: reference/commands.md
       - Metrics: reference/metrics.md
-      - How extensions run: extensions.md
-      - Glossary: glossary.md
-      - Compatibility: compatibility.md
-      - Log events: log-events.md
-      - Security policy: security.md
-      - Advisories: advisories.md
+      - limits.md
+      - compatibility.md
+      - benchmark.md
+      - extensions.md
+      - log-events.md
+      - security.md
+      - advisories.md
+      - glossary.md
       - Python API:
           - reference/client.md
           - reference/testing.md
@@ -108,12 +112,16 @@ nav:
           - reference/extension.md
   - Internals:
       - Architecture: architecture.md
+      - internals/source-map.md
+      - internals/actors.md
+      - internals/requests.md
       - internals/mvcc.md
       - internals/raft-loop.md
       - internals/failover.md
-      - Seats: internals/seats.md
+      - internals/seats.md
       - internals/simulation.md
       - internals/failpoints.md
+      - internals/dependencies.md
       - Internals of libraries: internals/library-internals.md
       - Contributing: contributing.md
       - Formats:

@@ -35,6 +35,18 @@ def test_paths_and_links_exist(document: Path) -> None:
     assert missing == []
 
 
+def test_the_architecture_has_at_most_2000_words() -> None:
+    """A newcomer reads it whole. Details and tables belong in docs/internals/. Words are counted as by `wc -w`."""
+    assert len((ROOT / "ARCHITECTURE.md").read_text().split()) <= 2000
+
+
+def test_the_page_of_actors_names_every_actor() -> None:
+    source = "".join(path.read_text() for layer in ("actors", "daemon", "proxy") for path in modules(layer))
+    actors = set(re.findall(r"^class (\w+)\(NodeActor\[", source, re.MULTILINE)) - {"ExtensionActor"}
+    assert actors
+    assert actors - set(re.findall(r"\w+", (ROOT / "docs/internals/actors.md").read_text())) == set()
+
+
 def test_the_texts_and_names_that_operators_search_for_exist() -> None:
     """The errors and log messages of the troubleshooting guide, and the metrics, events and settings of four guides."""
     source = "".join(path.read_text() for layer in MAY_IMPORT for path in modules(layer))
