@@ -218,7 +218,7 @@ fuzz-wire: $(VENV)/dev.stamp ## EXAMPLES random inputs for HTTP/2, HTTP/1.1 and 
 
 ## Measuring
 
-# make bench ROWS='put|txn' measures some rows, ROWS=. all rows (half an hour). PROGRAMS=actcd,threads,etcd adds a column
+# make bench ROWS='put|txn' measures some rows, ROWS=. all rows (an hour). PROGRAMS=actcd,threads,etcd adds a column
 # for `dispatcher: threads`.
 ROWS ?=
 bench: compiled ## the speed beside etcd, in about two minutes
