@@ -2,7 +2,7 @@
 
 This is also needed to report reliably that something does not exist. Only a round that started after a read may answer
 it (raft thesis 6.4), so reads that arrive during a round share the next one. Raft confirms an index, and the read is
-answered when that index is applied on this member.
+answered when that index is applied on this member. In etcd, `readNotifier` and `applyWait` keep these reads.
 """
 
 from __future__ import annotations

@@ -21,21 +21,17 @@ from actcd.actors.messages.serve import Drain, StartServing
 from actcd.actors.messages.watch import FlushBatch
 from actcd.actors.runtime.address import Delivery
 from actcd.config.effective import effective_config
-from actcd.config.validation import validate_bootstrap
 from actcd.core.types import MemberId
 from actcd.core.version import RELEASES
+from actcd.daemon.bootstrap.cluster_search import ClusterSearch
 from actcd.daemon.bootstrap.datadir import DataDirectoryError, take
-from actcd.daemon.bootstrap.discovery import ClusterDiscoveryError, discover_by_srv, discover_by_token, discovers
-from actcd.daemon.bootstrap.existing_cluster import JoinError, fetch_remote_cluster
-from actcd.daemon.bootstrap.first_contact import ask_others
-from actcd.daemon.bootstrap.founding import consult_extensions
+from actcd.daemon.bootstrap.discovery import ClusterDiscoveryError
+from actcd.daemon.bootstrap.existing_cluster import JoinError
 from actcd.daemon.bootstrap.kept_history import KeptHistory
-from actcd.daemon.bootstrap.late_names import LateNames
 from actcd.daemon.bootstrap.root_password import root_password_hash
 from actcd.daemon.bootstrap.storage import BootstrapEnv, BootstrapError, bootstrap_storage
-from actcd.daemon.discovery.cancellation import StopToken
 from actcd.daemon.listeners.engines import ClientListener, PeerListener, client_places, client_security, peer_security
-from actcd.daemon.listeners.peer_dialer import local_address, proxies_of
+from actcd.daemon.listeners.peer_dialer import proxies_of
 from actcd.daemon.listeners.sockets import ListenError, listen
 from actcd.daemon.process import compiled
 from actcd.daemon.process.metrics import process_samples
@@ -60,7 +56,6 @@ from actcd.storage.leveldb import open_leveldb
 from actcd.storage.schema import StorageError
 from actcd.wal.background_sync import THREAD, BackgroundSync, probe_backend
 from actcd.wal.errors import WalError
-from actcd.wal.log import exists
 
 if TYPE_CHECKING:
     import socket
@@ -72,6 +67,7 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address
     from actcd.config.schema import Config
     from actcd.config.urls import Url
+    from actcd.core.clock import Clock
     from actcd.daemon.bootstrap.datadir import DataDirectory
     from actcd.daemon.bootstrap.storage import BootstrappedServer
     from actcd.daemon.process.actor_system import ActorSystem, ThreadActorSystem
@@ -80,6 +76,7 @@ if TYPE_CHECKING:
     from actcd.daemon.wiring.environment import SeatEnv
     from actcd.daemon.wiring.extension_loader import Extension
     from actcd.daemon.wiring.member import MemberActors
+    from actcd.net.http_proxy import Proxies
     from actcd.services.interceptors.tracing import StartSpan
     from actcd.wal.codec import Metadata
 
@@ -150,7 +147,8 @@ class RunningMember:
     def open(self, given_up: Callable[[], bool]) -> bool:
         """Serve peers immediately, and clients once this member is published, or its disk is too full for that.
 
-        Return False if *given_up* returns true before that.  Raises CorruptionError; the caller must then call stop().
+        In etcd, these steps are `servePeers` and `serveClients`.  Return False if *given_up* returns true before
+        clients are served.  Raises CorruptionError; the caller must then call stop().
         """
         config, logger = self._config, self._logger
         self._node.peers.tell(StartServing())
@@ -241,11 +239,51 @@ def launch(
     seat: SeatEnv | None = None,
     extension_directory: Directory | None = None,
 ) -> RunningMember:
-    """Start a member's actors on *host*.  Raises one of REFUSALS, after releasing all resources.
+    """Start a member's actors on *host*, like etcd's `StartEtcd`.  Raises one of REFUSALS, after releasing everything.
 
     A new member waits for names, peers and discovery until *given_up* returns true, and then raises Cancelled.  The
     *extensions* of its configuration are imported here, unless the caller has done so.
     """
+    log_start(config, logger)
+    if extensions is None:
+        extensions = find_extensions(config.own.extensions)
+    proxies = forward_proxies(config)
+    with named_files(), ExitStack() as resources:
+        directory = take_directory(config, logger, resources)
+        search = ClusterSearch(config, directory, given_up, logger)
+        search.ask_dns()
+        trace = tracing_of(config, resources)
+        tls, root_hash = load_credentials(search.config, host.clock, logger)
+        search.ask_members(tls, proxies)
+        listeners = bind_listeners(search.config, tls, resources)
+        search.ask_services(extensions)
+        config = search.config
+        booted = load_storage(search, directory, seat, injector, logger, resources)
+        ticker = Ticker(host.clock, config.member.heartbeat_interval_ms / 1000.0)
+        env = Environment(
+            host if injector is None else injector.host(host),
+            ticker,
+            host.clock,
+            listeners,
+            disk_of(directory, config, logger, resources),
+            logger,
+            SystemRandom(),
+            partial(process_samples, config, MemberId(booted.metadata.node_id), host),
+            host.report,
+            trace=trace,
+            config_file=config_file,
+            seat=seat,
+            root_password_hash=root_hash,
+            certificates=partial(expiries, tls),
+            directory=extension_directory,
+        )
+        node = spawn_actors(config, booted, env, extensions, host)
+        ticker.start()
+        return RunningMember(config, logger, host, ticker, node, resources.pop_all(), booted.metadata)
+
+
+def log_start(config: Config, logger: structlog.stdlib.BoundLogger) -> None:
+    """Log the version and the settings, and warn of an unusable library and of extensions under former names."""
     logger.info(
         "starting actcd",
         version=VERSION,
@@ -258,86 +296,77 @@ def launch(
     logger.info("effective configuration", settings=effective_config(config))
     for fault in compiled.faults:
         logger.warning("compiled modules cannot be loaded", error=fault)
-    clock = host.clock
-    if extensions is None:
-        extensions = find_extensions(config.own.extensions)
     for entry in config.own.extensions:
         if (module_name := entry.actor.partition(":")[0]) in EARLIER_NAMES:
             logger.warning("an extension was renamed", extension=entry.actor, module=EARLIER_NAMES[module_name])
+
+
+def forward_proxies(config: Config) -> Proxies:
+    """Return the proxies for connections to other members.  Raises StartError."""
     try:
-        proxies = proxies_of(config)
+        return proxies_of(config)
     except ValueError as error:
         raise StartError(str(error)) from error
-    cancellation = StopToken(given_up)
-    names = LateNames(cancellation, logger)
-    with named_files(), ExitStack() as resources:
-        durable = not config.unsafe.unsafe_no_fsync
-        directory = take(config.member.data_dir, config.member.wal_dir, logger, durable=durable)
-        resources.callback(directory.close)
-        is_new = not config.seats.members and not exists(directory.wal, PosixFileSystem())
-        if is_new:
-            config = discover_by_srv(config, logger, names.resolve)
-            faults = validate_bootstrap(config, names.resolve)
-            if faults:
-                raise StartError("; ".join(str(fault) for fault in faults))
-        elif discovers(config.clustering):
-            logger.warning("discovery token is ignored since cluster already initialized; valid logs are found")
-        trace = tracing_of(config, resources)
-        new_token_provider(config.auth, clock, SystemRandom(), logger)  # invalid keys must prevent the start early
-        root_hash = root_password_hash(config, logger)
-        transport = load_member_tls(config, logger)
-        for each in expiries(transport):  # this also loads a library now, and not on the loop
-            if not each.since_s <= clock.wall_s() <= each.until_s:
-                logger.warning("a certificate has expired or is not valid yet", setting=each.setting)
-        fetch = partial(
-            fetch_remote_cluster, tls=transport.dialling, local_address=local_address(config), proxies=proxies
-        )
-        # Asked before this member listens: two members that start together must not wait for each other.
-        found = ask_others(config, fetch, names, cancellation, logger) if is_new else None
-        listeners = bind_listeners(config, transport, resources)
-        if is_new:
-            config = discover_by_token(config, cancellation, logger)
-            if found is None:
-                consult_extensions(config, directory, extensions, given_up, logger)
-        files = PosixFileSystem() if durable else UnsyncedFileSystem()
-        open_store = partial(open_leveldb, durable=durable, on_trial=True)
-        begin = None if seat is None else seat.begin
-        env = BootstrapEnv(
-            files, open_store, Random(), found=found, fetch_cluster=fetch, resolve=names.resolve, begin=begin
-        )
-        booted = bootstrap_storage(config, directory, env if injector is None else injector.bootstrap_env(env), logger)
-        resources.callback(booted.applier.close)
-        log_bootstrap_result(booted, logger)
-        ticker = Ticker(clock, config.member.heartbeat_interval_ms / 1000.0)
-        outside = Environment(
-            host if injector is None else injector.host(host),
-            ticker,
-            clock,
-            listeners,
-            disk_of(directory, config, logger, resources),
-            logger,
-            SystemRandom(),
-            partial(process_samples, config, MemberId(booted.metadata.node_id), host),
-            host.report,
-            trace=trace,
-            config_file=config_file,
-            seat=seat,
-            root_password_hash=root_hash,
-            certificates=partial(expiries, transport),
-            directory=extension_directory,
-        )
-        if seat is not None:
-            history = KeptHistory(config.member.data_dir)
-            history.settle(config, booted, begin, seat.own.cluster_id)
-            outside = outside._replace(keeps_history=history.is_kept, release_history=history.record)
-        try:
-            node = assemble(config, booted, outside, extensions)
-            host.settle()  # a listener must not serve before it has the view and the rules of auth
-        except BaseException:
-            host.abandon()  # stop the actors that run already
-            raise
-        ticker.start()
-        return RunningMember(config, logger, host, ticker, node, resources.pop_all(), booted.metadata)
+
+
+def take_directory(config: Config, logger: structlog.stdlib.BoundLogger, resources: ExitStack) -> DataDirectory:
+    """Create and lock the data directory.  *resources* unlocks it."""
+    directory = take(config.member.data_dir, config.member.wal_dir, logger, durable=not config.unsafe.unsafe_no_fsync)
+    resources.callback(directory.close)
+    return directory
+
+
+def load_credentials(config: Config, clock: Clock, logger: structlog.stdlib.BoundLogger) -> tuple[MemberTls, str]:
+    """Return the TLS contexts, and the hash of the initial root password.  Also check the keys for tokens."""
+    new_token_provider(config.auth, clock, SystemRandom(), logger)
+    root_hash = root_password_hash(config, logger)
+    tls = load_member_tls(config, logger)
+    for each in expiries(tls):  # this also loads a library now, and not on the loop
+        if not each.since_s <= clock.wall_s() <= each.until_s:
+            logger.warning("a certificate has expired or is not valid yet", setting=each.setting)
+    return tls, root_hash
+
+
+def load_storage(
+    search: ClusterSearch,
+    directory: DataDirectory,
+    seat: SeatEnv | None,
+    injector: FaultInjector | None,
+    logger: structlog.stdlib.BoundLogger,
+    resources: ExitStack,
+) -> BootstrappedServer:
+    """Open or create the log and the store on the real disk.  *resources* closes the store."""
+    durable = not search.config.unsafe.unsafe_no_fsync
+    files = PosixFileSystem() if durable else UnsyncedFileSystem()
+    open_store = partial(open_leveldb, durable=durable, on_trial=True)
+    env = search.completed(BootstrapEnv(files, open_store, Random(), begin=None if seat is None else seat.begin))
+    if injector is not None:
+        env = injector.bootstrap_env(env)
+    booted = bootstrap_storage(search.config, directory, env, logger)
+    resources.callback(booted.applier.close)
+    log_bootstrap_result(booted, logger)
+    return booted
+
+
+def spawn_actors(
+    config: Config,
+    booted: BootstrappedServer,
+    env: Environment,
+    extensions: Sequence[Extension],
+    host: ThreadActorSystem,
+) -> MemberActors:
+    """Spawn the actors, and wait until they have subscribed to each other.  A failure stops those that run already."""
+    if env.seat is not None:
+        history = KeptHistory(config.member.data_dir)
+        history.settle(config, booted, env.seat.begin, env.seat.own.cluster_id)
+        env = env._replace(keeps_history=history.is_kept, release_history=history.record)
+    try:
+        node = assemble(config, booted, env, extensions)
+        host.settle()  # a listener must not serve before it has the view and the rules of auth
+    except BaseException:
+        host.abandon()
+        raise
+    return node
 
 
 @contextmanager

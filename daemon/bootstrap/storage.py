@@ -151,7 +151,7 @@ class _Recovered(NamedTuple):
 def bootstrap_storage(
     config: Config, directory: DataDirectory, env: BootstrapEnv, logger: structlog.stdlib.BoundLogger
 ) -> BootstrappedServer:
-    """Open or create everything in *directory*.
+    """Open or create everything in *directory*, like etcd's `NewServer`.
 
     Raises BootstrapError, WalError or StorageError if the data is unusable.  After a missing or damaged file, all
     others are unchanged.

@@ -123,7 +123,10 @@ class StopSignal:
 def serve(
     config: Config, logger: structlog.stdlib.BoundLogger, stop: StopSignal, file: ConfigFile | None = None
 ) -> None:
-    """Start, serve until *stop*, and stop.  Raises an exception if the start fails; a crash ends the process."""
+    """Start a member, serve until *stop*, and stop it, like etcd's `startEtcd`.
+
+    Raises an exception if the start fails; a crash ends the process.
+    """
     if file is not None:
         reload_on_hangup(None)
     raise_limit(logger)

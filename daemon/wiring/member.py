@@ -57,7 +57,7 @@ class MemberActors(NamedTuple):
 def assemble(
     config: Config, booted: BootstrappedServer, env: Environment, extensions: Sequence[Extension] = ()
 ) -> MemberActors:
-    """Spawn the member's actors.  The supervisor starts *extensions* later, on request."""
+    """Spawn the member's actors, like etcd's `Server.Start`.  The supervisor starts *extensions* later, on request."""
     wiring = Wiring(config, booted, env)
     storage = spawn_storage(wiring)
     cluster = spawn_cluster(wiring, storage)
