@@ -12,7 +12,7 @@ from actcd.actors.compactor import CompactorActor
 from actcd.actors.corruption.actor import CheckSchedule, CorruptionActor
 from actcd.actors.disk_space import DiskSpaceActor
 from actcd.actors.lease.actor import LeaseActor
-from actcd.actors.membership import MembershipActor
+from actcd.actors.membership.actor import MembershipActor
 from actcd.actors.messages.apply import ObserveCluster
 from actcd.actors.messages.disk_space import ObserveDiskSpace
 from actcd.actors.messages.peer_transport import ObserveActivity

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import pytest
 
-from actcd.actors.membership import MembershipActor
+from actcd.actors.membership.actor import MembershipActor
 from actcd.actors.messages.apply import LocalQuery
 from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply, SoftState, Tick
 from actcd.actors.messages.membership import ChangeMembers, MoveLeader, PromoteMember, StepDown
