@@ -3,16 +3,16 @@
 ApplyActor notifies every member of each lease, but only the leader measures their time. It proposes to revoke expired
 leases, which are removed when the proposal is applied.
 
-A renewal is acknowledged only if a quorum has recently confirmed this leader. The next leader extends all leases by
-more than that time, so no lease ends early, however soon it is elected.
+The decisions are in core/lease/: lessor.py has the expiry times, tenure.py says when this member may renew a lease,
+and checkpoints.py keeps the remaining time of long leases across elections.
 """
 
 from __future__ import annotations
 
-from itertools import count
-from math import inf
+from itertools import chain, count
 from typing import TYPE_CHECKING, assert_never, final
 
+from actcd.actors.lease.counters import LeaseCounters
 from actcd.actors.lease.etcd_members import EtcdMembers
 from actcd.actors.lease.forwarding import QUESTIONS, RENEWALS, Forwarding, put_off
 from actcd.actors.messages.apply import ObserveAuth, ObserveLeases, ObserveOutcomes, ReportApplied
@@ -37,10 +37,11 @@ from actcd.actors.runtime.scheduler import UPKEEP
 from actcd.core.auth.rules import NO_RULES, ROOT_USER
 from actcd.core.errors import NotPrimaryLessor, RequestTimeout
 from actcd.core.lease.awake_time import AwakeTime
+from actcd.core.lease.checkpoints import Checkpoints
 from actcd.core.lease.lease_events import Checkpointed, Granted, Promote, Revoked
 from actcd.core.lease.lessor import Checkpoint
+from actcd.core.lease.tenure import Confirmation, Tenure
 from actcd.core.lease.ticket import NO_TICKET, Ticket
-from actcd.core.metrics import TTL_BOUNDS_S, Histogram, Sample
 from actcd.core.types import MemberId, Term
 from actcd.override import override
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest, RequestHeader
@@ -60,22 +61,13 @@ if TYPE_CHECKING:
     from actcd.core.lease.lessor import Lessor
     from actcd.core.request_id import RequestIds
     from actcd.core.steps import Steps
-    from actcd.core.types import LeaseId, RequestId
+    from actcd.core.types import LeaseId
 
 EXPIRY_CHECK_S = 0.5
 """Interval of the check for expired leases (etcd's interval)."""
 
-CONFIRMED_SHARE = 0.5
-"""A confirmation of the leader is valid for this share of a new leader's extension. The rest covers uneven clocks."""
-
 REVOKES_PER_CHECK_MAX = 500
 """Maximum number of leases that are revoked at a time (etcd's limit)."""
-
-CHECKPOINTS_PER_ENTRY_MAX = 1000
-"""Maximum number of checkpoints in one entry (etcd's limit). At most one such entry is proposed per tick."""
-
-CLEARING_RETRY_S = 2.0
-"""Time after which the same checkpoints are cleared again, because the proposal may be lost."""
 
 
 @final
@@ -110,9 +102,8 @@ class LeaseActor(NodeActor[LeaseMessage]):
         self._lessor = lessor
         self._clock = clock
         self._awake = AwakeTime(pause_s)
-        self._extend_s = extend_s
-        self._former_until_s = -inf
-        """Until then, an etcd that only seems to be gone may still act as the leader, and renew leases."""
+        self._tenure = Tenure(extend_s)
+        self._checkpoints: Checkpoints[KeepAlive] = Checkpoints(lessor)
         self._apply = apply
         self._raft = raft
         self._ids = request_ids
@@ -121,26 +112,17 @@ class LeaseActor(NodeActor[LeaseMessage]):
         self._rules = NO_RULES
         self._next_check_s = 0.0
         self._role = SoftState(Term(0), MemberId(0), is_leader=False)
-        self._led_term = Term(0)
         self._unconfirmed: list[tuple[float, KeepAlive]] = []
         """Renewals that wait for a confirmation of this leader, with the times of their arrival."""
         self._late: dict[LeaseId, list[KeepAlive]] = {}
-        self._clearing: dict[LeaseId, list[KeepAlive]] = {}
-        self._checkpoints: dict[RequestId, Sequence[Checkpoint]] = {}
-        """Checkpoints that are proposed, but neither applied nor rejected yet."""
+        """Renewals of expired leases, which wait for the revocation."""
         self._forwarding: Forwarding | None = None
         self._tokens = count(1)
         self._etcds = EtcdMembers(self.actor_ref, self._tokens)
-        self._leader_checkpoints = False
-        """Whether the current leader has written a checkpoint. An etcd that does so also clears them."""
-        self._cleared: tuple[Sequence[Checkpoint], float] = (), -inf
-        """The last checkpoints that were cleared because of an etcd, and when."""
         query: Delivery[ReportApplied] = Delivery(apply, ReportApplied(self.actor_ref))
         self._rounds: ReadIndexQueue[KeepAlive | TimeToLive | None] = ReadIndexQueue(raft, self.actor_ref, query)
         """Requests that wait until everything committed is applied. None stands for a confirmation alone."""
-        self._introduced = False
-        self._granted_count = self._renewed_count = self._revoked_count = self._expired_count = 0
-        self._ttls = Histogram(TTL_BOUNDS_S)
+        self._counters = LeaseCounters()
 
     def setup(self) -> None:
         """Subscribe to the leases and the leader."""
@@ -160,25 +142,21 @@ class LeaseActor(NodeActor[LeaseMessage]):
             case AppliedIndex():
                 self._answer_unknown(message)
             case Collect():
-                message.reply_to.tell(Collected(message.round, self._samples()))
+                message.reply_to.tell(Collected(message.round, [*self._counters.samples(), *self._proposals.samples()]))
             case Granted():
-                if self._introduced:
-                    self._count_granted(message)
+                self._counters.count_granted(message)
                 now_s = self._awake_s()
                 for lease, ttl_s in message.leases:
                     self._lessor.granted(lease, ttl_s, now_s)
             case Revoked():
-                self._revoked_count += len(message.leases)
+                self._counters.revoked += len(message.leases)
                 for lease in message.leases:
                     self._lessor.revoked(lease)
                     _answer_all(self._late.pop(lease, ()), 0)
                     self._end_clearing(lease, 0)
             case Checkpointed():
-                for lease, remaining_s in message.leases:
-                    self._lessor.checkpoint(lease, remaining_s)
-                    self._leader_checkpoints |= remaining_s > 0
-                    if not remaining_s:
-                        self._end_clearing(lease, self._lessor.ttl_s(lease) or 0)
+                for lease in self._checkpoints.applied(message.leases):
+                    self._end_clearing(lease, self._lessor.ttl_s(lease) or 0)
             case TimeToLive():
                 self._answer_times(message)
             case Reply():
@@ -199,8 +177,9 @@ class LeaseActor(NodeActor[LeaseMessage]):
             case ListLeases():
                 message.reply_to.tell(Reply(message.token, self._lessor.expiries()))
             case Promote():
-                self._introduced = True  # the leases before this message existed at the start
-                self._led_term, self._leader_checkpoints = message.term, False
+                self._counters.counts_grants = True
+                self._tenure.applied_term = message.term
+                self._checkpoints.begin_term()
                 self._update_primary()
             case SoftState():
                 self._role = message
@@ -208,7 +187,7 @@ class LeaseActor(NodeActor[LeaseMessage]):
                     self._forwarding.follow(message, self._awake_s())
                 self._update_primary()
             case PeerGone():
-                self._former_until_s = self._awake_s() + 2 * self._extend_s
+                self._tenure.note_leader_gone(self._awake_s())
             case Tick():
                 self._rounds.tick(message.now_s)
                 self._tick(self._awake_s())
@@ -219,16 +198,13 @@ class LeaseActor(NodeActor[LeaseMessage]):
             case Completed():
                 self._proposals.note(message)
                 for request_id, _ in message.outcomes:
-                    self._checkpoints.pop(request_id, None)
+                    self._checkpoints.completed(request_id)
             case ProposalsDropped():
                 self._proposals.note(message)
                 # The lessor returns a lease again if its revocation failed.
                 for request_id in message.request_ids:
-                    for lease, remaining_s in self._checkpoints.pop(request_id, ()):
-                        if remaining_s:
-                            self._lessor.checkpoint_refused(lease)
-                        else:
-                            self._end_clearing(lease, RequestTimeout())
+                    for lease in self._checkpoints.dropped(request_id):
+                        self._end_clearing(lease, RequestTimeout())
             case _:
                 assert_never(message)
 
@@ -239,35 +215,19 @@ class LeaseActor(NodeActor[LeaseMessage]):
         if self._forwarding is not None:
             self._forwarding.tick(now_s)
             self._etcds.tick(self._forwarding.peers, now_s)
-            if self._forwarding.unreached_s >= self._extend_s:
+            if self._forwarding.unreached_s >= self._tenure.extend_s:
                 self._raft.tell(LeaderUnreached(self._role.term))
         if now_s >= self._next_check_s:
             self._next_check_s = now_s + EXPIRY_CHECK_S
             self._revoke_expired(now_s)
         self._checkpoint(now_s)
 
-    def _count_granted(self, message: Granted) -> None:
-        self._granted_count += len(message.leases)
-        for _, ttl_s in message.leases:
-            self._ttls.observe(ttl_s)
-
-    def _samples(self) -> list[Sample]:
-        return [
-            Sample("etcd_debugging_lease_granted_total", self._granted_count),
-            Sample("etcd_debugging_lease_renewed_total", self._renewed_count),
-            Sample("etcd_debugging_lease_revoked_total", self._revoked_count),
-            Sample("etcd_debugging_lease_ttl_total", self._ttls.distribution()),
-            Sample("etcd_debugging_server_lease_expired_total", self._expired_count),
-            *self._proposals.samples(),
-        ]
-
     def _update_primary(self) -> None:
         """Be primary while this member is the leader and has applied the first entry of its term."""
-        primary = self._role.is_leader and self._role.term == self._led_term
+        primary = self._tenure.is_primary(self._role.term, is_leader=self._role.is_leader)
         if primary and not self._lessor.primary:
             now_s = self._awake_s()
-            extend_s = max(self._extend_s, self._former_until_s - now_s)
-            self._lessor.promote(now_s, extend_s, uses_checkpoints=not self._etcds)
+            self._lessor.promote(now_s, self._tenure.extension_s(now_s), uses_checkpoints=not self._etcds)
             self._dispatcher.scheduler.run(self._inherit(), lambda _: None, UPKEEP)
             if self._forwarding is not None:
                 for ask in self._forwarding.take_unsent(now_s):
@@ -282,10 +242,8 @@ class LeaseActor(NodeActor[LeaseMessage]):
     def _demote(self) -> None:
         """Pass all waiting requests on. The new leader may still renew leases that have expired here."""
         self._lessor.demote()
-        self._checkpoints.clear()
-        waiting = [ask for asks in (*self._late.values(), *self._clearing.values()) for ask in asks]
-        self._late, self._clearing = {}, {}
-        for ask in (*waiting, *self._rounds.take_all()):
+        late, self._late = self._late, {}
+        for ask in (*chain(*late.values()), *self._checkpoints.demote(), *self._rounds.take_all()):
             if ask is not None:
                 self.handle(ask)
         self._release_unconfirmed()
@@ -293,7 +251,7 @@ class LeaseActor(NodeActor[LeaseMessage]):
     # -- renewals and remaining times --------------------------------------------------------------------------------
 
     def _renew_if_confirmed(self, message: KeepAlive, since_s: float) -> None:
-        """Renew, or wait for a ReadIndex round. One begins ahead of time, so that frequent renewals never wait."""
+        """Renew, or wait until a ReadIndex round has confirmed this leader."""
         if not self._lessor.primary:
             for ask in message.asks:
                 self._forward(KeepAlive((ask,), message.reply_to, message.may_forward))
@@ -305,10 +263,10 @@ class LeaseActor(NodeActor[LeaseMessage]):
         if not self._fast_renewals:
             self._catch_up(message)
             return
-        age_s, age_s_max = since_s - self._rounds.confirmed_s, CONFIRMED_SHARE * self._extend_s
-        if age_s > age_s_max / 2 and not self._rounds.is_running:
+        confirmation = self._tenure.confirmation(since_s - self._rounds.confirmed_s)
+        if confirmation is not Confirmation.FRESH and not self._rounds.is_running:
             self._rounds.add(None, now_s)
-        if age_s <= age_s_max:
+        if confirmation is not Confirmation.EXPIRED:
             self._renew(message)
             return
         self._unconfirmed.append((since_s, message))
@@ -326,7 +284,7 @@ class LeaseActor(NodeActor[LeaseMessage]):
         for token, lease in message.asks:
             ttl_s = self._lessor.renew(lease, now_s)
             if ttl_s is not None and not self._lessor.checkpointed(lease):
-                self._renewed_count += 1
+                self._counters.renewed += 1
                 answers.append((token, ttl_s))
                 continue
             ask = message._replace(asks=((token, lease),))
@@ -392,48 +350,39 @@ class LeaseActor(NodeActor[LeaseMessage]):
 
     def _clear(self, lease: LeaseId, ask: KeepAlive) -> None:
         """Reply to a renewal only when the lease's checkpoint is cleared, so that no later leader uses it."""
-        if lease not in self._clearing:
-            self._clearing[lease] = []
+        if lease not in self._checkpoints.clearing:
+            self._checkpoints.clearing[lease] = []
             self._propose_checkpoints([Checkpoint(lease, 0)])
             if ask.ticket is not None:  # an earlier ticket was for another wait
                 ask = ask._replace(ticket=NO_TICKET)
         if self._may_wait(ask):
-            self._clearing[lease].append(ask)
+            self._checkpoints.clearing[lease].append(ask)
 
     def _end_clearing(self, lease: LeaseId, ttl_s: int | EtcdError) -> None:
-        asks = self._clearing.pop(lease, ())
+        asks = self._checkpoints.clearing.pop(lease, ())
         if isinstance(ttl_s, int) and ttl_s > 0:
-            self._renewed_count += len(asks)
+            self._counters.renewed += len(asks)
         _answer_all(asks, ttl_s)
 
     def _checkpoint(self, now_s: float) -> None:
-        leader = self._role.leader
-        if self._lessor.primary and self._etcds.are_ruled_out(leader):
-            if due := self._lessor.due_checkpoints(now_s, CHECKPOINTS_PER_ENTRY_MAX):
-                self._propose_checkpoints(due)
-        elif (self._lessor.primary and self._etcds) or (leader in self._etcds and not self._leader_checkpoints):
-            self._clear_for_etcd(now_s)
-
-    def _clear_for_etcd(self, now_s: float) -> None:
-        """Clear some more checkpoints. A follower may do so, too, because it never shortens a lease."""
-        clearings = self._lessor.clearings(CHECKPOINTS_PER_ENTRY_MAX)
-        last, last_s = self._cleared
-        if clearings and (clearings != last or now_s - last_s >= CLEARING_RETRY_S):
-            self._cleared = clearings, now_s
+        etcd = self._etcds.presence(self._role.leader)
+        if due := self._checkpoints.due(etcd, now_s):
+            self._propose_checkpoints(due)
+        if clearings := self._checkpoints.clearings(etcd, now_s):
             self._proposals.propose(_checkpoint_request(clearings))
 
     def _propose_checkpoints(self, checkpoints: Sequence[Checkpoint]) -> None:
         # Propose it only in this term: after a change of leader, it would shorten a lease that the next leader has
         # renewed.
         request_id = self._proposals.propose(_checkpoint_request(checkpoints), led_term=self._role.term)
-        self._checkpoints[request_id] = checkpoints
+        self._checkpoints.proposed(request_id, checkpoints)
 
     def _revoke_expired(self, now_s: float) -> None:
         expired = self._lessor.expired(now_s, REVOKES_PER_CHECK_MAX)
         if not expired:
             return
         self._logger.info("leases expired", count=len(expired))
-        self._expired_count += len(expired)
+        self._counters.expired += len(expired)
         header = RequestHeader()
         if self._rules.enabled:  # a lease may have keys of any user
             header.username, header.auth_revision = ROOT_USER, self._rules.revision

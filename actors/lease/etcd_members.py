@@ -1,8 +1,4 @@
-"""A part of LeaseActor: which of the other members run etcd.
-
-With its default settings, etcd applies checkpoints and never clears one. As the leader it then answers a renewal with
-the whole TTL, but grants only the checkpointed time. So checkpoints are safe only in a cluster without etcd.
-"""
+"""A part of LeaseActor: which of the other members run etcd. core/lease/checkpoints.py explains why that matters."""
 
 from __future__ import annotations
 
@@ -10,6 +6,7 @@ from http import HTTPStatus
 from typing import TYPE_CHECKING, Final
 
 from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse
+from actcd.core.lease.checkpoints import EtcdPresence
 from actcd.services.http.peer_requests import CONFIRMED_MEMBERS_PATH
 
 if TYPE_CHECKING:
@@ -36,15 +33,17 @@ class EtcdMembers:
         self._due_s: dict[MemberId, float] = {}
         self._asked: dict[int, MemberId] = {}
 
-    def __contains__(self, member: MemberId) -> bool:
-        return self._runs_etcd.get(member, False)
-
     def __bool__(self) -> bool:
-        return any(member in self for member in self.members)
+        return any(self._runs_etcd.get(member) for member in self.members)
 
-    def are_ruled_out(self, local: MemberId) -> bool:
-        """Whether every other member is known to run actcd."""
-        return all(self._runs_etcd.get(member) is False for member in self.members - {local})
+    def presence(self, leader: MemberId) -> EtcdPresence:
+        """Return NONE only if every member except *leader* is known to run actcd."""
+        if self._runs_etcd.get(leader):
+            return EtcdPresence.LEADER
+        if self:
+            return EtcdPresence.FOLLOWER
+        are_known = all(member in self._runs_etcd for member in self.members - {leader})
+        return EtcdPresence.NONE if are_known else EtcdPresence.UNKNOWN
 
     def set_connected(self, since_s: Mapping[MemberId, float]) -> None:
         self._due_s = {

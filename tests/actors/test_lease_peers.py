@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from actcd.actors.lease.actor import CLEARING_RETRY_S
 from actcd.actors.lease.forwarding import QUESTIONS, RENEWALS, SENT_MAX, TICKETS
 from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply
 from actcd.actors.messages.lease import KeepAlive, TimeToLive, Withdraw
 from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse, SetPeerClient
 from actcd.actors.messages.raft import LeaderUnreached, Propose
 from actcd.core.errors import Canceled
+from actcd.core.lease.checkpoints import CLEARING_RETRY_S
 from actcd.core.lease.lease_events import Checkpointed, Granted, Promote
 from actcd.core.lease.ticket import NO_TICKET, Ticket
 from actcd.core.membership.member import Member

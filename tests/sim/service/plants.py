@@ -85,9 +85,9 @@ PLANTS = {
         "actcd.actors.lease.forwarding.Forwarding.follow",
         lambda self, role, _now_s: setattr(self, "_role", role),
     ),
-    "renew-unconfirmed": Plant("leader-wakes-cut-off", "promised", "actcd.actors.lease.actor.CONFIRMED_SHARE", 1e9),
+    "renew-unconfirmed": Plant("leader-wakes-cut-off", "promised", "actcd.core.lease.tenure.CONFIRMED_SHARE", 1e9),
     "keep-renewals-without-leader": Plant(
-        "partial-partition", "was lost", "actcd.actors.serve.actor.RENEWAL_METHODS", frozenset()
+        "partial-partition", "was lost", "actcd.actors.serve.leader_requirement.RENEWAL_METHODS", frozenset()
     ),
     "expire-in-pauses": Plant(
         "all-paused", "was lost", "actcd.core.lease.awake_time.AwakeTime.at", lambda _self, now_s: now_s
