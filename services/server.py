@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from actcd.core.apply.header import ResponseHeaders
     from actcd.core.auth.rules import AuthInfo, AuthRules
     from actcd.core.errors import EtcdError
-    from actcd.core.membership.downgrade import Downgrade
+    from actcd.core.membership.member_status import MemberStatus
     from actcd.core.metrics import Sample
     from actcd.core.mvcc.index.sorted_keys import SortedKeys
     from actcd.core.mvcc.upkeep.hashing import HashKv
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from actcd.core.mvcc.watch.streams import StreamId
     from actcd.core.raft.messages import ConfChange
     from actcd.core.steps import Steps
-    from actcd.core.types import LeaseId, MemberId, Term
+    from actcd.core.types import LeaseId, MemberId
     from actcd.net.rpc import Call, Context, Status, Stream
     from actcd.proto.rpc_pb2 import DeleteRangeRequest, TxnRequest
     from actcd.services.http.requests import InFlight
@@ -267,22 +267,8 @@ class EtcdServer(Protocol):
     """Limits for requests."""
     member_id: MemberId
     """Id of this member."""
-    server_version: str
-    """The etcd version that this member reports."""
-    cluster_version: str
-    """The version that the members have agreed on; empty if there is none yet."""
-    storage_version: str
-    """The layout version of this member's store."""
-    downgrade: Downgrade
-    """The state of a downgrade of the cluster."""
-    is_learner: bool
-    """Whether this member is a learner, which has no vote."""
-    is_starting: bool
-    """Whether this listener answers probes before the member serves clients."""
-    term: Term
-    """The current raft term."""
-    commit_index: int
-    """The highest index that is known to be committed."""
+    status: MemberStatus
+    """Versions, term and role of this member."""
 
     @property
     def leader(self) -> MemberId:

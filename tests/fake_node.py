@@ -13,7 +13,7 @@ from actcd.core.apply.header import ResponseHeaders
 from actcd.core.auth.rules import ANONYMOUS, NO_RULES, AuthInfo
 from actcd.core.auth.tokens import SimpleTokens
 from actcd.core.errors import EtcdError, NoSpace
-from actcd.core.membership.downgrade import Downgrade
+from actcd.core.membership.member_status import MemberStatus
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.watch.streams import StreamId
@@ -93,13 +93,12 @@ class FakeNode(EtcdServer, Writes, Reads, Queries):
         self.store.build_key_index_step(1000)
         self.store.flush()
         self.view = self.store.view()
-        self.term = Term(3)
+        self.status = MemberStatus(SERVER_VERSION)
+        self.status.term = Term(3)
         self.member_id = MEMBER
-        self.commit_index = 9
-        self.is_learner = self.is_starting = False
-        self.server_version = SERVER_VERSION
-        self.cluster_version = "3.6.0"
-        self.storage_version = "3.6.0"
+        self.status.commit_index = 9
+        self.status.cluster_version = "3.6.0"
+        self.status.storage_version = "3.6.0"
         self.is_roomy = True
         self.costs: list[int] = []
         self.proposed: list[Proposed] = []
@@ -110,7 +109,6 @@ class FakeNode(EtcdServer, Writes, Reads, Queries):
         self.watches = FakeWatches()
         self.admission = Admission(self, lambda: 0.0, structlog.get_logger())
         self.exports = SnapshotExports(no_export, lambda job, then: then(job()), lambda: 0.0, structlog.get_logger())
-        self.downgrade = Downgrade()
         self.identity: AuthInfo | EtcdError | None = ANONYMOUS
         """The identity of the caller; None while it is unknown (see tell_identity)."""
         self.unidentified: list[tuple[Callable[[AuthInfo], None], Callable[[EtcdError], None]]] = []
@@ -166,7 +164,7 @@ class FakeNode(EtcdServer, Writes, Reads, Queries):
         return self.slow
 
     def header(self) -> bytes:
-        return self.headers.encode(self.view.revision, self.term)
+        return self.headers.encode(self.view.revision, self.status.term)
 
     def propose(self, call: Call, tag: bytes, body: bytes, *, as_caller: bool = True) -> None:
         self.proposed.append(Proposed(call, tag, body, as_caller))

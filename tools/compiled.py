@@ -48,6 +48,7 @@ MODULES: Final = {
     "core/apply": "applier cost effects entry_kinds fast_path guarded header kv lease_moves metrics operations"
     " overload range txn validation write_admission",
     "core/lease": "lease_store",
+    "core/membership": "member_status",
     "core/mvcc": "key_encoding range_reader record record_parts staged_rows store view write_buffer write_txn",
     "core/mvcc/index": "block_list churn key_block key_index past_keys predecessors sorted_keys",
     "core/mvcc/upkeep": "compaction hashing kept_revisions revision_set",

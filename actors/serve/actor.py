@@ -11,7 +11,7 @@ from functools import partial
 from typing import TYPE_CHECKING, ClassVar, assert_never, final
 
 from actcd.actors.messages.apply import ObserveAuth, ObserveCluster, ObserveOutcomes, ObserveView
-from actcd.actors.messages.common import NO_DOWNGRADE, MembershipUpdate, PeerActivityUpdate, Reply, SoftState, Tick
+from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply, SoftState, Tick
 from actcd.actors.messages.disk_space import ObserveDiskSpace
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.peer_transport import ObserveActivity
@@ -40,46 +40,33 @@ from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.scheduler import READING
 from actcd.actors.runtime.tasks import Tasks
 from actcd.actors.serve.authenticator import Authenticator
+from actcd.actors.serve.leader_requirement import LeaderRequirement
+from actcd.actors.serve.password_hashing import PasswordHashing
 from actcd.actors.serve.prefix_limits import PrefixLimits
 from actcd.actors.serve.proposal_queue import ProposalQueue
 from actcd.actors.serve.queries import ServerQueries
 from actcd.actors.serve.reads import ServerReads
+from actcd.actors.serve.routing import Routing
 from actcd.actors.serve.usage import ListenerUsage
 from actcd.actors.serve.watch_streams import WatchStreams
 from actcd.actors.serve.writes import ServerWrites
 from actcd.core.errors import (
-    Canceled,
     EtcdError,
-    MemberBehind,
-    NoLeader,
     Stopped,
-    TooManyRequests,
 )
+from actcd.core.membership.member_status import MemberStatus
 from actcd.core.metrics import Sample
 from actcd.core.raft.lag import Standing
-from actcd.core.types import Index, MemberId, Term
-from actcd.core.usage.load import Origin
+from actcd.core.types import MemberId
 from actcd.net import supervision
-from actcd.net.rpc import Routes
 from actcd.override import override
 from actcd.services.errors import status_of
 from actcd.services.extension_routes import NO_ADDITIONS, ExtensionRoutes
-from actcd.services.http.access_control import ListenerRole
-from actcd.services.http.client import ClientHttp
 from actcd.services.http.requests import InFlight, Waiting
 from actcd.services.interceptors.admission import Admission
-from actcd.services.interceptors.auth import refuse
-from actcd.services.interceptors.availability import requires_leader
-from actcd.services.interceptors.grpc_metrics import samples as grpc_samples
-from actcd.services.interceptors.latency import HandlingTimes, MaintenanceTimes
-from actcd.services.interceptors.long_running import EVENT_METHODS, RENEWAL_METHODS, LongRunningStreams
+from actcd.services.interceptors.long_running import LongRunningStreams
 from actcd.services.interceptors.slow_requests import SlowRequests
-from actcd.services.interceptors.tracing import tracing_interceptor
 from actcd.services.proposal_timeouts import Leadership
-from actcd.services.routes import client_routes
-from actcd.services.rpc.health import Health
-from actcd.services.rpc.reflection import with_reflection
-from actcd.services.rpc.usage import with_usage
 from actcd.services.server import EtcdServer
 from actcd.services.snapshot_exports import SnapshotExports
 
@@ -96,19 +83,12 @@ if TYPE_CHECKING:
     from actcd.core.clock import Clock
     from actcd.core.mvcc.view import View
     from actcd.core.request_id import RequestIds
-    from actcd.net.rpc import Call, Context, Engine, HttpHandler
+    from actcd.net.rpc import Call, Context, Engine, HttpHandler, Routes
     from actcd.services.interceptors.slow_requests import SlowRequest
     from actcd.services.interceptors.tracing import StartSpan
     from actcd.services.server import Export
     from actcd.services.tokens.passwords import Passwords
     from actcd.services.tokens.provider import TokenProvider
-
-HASHES_WAITING_MAX = 10_000
-"""Maximum number of passwords that wait to be hashed, as when a fleet restarts. Those of ended calls are skipped."""
-
-ELECTIONS_WITHOUT_LEADER = 2.5
-"""Number of election timeouts without a leader, after which watches that require one are closed (etcd: 2 to 3). Streams
-of renewals are closed after one, so that their clients reach another member before their leases end."""
 
 
 @final
@@ -147,29 +127,17 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         super().__init__(dispatcher)
         me, self._now_s = self.actor_ref, clock.monotonic_s
         self._refs = refs
-        self._workers = workers
-        self._options = options
-        self._ids = request_ids
+        self._owner = request_ids.owner
         self._make_engine = make_engine
         self._clock = clock
         self._extensions: SupervisorBackend | None = None
-        self._additions = additions
-        self._trace = trace
         self._logger = logger
 
-        # The member's state for the services, as last reported by ApplyActor and RaftActor.
-        self.term = Term(0)
-        self.commit_index = Index(0)
-        self.is_learner = self.is_starting = False
-        self.cluster_version = self.storage_version = ""
-        self.downgrade = NO_DOWNGRADE
+        # The member's state for the services.
+        self.status = MemberStatus(options.server_version)
         self._leadership = Leadership(headers.member_id, options.election_timeout_s)
-        self._after_election: list[Callable[[], None]] | None = None
-        """Calls that wait for the current election; None without one."""
-
-        # Constant during the life of the actor.
+        self._request_timeout_s = options.request_timeout_s
         self.headers = headers
-        self.server_version = options.server_version
         self.limits = options.limits
         self.member_id = headers.member_id
         self.passwords = passwords
@@ -232,30 +200,24 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
             make_export, partial(self._replies.run_for_call, workers.exporter), self._now_s, logger
         )
         self._long_running = LongRunningStreams()
-        self._hashes_waiting = 0
+        self._leader_requirement = LeaderRequirement(self._leadership, self._long_running)
+        self._hashing = PasswordHashing(workers.hashers, self._replies, self.admission)
+        self._routing = Routing(self, options, additions, self._usage, self._long_running, trace, self._now_s, logger)
+        self._tasks = Tasks(partial(dispatcher.fatal, type(self).__name__))
         self._flush_scheduled = False
         self._turn_s = 0.0
         """Time of the first request in this turn of the loop that is deferred to its end."""
-
-        self._health = Health(stops_on_defragment=options.stops_on_defragment, log=logger)
-        self._long_times = MaintenanceTimes(self._now_s)
-        self._times = HandlingTimes(self._now_s) if options.http.timed else None
-        self._tasks = Tasks(partial(dispatcher.fatal, type(self).__name__))
 
     # -- messages -----------------------------------------------------------------------------------------------------
 
     def setup(self) -> None:
         """Create the engine, and subscribe to the views, the leader and the other state of the member."""
         self._loop = asyncio.get_running_loop()
-        self._own_routes = client_routes(self, self._health)
-        self._routes = routes = self._intercepted(self._own_routes)
-        http = self._options.http
-        self._pages = ClientHttp(self, routes, http, self._additions)
-        grpc = routes if http.serves in {ListenerRole.ALL, ListenerRole.GRPC} else Routes({}, {})
+        grpc = self._routing.for_grpc()
         grpc.on_congestion = self.reads.set_congested
-        self._engine = self._make_engine(grpc, self._pages.handle, self._end_batch)
+        self._engine = self._make_engine(grpc, self._routing.pages.handle, self._end_batch)
         me, refs = self.actor_ref, self._refs
-        refs.apply.tell(ObserveOutcomes(self._ids.owner, me, on_deferred=me))
+        refs.apply.tell(ObserveOutcomes(self._owner, me, on_deferred=me))
         refs.apply.tell(ObserveView(me))
         refs.apply.tell(ObserveAuth(me))
         refs.apply.tell(ObserveCluster(me))
@@ -265,42 +227,29 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         refs.space.tell(ObserveDiskSpace(me))
         refs.usage.tell(ObserveLimits(me))
 
-    def _intercepted(self, routes: Routes) -> Routes:
-        """Return *routes* with all interceptors. The last one added is the first to process a call."""
-        routes = self._additions.routes(self, with_usage(self, routes, self._usage.measure))
-        if self._options.http.reflection:
-            routes = with_reflection(routes)
-        routes = self._long_times.timed(routes)
-        if self._trace is not None:
-            routes = tracing_interceptor(routes, self._trace)
-        if self._times is not None:
-            routes = self._times.timed(routes)
-        return self._additions.observe_refusals(self, self._long_running.followed(routes))
-
     def _set_extensions(self, message: SetExtensions) -> None:
         if self._extensions is None:
             from actcd.actors.extensions import backend, write_guards  # only needed with extensions
 
             self._extensions = backend.SupervisorBackend(message.supervisor, self.actor_ref, self._adopt)
             self.writes.guards = write_guards.WriteGuards(self, self._extensions, self._logger)
-        additions = self._additions.updated(message.additions, self._extensions, self._clock)
-        self._additions = self.queries.additions = additions
+        additions = self._routing.additions.updated(message.additions, self._extensions, self._clock)
+        self.queries.additions = additions
         self.writes.set_extensions(additions)
-        self._routes.become(self._intercepted(self._own_routes))
-        self._pages.set_routes(self._routes, additions)
+        self._routing.set_additions(additions)
         self._engine.forget_routes()
         self._report_to_supervisor()
 
     def _report_to_supervisor(self) -> None:
         # The members arrive after the first view and the rules of auth, so this listener can serve calls then.
-        if self._extensions is not None and self._additions.is_inside and self._leadership.voters:
-            self._extensions.report(is_learner=self.is_learner, has_auth=self.auth.enabled)
+        if self._extensions is not None and self._routing.additions.is_inside and self._leadership.voters:
+            self._extensions.report(is_learner=self.status.is_learner, has_auth=self.auth.enabled)
 
     def _adopt(self, connected: socket.socket) -> None:
         self._tasks.run(self._engine.adopt(connected))
 
     def _note_slow(self, request: SlowRequest) -> None:
-        self._additions.note_slow(request)
+        self._routing.additions.note_slow(request)
 
     @override
     def handle(self, message: ServeMessage) -> None:
@@ -310,7 +259,8 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
                 # A single client does not have to wait until other actors have processed the same entries.
                 self._engine.flush()
             case Published():
-                view, self.term, self.commit_index, allocated_bytes, unwritten_bytes, own_share = message
+                status = self.status
+                view, status.term, status.commit_index, allocated_bytes, unwritten_bytes, own_share = message
                 self._proposals.follow_store(unwritten_bytes, own_share)
                 self.writes.set_store_bytes(allocated_bytes, unwritten_bytes)
                 self.reads.publish(view)
@@ -351,15 +301,15 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
                 self._tick(message.now_s)
             case FromExtensions():
                 assert self._extensions is not None
-                self._extensions.take(message.content, self._routes)
+                self._extensions.take(message.content, self._routing.routes)
             case SetExtensions():
                 self._set_extensions(message)
             case SpaceUpdate() | LimitsUpdate() | TakeLoad() | WatchWork():
                 self._usage.handle(message)
             case StartServing():
-                if not self.is_starting:
+                if not self.status.is_starting:
                     self._tasks.run(self._engine.start())
-                self.is_starting = message.is_early
+                self.status.is_starting = message.is_early
             case Drain():
                 self._tasks.run(self._drain(message))
             case _:
@@ -396,7 +346,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
 
     @override
     def header(self) -> bytes:
-        return self.headers.encode(self.reads.view.revision, self.term)
+        return self.headers.encode(self.reads.view.revision, self.status.term)
 
     @property
     @override
@@ -411,12 +361,11 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
     @property
     @override
     def is_electing(self) -> bool:
-        return self._after_election is not None
+        return self._leader_requirement.is_electing
 
     @override
     def after_election(self, then: Callable[[], None]) -> None:
-        assert self._after_election is not None
-        self._after_election.append(supervision.bound(then))
+        self._leader_requirement.after_election(then)
 
     @property
     @override
@@ -431,25 +380,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
 
     @override
     def hash_password(self, call: Call, job: Callable[[], object], then: Callable[[object], None]) -> None:
-        if self._hashes_waiting >= HASHES_WAITING_MAX:
-            refuse(call, TooManyRequests())
-            return
-        hashers = self._workers.hashers
-        hasher = hashers[self._hashes_waiting % len(hashers)]
-        self._hashes_waiting += 1
-        origin = Origin("", call.peer, call.method.rpartition("/")[2], None)
-        spent_s: list[float] = []
-
-        def release() -> None:
-            self._hashes_waiting -= 1
-            self.admission.charge(origin, sum(spent_s))
-
-        def work() -> object:
-            return None if call.done else self.admission.meter.timed_job(job, spent_s)
-
-        self._replies.run_for_call(
-            hasher, work, lambda outcome: refuse(call, Canceled()) if outcome is None else then(outcome), release
-        )
+        self._hashing.run(call, job, then)
 
     # -- others ------------------------------------------------------------------------------------------------------
 
@@ -476,10 +407,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
 
     def _samples(self) -> list[Sample]:
         return [
-            *grpc_samples(self._routes),
-            *(() if self._times is None else self._times.samples()),
-            *self._pages.samples(),
-            *self._long_times.samples(),
+            *self._routing.samples(),
             *self.reads.samples(),
             *self.exports.samples(),
             *self.admission.events.samples(),
@@ -493,55 +421,37 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
     # -- time and shutdown --------------------------------------------------------------------------------------------
 
     def _tick(self, now_s: float) -> None:
-        timeout_s = self._options.request_timeout_s
+        timeout_s = self._request_timeout_s
         self.writes.tick()
         self._authenticator.tick(now_s)
         self._proposals.tick(now_s, timeout_s, is_delayed=self.reads.standing is not Standing.CURRENT)
         self._slow.tick(now_s)
         self._usage.tick(now_s)
         if not self.leader:
-            self._end_leaderless(now_s)
+            self._leader_requirement.tick_without_leader(now_s)
         self.reads.tick(now_s, timeout_s)
-
-    def _end_leaderless(self, now_s: float) -> None:
-        """Send the clients away that require a leader, if an election has not brought one."""
-        timeouts = (now_s - self._leadership.lost_s) / self._leadership.election_timeout_s
-        if timeouts >= 1:
-            self._end_election()
-            self._end_streams(RENEWAL_METHODS, NoLeader())
-        if timeouts >= ELECTIONS_WITHOUT_LEADER:
-            self._end_streams(EVENT_METHODS, NoLeader())
-
-    def _end_streams(self, methods: frozenset[str], error: EtcdError) -> None:
-        self._long_running.finish(status_of(error), lambda each: each.method in methods and requires_leader(each))
-
-    def _end_election(self) -> None:
-        waiting, self._after_election = self._after_election, None
-        for then in waiting or []:
-            then()
 
     def _notice_role(self, message: SoftState) -> None:
         if self.leader and not message.leader:
-            self._after_election = []
-        self.term = message.term
+            self._leader_requirement.begin_election()
+        self.status.term = message.term
         self._leadership.notice(message.leader, self._now_s())
         self._proposals.follow_leader()
         if message.leader:
             self.reads.repeat_round(self._now_s())
-            self._end_election()
+            self._leader_requirement.end_election()
             self._schedule_flush()
 
     def _notice_lag(self, message: LagUpdate) -> None:
-        """Send watchers away while this member is behind. Renewals stay, because they only pass through it."""
         self.reads.standing = message.standing
         self._proposals.admission.overload.backlog_s = message.backlog_s
         if self.is_behind:
-            self._end_streams(EVENT_METHODS, MemberBehind())
+            self._leader_requirement.end_delayed_watches()
 
     def _follow_cluster(self, message: MembershipUpdate) -> None:
-        self.cluster_version, self.downgrade = message.version, message.downgrade
-        self.storage_version = message.storage_version
-        self.is_learner = any(member.id == self.member_id and member.is_learner for member in message.members)
+        self.status.cluster_version, self.status.downgrade = message.version, message.downgrade
+        self.status.storage_version = message.storage_version
+        self.status.is_learner = any(member.id == self.member_id and member.is_learner for member in message.members)
         self._leadership.voters = [member.id for member in message.members if not member.is_learner]
 
     async def _drain(self, message: Drain) -> None:

@@ -66,7 +66,7 @@ class ProposalQueue:
         self.admission = WriteAdmission()
         self._queued = QueuedWrites()
         self._proposed: dict[RequestId, PendingWrite] = {}
-        """The writes in flight, in the order of their proposals."""
+        """The writes in flight, in the order of their proposals. In etcd, this registry is `wait.Wait`."""
         self._batch: list[tuple[RequestId, bytes]] = []
         """The proposals of this turn, which are sent to raft together."""
         self._failed_claims: dict[RequestId, Callable[[bytes | EtcdError], None]] = {}

@@ -131,7 +131,7 @@ class HealthCheckHandler:
         report("")
 
     def _check_linearizable_read(self, responder: HttpResponder, report: Report) -> None:
-        if self._node.is_starting:
+        if self._node.status.is_starting:
             report("this member does not serve clients yet")
             return
         # If a long entry made all members unready, a load balancer would pass no renewals on.
@@ -139,4 +139,4 @@ class HealthCheckHandler:
         self._node.reads.read(read, lambda _view: report(""))
 
     def _check_non_learner(self, _responder: HttpResponder, report: Report) -> None:
-        report("not supported for learner" if self._node.is_learner else "")
+        report("not supported for learner" if self._node.status.is_learner else "")

@@ -19,6 +19,7 @@ from actcd.services.http.metrics import MetricsHandler
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
+    from actcd.core.membership.member_status import MemberStatus
     from actcd.core.types import MemberId
     from actcd.net.rpc import HttpRequest, HttpResponder
     from actcd.services.http.access_control import Profile
@@ -84,7 +85,7 @@ class StatusHandler:
         ]
 
     def _version(self, _request: HttpRequest, responder: HttpResponder) -> None:
-        responder.reply(200, [JSON], version_body(self._node))
+        responder.reply(200, [JSON], version_body(self._node.status))
 
     def _health(self, request: HttpRequest, responder: HttpResponder) -> None:
         query = parse_qs(request.query)
@@ -115,7 +116,7 @@ class StatusHandler:
         self._node.queries.alarms(with_alarms)
 
 
-def version_body(node: EtcdServer | PeerNode) -> bytes:
+def version_body(node: MemberStatus | PeerNode) -> bytes:
     """Return the content of /version."""
     versions = {
         "etcdserver": node.server_version,

@@ -54,7 +54,7 @@ def _unary(node: EtcdServer, path: str, method: UnaryMethod) -> UnaryMethod:
     entrance = Entrance(admission, path.rpartition("/")[2])
 
     def checked(call: Call, payload: bytes) -> None:
-        if node.is_learner or not node.leader:
+        if node.status.is_learner or not node.leader:
             if node.is_electing and requires_leader(call):
                 node.after_election(partial(_resume, checked, call, payload))
                 return
@@ -95,7 +95,7 @@ def _stream(node: EtcdServer, path: str, method: StreamMethod) -> StreamMethod:
 
 
 def _refusal(node: EtcdServer, context: Context, *, allowed_for_learner: bool) -> EtcdError | None:
-    if node.is_learner and not allowed_for_learner:
+    if node.status.is_learner and not allowed_for_learner:
         return NotSupportedForLearner()
     if not node.leader and not node.is_electing and requires_leader(context):
         return NoLeader()

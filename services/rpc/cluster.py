@@ -69,7 +69,7 @@ class ClusterService:
             added = ClientMember(ID=member.id, peerURLs=member.peer_urls, isLearner=member.is_learner)
             own = field(tags.MEMBER_ADD_RESPONSE_MEMBER, added.SerializeToString())
             listed = b"".join(tags.MEMBER_ADD_RESPONSE_MEMBERS + encoded[1:] for encoded in members)
-            call.reply(self._node.headers.encode(0, self._node.term) + own + listed)
+            call.reply(self._node.headers.encode(0, self._node.status.term) + own + listed)
 
         # Permissions are checked last: as in etcd, every client gets errors about the URLs.
         admit(self._node, call, is_root, lambda: self._node.queries.change_members(add_member_change(member), reply))
@@ -118,7 +118,7 @@ class ClusterService:
                 call.fail(status_of(members))
             else:
                 # Responses of this service contain no revision.
-                call.reply(self._node.headers.encode(0, self._node.term) + b"".join(members))
+                call.reply(self._node.headers.encode(0, self._node.status.term) + b"".join(members))
 
         return reply
 

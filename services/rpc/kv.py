@@ -190,7 +190,7 @@ class KvService:
         return view, self._header(view)
 
     def _header(self, view: View) -> bytes:
-        return self._node.headers.encode(view.revision, self._node.term)
+        return self._node.headers.encode(view.revision, self._node.status.term)
 
 
 def _checked_txn(payload: bytes, ops_max: int) -> tuple[bytes, int, TxnRequest]:

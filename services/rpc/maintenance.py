@@ -66,17 +66,19 @@ class MaintenanceService:
     def _status(self, alarms: Sequence[tuple[MemberId, int]], allocated: int, in_use: int) -> bytes:
         node = self._node
         answer = StatusResponse(
-            version=node.server_version,
+            version=node.status.server_version,
             dbSize=allocated,
             dbSizeInUse=in_use,
             leader=node.leader,
-            raftIndex=node.commit_index,
-            raftTerm=node.term,
+            raftIndex=node.status.commit_index,
+            raftTerm=node.status.term,
             raftAppliedIndex=node.reads.view.applied_index,
-            isLearner=node.is_learner,
+            isLearner=node.status.is_learner,
             dbSizeQuota=node.writes.quota_bytes,
-            storageVersion=node.storage_version,
-            downgradeInfo=DowngradeInfo(enabled=node.downgrade.enabled, targetVersion=node.downgrade.target),
+            storageVersion=node.status.storage_version,
+            downgradeInfo=DowngradeInfo(
+                enabled=node.status.downgrade.enabled, targetVersion=node.status.downgrade.target
+            ),
         )
         if not node.leader:
             answer.errors.append(NoLeader.text)
@@ -133,12 +135,12 @@ class MaintenanceService:
         node = self._node
 
         def answer() -> None:
-            version = node.cluster_version.rpartition(".")[0]
+            version = node.status.cluster_version.rpartition(".")[0]
             call.reply(node.header() + DowngradeResponse(version=version).SerializeToString())
 
         def with_view(view: View) -> None:
             if request.action == DowngradeRequest.CANCEL:
-                if node.downgrade.enabled:
+                if node.status.downgrade.enabled:
                     node.writes.propose(
                         call, tags.ENTRY_DOWNGRADE_INFO_SET, DowngradeInfoSetRequest().SerializeToString()
                     )
@@ -148,7 +150,7 @@ class MaintenanceService:
             try:
                 is_alone = len(list(view.bucket_items(Bucket.MEMBERS))) == 1
                 target = validate_downgrade_target(
-                    request.version, node.cluster_version, node.downgrade, is_alone=is_alone
+                    request.version, node.status.cluster_version, node.status.downgrade, is_alone=is_alone
                 )
             except EtcdError as error:
                 call.fail(status_of(error))
@@ -185,7 +187,7 @@ class MaintenanceService:
 
         def with_view(found: tuple[View, HashKv | None]) -> None:
             view, made = found
-            header = node.headers.encode(view.revision, node.term)
+            header = node.headers.encode(view.revision, node.status.term)
 
             def hashed(_newest: View) -> Steps[bytes]:
                 result = made or (yield from hash_kv_steps(view, request.revision, google_crc32c.extend))

@@ -145,7 +145,7 @@ class RangeStream(ReadWaiter):
         if self._ended:
             return
         view = self._node.reads.view
-        self._header = self._node.headers.encode(view.revision, self._node.term)
+        self._header = self._node.headers.encode(view.revision, self._node.status.term)
         if request.count_only or request.sort_target != RangeRequest.KEY:
             self._node.reads.run(
                 _ChunkCall(self, self._send_last), lambda own: self._timed(request.key, self._whole(request, own))
@@ -158,7 +158,7 @@ class RangeStream(ReadWaiter):
 
     def _whole(self, request: RangeRequest, view: View) -> Steps[bytes]:
         """Return the response as a single chunk: a count, or a range that is not sorted by key."""
-        header = self._node.headers.encode(view.revision, self._node.term)
+        header = self._node.headers.encode(view.revision, self._node.status.term)
         pieces = yield from range_pieces(view, request, header, Meter())
         return (yield from _message(pieces))
 

@@ -12,8 +12,8 @@ from actcd.actors.messages.raft import Propose
 from actcd.actors.messages.serve import AuthUpdate, Completed, Published, ReadIndexResult, TokensUsed
 from actcd.actors.messages.watch import WatchRequestReceived
 from actcd.actors.messages.worker import Work
-from actcd.actors.serve.actor import HASHES_WAITING_MAX
 from actcd.actors.serve.authenticator import TOKENS_TICK_S, TOKENS_WAITING_MAX
+from actcd.actors.serve.password_hashing import HASHES_WAITING_MAX
 from actcd.core.auth.permissions import READWRITE, Permission
 from actcd.core.auth.rules import ANONYMOUS, NO_RULES, AuthInfo, AuthRules, Role, User
 from actcd.core.auth.tokens import TokenAssigned, TokensDropped

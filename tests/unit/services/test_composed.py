@@ -112,7 +112,7 @@ def test_learners_and_members_without_a_leader_reject_campaigns(learner: bool) -
     """A learner rejects the call, and so does a member without a leader if the client requires one."""
     node, call = FakeNode(), FakeCall()
     call.metadata = {"hasleader": ["true"]}
-    node.is_learner = learner
+    node.status.is_learner = learner
     if not learner:
         node.leader = type(node.leader)(0)
     client_routes(node).unary["/v3electionpb.Election/Campaign"](call, CAMPAIGN)

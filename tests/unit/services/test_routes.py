@@ -213,7 +213,7 @@ def test_status_describes_the_member() -> None:
     assert (status.leader, status.raftTerm, status.raftIndex) == (MEMBER, 3, 9)
     assert list(status.errors) == ["memberID:161 alarm:NOSPACE"]
     assert status.dbSizeQuota == 5000
-    assert status.storageVersion == node.storage_version
+    assert status.storageVersion == node.status.storage_version
     assert status.header.revision == 2
 
 

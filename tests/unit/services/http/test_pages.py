@@ -138,7 +138,7 @@ def test_the_version_names_server_cluster_and_layout() -> None:
     responder = get(node, "/version")
     assert responder.headers["content-type"] == "application/json"
     assert json.loads(responder.body) == {"etcdserver": SERVER_VERSION, "etcdcluster": "3.6.0", "storage": "3.6.0"}
-    node.cluster_version = ""
+    node.status.cluster_version = ""
     assert json.loads(get(node, "/version").body)["etcdcluster"] == "not_decided"
 
 
