@@ -28,11 +28,11 @@ class State(Enum):
     BACKING_OFF = "backing off"
 
 
-_WITH_LIFE: Final = (State.STARTING, State.RUNNING, State.STOPPING)
+_WITH_INSTANCE: Final = (State.STARTING, State.RUNNING, State.STOPPING)
 
 
 class LifeCycle:
-    """The state of an extension across its lives. A life lasts from `begin` to `end`."""
+    """The state of an extension across its instances. An instance lasts from `begin` to `end`."""
 
     def __init__(self) -> None:
         self.state = State.WAITING
@@ -40,20 +40,20 @@ class LifeCycle:
         self.last_error = ""
         """Type of the exception that caused the latest crash. The log contains the details."""
         self._led_term = 0
-        """The term that the latest life is bound to; 0 unless the extension runs only on the leader."""
+        """The term that the latest instance is bound to; 0 unless the extension runs only on the leader."""
         self._began_s = 0.0
         self._back_off_s = BACK_OFF_FIRST_S
         self._has_crashed = False
-        """Whether a crash ends the latest life."""
+        """Whether a crash ends the latest instance."""
         self._follows_crash = False
-        """Whether a crash has ended the life before."""
+        """Whether a crash has ended the previous instance."""
         self._has_quit = False
-        """Whether Pykka's `stop` ends the latest life. No other one starts for the same `_led_term`."""
+        """Whether Pykka's `stop` ends the latest instance. No other one starts for the same `_led_term`."""
 
     def reconfigure(self) -> None:
-        """Forget earlier failures, because the entry has changed. The caller stops the current life."""
+        """Forget earlier failures, because the entry has changed. The caller stops the current instance."""
         self._back_off_s, self._follows_crash, self._has_quit = BACK_OFF_FIRST_S, False, False
-        if self.state not in _WITH_LIFE:
+        if self.state not in _WITH_INSTANCE:
             self.state = State.WAITING
 
     def stand_by(self) -> None:
@@ -62,8 +62,8 @@ class LifeCycle:
             self.state, self._follows_crash = State.STANDBY, False
 
     def may_begin(self, led_term: int) -> bool:
-        """Whether a life that is bound to *led_term* may begin; 0 is no term."""
-        if self.state in _WITH_LIFE or self.state is State.BACKING_OFF:
+        """Whether an instance that is bound to *led_term* may begin; 0 is no term."""
+        if self.state in _WITH_INSTANCE or self.state is State.BACKING_OFF:
             return False
         return not (self._has_quit and led_term == self._led_term)
 
@@ -72,7 +72,7 @@ class LifeCycle:
         self._has_crashed = self._has_quit = False
 
     def has_lost_term(self, led_term: int) -> bool:
-        """Whether the current life is bound to another term than *led_term*, which the member leads; 0 is none."""
+        """Whether the current instance is bound to another term than *led_term*, which the member leads; 0 is none."""
         return self._led_term not in {0, led_term}
 
     def note_start(self) -> None:
@@ -80,11 +80,11 @@ class LifeCycle:
             self.state = State.RUNNING
 
     def note_crash(self, error_type: str) -> None:
-        """Record an exception. It causes a back-off, unless the life was stopping anyway. The caller stops the life."""
+        """Record an exception. The caller stops the instance. A back-off follows, unless it was stopping anyway."""
         self.last_error, self._has_crashed = error_type, self.state is not State.STOPPING
 
     def note_quit(self) -> None:
-        """Record Pykka's `stop`, unless the life was stopping anyway. The caller stops the life."""
+        """Record Pykka's `stop`, unless the instance was stopping anyway. The caller stops the instance."""
         self._has_quit = self.state is not State.STOPPING
 
     @property
@@ -92,11 +92,11 @@ class LifeCycle:
         return self._has_crashed
 
     def stop(self) -> None:
-        """Let the current life end. Without one, also end a back-off."""
-        self.state = State.STOPPING if self.state in _WITH_LIFE else State.STOPPED
+        """Let the current instance end. Without one, also end a back-off."""
+        self.state = State.STOPPING if self.state in _WITH_INSTANCE else State.STOPPED
 
     def end(self, now_s: float, *, may_restart: bool) -> float | None:
-        """Record the end of the life. After a crash, return the seconds until `end_back_off`."""
+        """Record the end of the instance. After a crash, return the seconds until `end_back_off`."""
         self._follows_crash = self._has_crashed
         if not (self._has_crashed and may_restart):
             self.state = State.STOPPED
@@ -113,7 +113,7 @@ class LifeCycle:
 
     def is_failing(self, now_s: float) -> bool:
         """Whether the extension should run but does not, or has only just started again after a crash."""
-        if self.state not in _WITH_LIFE:
+        if self.state not in _WITH_INSTANCE:
             return self.state is State.BACKING_OFF or (self.state is State.STOPPED and self._has_quit)
         age_s = now_s - self._began_s
         is_stuck = self.state is State.STARTING and age_s >= START_SLOW_S

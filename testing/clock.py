@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address
     from actcd.actors.runtime.loop_dispatcher import LoopDispatcher
     from actcd.daemon.process.ticker import Ticker
-    from actcd.testing.extensions import Lives
+    from actcd.testing.extensions import Instances
     from actcd.testing.node import Node
 
 STEPS_MIN: Final = 50
@@ -64,7 +64,7 @@ class Running(NamedTuple):
     syncer: Address[Work]
     """The worker that syncs the log if syncs take long."""
     leases: Address[LeaseMessage]
-    extensions: Lives
+    extensions: Instances
 
 
 class SharedClock(Clock):

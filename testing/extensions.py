@@ -51,7 +51,7 @@ def pass_to_logging(line: bytes) -> None:
     LOGGER.getChild(str(fields["extension"])).log(level, fields["msg"], extra=extra)
 
 
-class Lives:
+class Instances:
     """The running extensions of a node in the test process."""
 
     def __init__(self) -> None:
@@ -61,7 +61,7 @@ class Lives:
         self._replies: SimpleQueue[Collected] = SimpleQueue()
 
     def launch(self, dispatcher: ExtensionDispatcher) -> None:
-        """Start a life for the supervisor, and remember it."""
+        """Start an instance for the supervisor, and remember it."""
         self._dispatchers = [*self._running(), dispatcher]
         dispatcher.launch()
 

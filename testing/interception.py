@@ -28,7 +28,7 @@ from actcd.daemon.process.system import SYSTEM_CLOCK
 from actcd.net.rpc import ClosedStreamHandler
 from actcd.override import override
 from actcd.services.extension_routes import NO_ADDITIONS, ExtensionRoutes
-from actcd.testing.extensions import Lives
+from actcd.testing.extensions import Instances
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -70,12 +70,12 @@ class Interception(FailpointInjector):
         """The worker that syncs the log; None before it exists."""
         self.leases: Address[LeaseMessage] | None = None
         """The actor with the expiry times of leases; None before it exists."""
-        self.extensions = Lives()
+        self.extensions = Instances()
         self._random = Random()
 
     @override
     def host(self, host: ActorSystem) -> ActorSystem:
-        self.routes, self.extensions = None, Lives()
+        self.routes, self.extensions = None, Instances()
         return _ActorSystem(super().host(host), self)
 
     def paths_of(self, method: str) -> list[str]:

@@ -188,12 +188,12 @@ class Node(embed.Node):
 
         Raises TimeoutError, or ExtensionError as check_extensions does.
         """
-        lives, deadline_s = self._inside("waiting for extensions").extensions, time.monotonic() + timeout_s
+        instances, deadline_s = self._inside("waiting for extensions").extensions, time.monotonic() + timeout_s
         self._store.check()
         revision = self.revision
         while True:
-            is_starting = not set(lives.states()).isdisjoint((*NOT_STARTED, State.BACKING_OFF.value))
-            behind = lives.behind(revision)
+            is_starting = not set(instances.states()).isdisjoint((*NOT_STARTED, State.BACKING_OFF.value))
+            behind = instances.behind(revision)
             self.check_extensions()
             if not is_starting and not behind:
                 return

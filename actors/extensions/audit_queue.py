@@ -52,7 +52,7 @@ class AuditQueue:
         """Record that the extension has processed the last message."""
         self._in_transit = None
 
-    def end_life(self) -> None:
+    def end_instance(self) -> None:
         """Count undelivered calls as lost. They are not sent again, because one of them may have caused the crash."""
         if self._in_transit is not None:
             self._lost += len(self._in_transit.calls) + self._in_transit.lost

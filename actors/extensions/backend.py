@@ -21,8 +21,8 @@ from actcd.actors.messages.extension import (
     Connect,
     Describe,
     HttpRequestReceived,
-    LifeBegan,
-    LifeEnded,
+    InstanceBegan,
+    InstanceEnded,
     MakeCall,
     OpenStream,
     PageResponse,
@@ -83,7 +83,7 @@ class SupervisorBackend(ExtensionBackend):
         self._stream_requesters: dict[int, Requester] = {}
         """How the supervisor knows each of these streams, by the stream's id()."""
         self._outgoing: dict[int, OutgoingCalls] = {}
-        """The calls of extensions, by life. Only the listener without a port has any."""
+        """The calls of extensions, by instance. Only the listener without a port has any."""
 
     # -- to the supervisor -------------------------------------------------------------------------------------------
 
@@ -183,23 +183,23 @@ class SupervisorBackend(ExtensionBackend):
                     stream.pause_reading()
                 elif stream is not None:
                     stream.resume_reading()
-            case LifeBegan():
-                self._outgoing[message.life] = OutgoingCalls(message.extension, message.metadata)
+            case InstanceBegan():
+                self._outgoing[message.instance] = OutgoingCalls(message.extension, message.metadata)
             case Connect():
-                self._outgoing[message.life].sockets.add(message.socket)
+                self._outgoing[message.instance].sockets.add(message.socket)
                 self._adopt(message.socket)
-            case LifeEnded():
-                self._outgoing.pop(message.life).cancel_all()
+            case InstanceEnded():
+                self._outgoing.pop(message.instance).cancel_all()
             case MakeCall():
-                self._outgoing[message.life].call(message, routes)
+                self._outgoing[message.instance].call(message, routes)
             case OpenStream():
-                self._outgoing[message.life].open(message, routes)
+                self._outgoing[message.instance].open(message, routes)
             case SendToStream():
-                self._outgoing[message.life].send(message)
+                self._outgoing[message.instance].send(message)
             case CloseStream():
-                self._outgoing[message.life].close(message)
+                self._outgoing[message.instance].close(message)
             case Ack():
-                self._outgoing[message.life].acknowledge(message.token, message.size_bytes)
+                self._outgoing[message.instance].acknowledge(message.token, message.size_bytes)
             case _:
                 assert_never(message)
 

@@ -20,7 +20,7 @@ CONSTRUCTOR_TIMEOUT_S: Final = 10.0
 
 
 class Directory:
-    """The mailbox of each extension's newest life. Thread-safe."""
+    """The mailbox of each extension's newest instance. Thread-safe."""
 
     def __init__(self) -> None:
         self.classes: Mapping[str, type[pykka.Actor]] = {}
@@ -51,7 +51,7 @@ class Directory:
 
 
 class ExtensionRef(pykka.ActorRef[Any]):
-    """Pykka's reference, with attributes that are those of the extension's newest life."""
+    """Pykka's reference, with attributes that are those of the extension's newest instance."""
 
     def __init__(self, directory: Directory, name: str, actor_class: type[pykka.Actor]) -> None:
         self._directory = directory

@@ -1,4 +1,4 @@
-"""The dispatcher of an extension: one thread for each of its lives, isolated from the rest of the member.
+"""The dispatcher of an extension: one thread for each of its instances, isolated from the rest of the member.
 
 The thread creates the actor, calls its hooks, and delivers its messages through Pykka's own code. Only the loop is not
 Pykka's, which would report no crash, and treat an exception such as SystemExit as a request to stop all actors of the
@@ -50,19 +50,21 @@ CHECKS_SLICE_S: Final = 0.005
 
 
 class ExtensionDispatcher(Dispatcher):
-    """Runs one life of an extension."""
+    """Runs one instance of an extension."""
 
-    def __init__(self, kind: ExtensionSpec, node: NodeApi, life: int, supervisor: Address[SupervisorMessage]) -> None:
+    def __init__(
+        self, kind: ExtensionSpec, node: NodeApi, instance: int, supervisor: Address[SupervisorMessage]
+    ) -> None:
         self.inbox = ExtensionMailbox(node.name)
         self.node = node
         self._kind = kind
-        self._life = life
+        self._instance = instance
         self._supervisor = supervisor
         self._actor: ExtensionActor | None = None
         self._handlers: Handlers
         self._turns = Turns(node.clock.monotonic_s)
         self._error: BaseException | None = None
-        """The first exception of this life."""
+        """The first exception of this instance."""
 
     def launch(self) -> None:
         """Start the thread."""
@@ -77,12 +79,12 @@ class ExtensionDispatcher(Dispatcher):
         self.inbox.tell(message)
 
     def stop(self) -> None:
-        """End this life after the messages in its mailbox. Thread-safe."""
+        """End this instance after the messages in its mailbox. Thread-safe."""
         self.node.stopping.set()
         self.inbox.tell(Stop())
 
     def cut_off(self) -> None:
-        """End this life after its current message. It cannot use the member any more. Thread-safe."""
+        """End this instance after its current message. It cannot use the member any more. Thread-safe."""
         self.node.links.is_cut_off = True
         self.node.stopping.set()
         self.node.own_metrics.close()
@@ -95,12 +97,12 @@ class ExtensionDispatcher(Dispatcher):
 
     @override
     def fatal(self, _actor: str, error: BaseException) -> None:
-        """Report the first exception, unless it only shows that this life was cut off."""
+        """Report the first exception, unless it only shows that this instance was cut off."""
         if self._error is not None:
             return
         self._error = error
         if not (self.node.links.is_cut_off and isinstance(error, EtcdError | ActorDeadError)):
-            self._supervisor.tell(ExtensionCrashed(self._life, type(error).__name__, *describe(error)))
+            self._supervisor.tell(ExtensionCrashed(self._instance, type(error).__name__, *describe(error)))
 
     @override
     def make_mailbox(self, _actor: NodeActor[Any]) -> Mailbox:
@@ -111,11 +113,11 @@ class ExtensionDispatcher(Dispatcher):
         raise AssertionError(actor)  # the actor is created on the thread that runs it
 
     def begin(self) -> bool:
-        """Create the actor and run its setup. Return False if this life has ended."""
+        """Create the actor and run its setup. Return False if this instance has ended."""
         return self._guarded(self._begin) or self._end()
 
     def deliver_next(self) -> bool:
-        """Wait for the next message and deliver it. Return False if this life has ended."""
+        """Wait for the next message and deliver it. Return False if this instance has ended."""
         return self._guarded(self._deliver_next) or self._end(has_started=True)
 
     def _run(self) -> None:
@@ -136,7 +138,7 @@ class ExtensionDispatcher(Dispatcher):
         self.inbox.set_actor(self._actor)
         self._handlers = Handlers(self._actor, self.node, self._kind.declared)
         self._actor.on_start()
-        self._supervisor.tell(ExtensionStarted(self._life))
+        self._supervisor.tell(ExtensionStarted(self._instance))
         return True
 
     def _end(self, *, has_started: bool = False) -> bool:
@@ -146,7 +148,7 @@ class ExtensionDispatcher(Dispatcher):
             self._call_on_failure()
         self._guarded(self._tear_down)
         self._guarded(self.node.links.close)
-        self._supervisor.tell(ExtensionEnded(self._life))
+        self._supervisor.tell(ExtensionEnded(self._instance))
         self.inbox.abandon()  # replies to a stop
         return False
 
@@ -173,7 +175,7 @@ class ExtensionDispatcher(Dispatcher):
         if type(message) is Stop:
             return False
         if type(message) is _ActorStop:
-            self._supervisor.tell(ExtensionQuits(self._life))
+            self._supervisor.tell(ExtensionQuits(self._instance))
             return False
         if envelope.reply_to is not None:
             self._reply(actor, message)
@@ -193,7 +195,7 @@ class ExtensionDispatcher(Dispatcher):
                     actor.handle(opened)
                 elif not self._handlers.take(opened):
                     actor.on_receive(opened)
-            self._supervisor.tell(Ack(self._life, message.token, message.size_bytes, type(opened)))
+            self._supervisor.tell(Ack(self._instance, message.token, message.size_bytes, type(opened)))
         return True
 
     def _reply(self, actor: ExtensionActor, message: object) -> None:
@@ -223,4 +225,4 @@ class ExtensionDispatcher(Dispatcher):
             if not is_pending() or (verdict := check()) != OK:
                 break
         if is_pending():
-            self._supervisor.tell(SendResponse(self._life, request.ticket, verdict))
+            self._supervisor.tell(SendResponse(self._instance, request.ticket, verdict))

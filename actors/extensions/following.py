@@ -227,7 +227,7 @@ class Follower:
         self._node.send(self._watch, WatchRequest(progress_request=WatchProgressRequest()).SerializeToString())
 
     def _keep_up(self) -> None:
-        """Move the cursor of a quiet prefix past a compaction, which would cause a needless reload in the next life."""
+        """Move the cursor of a quiet prefix past a compaction, so that the next instance need not reload."""
         self.flush()
         self.request_progress()
         if self.cursor_key and self.revision > self._stored and self._is_compacted(self._stored + 1):

@@ -57,7 +57,7 @@ class _Query(dict[str, str]):
 
 
 class Handlers:
-    """The routes, guards and followers of one life."""
+    """The routes, guards and followers of one instance."""
 
     def __init__(self, actor: object, node: NodeApi, declared: Declared) -> None:
         self._node = node

@@ -1,4 +1,4 @@
-"""Requests of clients to an extension during one life: pages, calls, streams and guarded writes.
+"""Requests of clients to one instance of an extension: pages, calls, streams and guarded writes.
 
 The number of pending requests is limited. If a client sends on a stream faster than the extension processes the
 messages, reading from the client pauses.
@@ -173,7 +173,7 @@ class IncomingRequests:
             self._dispatcher.tell(TrackedMessage(ClientStreamClosed(ticket, message.status)))
 
     def reject_all(self, reason: str) -> None:
-        """Fail all requests, because this life of the extension has ended."""
+        """Fail all requests, because this instance of the extension has ended."""
         served, self._served = self._served, {}
         for each in served.values():
             each.requester.send(unavailable(reason))

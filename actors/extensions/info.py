@@ -1,4 +1,4 @@
-"""ExtensionInfo: what the member gives an extension for all its lives."""
+"""ExtensionInfo: what the member gives an extension for all its instances."""
 
 from __future__ import annotations
 

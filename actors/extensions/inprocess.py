@@ -107,11 +107,11 @@ class InProcessCall(InProcessContext):
             self._end(status)
 
     def when_cancelled(self, then: Callable[[], None]) -> None:
-        """Call *then* if the extension's life ends before the call."""
+        """Call *then* if the extension's instance ends before the call."""
         self._abandoned = then
 
     def drop(self) -> None:
-        """End the call without a response, because the extension's life has ended."""
+        """End the call without a response, because the extension's instance has ended."""
         if not self.done:
             self.done = True
             if self._abandoned is not None:

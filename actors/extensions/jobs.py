@@ -1,4 +1,4 @@
-"""The timers of one life of an extension, and work that is repeated after a failure."""
+"""The timers of one instance of an extension, and work that is repeated after a failure."""
 
 from __future__ import annotations
 

@@ -6,7 +6,7 @@ from itertools import count
 from typing import TYPE_CHECKING, Final, assert_never
 
 from actcd.actors.extensions.dispatcher import ExtensionDispatcher
-from actcd.actors.extensions.lives import Extension, Life
+from actcd.actors.extensions.instances import Extension, Instance
 from actcd.actors.extensions.node_api import NodeApi
 from actcd.actors.extensions.shutdown import Shutdown
 from actcd.actors.messages.common import SoftState
@@ -14,8 +14,8 @@ from actcd.actors.messages.extension import (
     ExtensionCrashed,
     ExtensionEnded,
     ExtensionQuits,
-    LifeBegan,
-    LifeEnded,
+    InstanceBegan,
+    InstanceEnded,
     RestartExtension,
     SetListener,
     StartExtensions,
@@ -37,16 +37,16 @@ if TYPE_CHECKING:
     import structlog
 
     from actcd.actors.extensions.spec import ExtensionSpec
-    from actcd.actors.messages.extension import LifeMessage, ListenerMessage, SupervisorMessage
+    from actcd.actors.messages.extension import InstanceMessage, ListenerMessage, SupervisorMessage
     from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.clock import Clock
 
 STOP_TIMEOUT_S: Final = 5.0
-"""Time for one life to end, and for all together when the member stops. Those that take longer are abandoned."""
+"""Time for one instance to end, and for all together when the member stops. Those that take longer are abandoned."""
 
 
-class LifeKeeper:
-    """Belongs to ExtensionSupervisor. Owns the extensions and their lives."""
+class InstanceKeeper:
+    """Belongs to ExtensionSupervisor. Owns the extensions and their instances."""
 
     def __init__(
         self,
@@ -63,9 +63,9 @@ class LifeKeeper:
         self._later = later
         self._launch = launch
         self._logger = logger
-        self._lives: dict[int, tuple[Extension, Life]] = {}
+        self._instances: dict[int, tuple[Extension, Instance]] = {}
         """By their numbers."""
-        self._life_numbers = count(1)
+        self._instance_numbers = count(1)
         self._member: SetListener | None = None
         self._role: SoftState | None = None
         self._may_start = False
@@ -74,26 +74,26 @@ class LifeKeeper:
     def configured(self) -> list[Extension]:
         return [extension for extension in self.extensions.values() if not extension.is_removed]
 
-    def connected(self, life: int) -> tuple[Extension, Life] | None:
-        """Return the life with this number and its extension, unless it has ended or is cut off."""
-        found = self._lives.get(life)
+    def connected(self, instance: int) -> tuple[Extension, Instance] | None:
+        """Return the instance with this number and its extension, unless it has ended or is cut off."""
+        found = self._instances.get(instance)
         return None if found is None or found[1].is_cut_off else found
 
-    def connected_lives(self) -> list[Life]:
-        return [life for _, life in self._lives.values() if not life.is_cut_off]
+    def connected_instances(self) -> list[Instance]:
+        return [instance for _, instance in self._instances.values() if not instance.is_cut_off]
 
     def tell_listener(self, message: ListenerMessage) -> None:
         """Send *message* to the listener that serves the calls of extensions."""
         assert self._member is not None, "no extension starts without it"
         self._member.listener.tell(FromExtensions(message))
 
-    def take(self, message: LifeMessage | Configure) -> None:
+    def take(self, message: InstanceMessage | Configure) -> None:
         match message:
             case SoftState():
                 self._role = message
                 self._reconcile()
-                for life in self.connected_lives():
-                    life.tell_role(message)
+                for instance in self.connected_instances():
+                    instance.tell_role(message)
             case SetListener():
                 had_auth, self._member = self._member is not None and self._member.has_auth, message
                 if not had_auth:
@@ -110,8 +110,8 @@ class LifeKeeper:
                 self.extensions[message.number].cycle.end_back_off(message.restarts)
                 self._reconcile()
             case StillStarting() | ExtensionCrashed() | ExtensionQuits() | StillStopping() | ExtensionEnded():
-                if message.life in self._lives:
-                    self._take_for_life(message, *self._lives[message.life])
+                if message.instance in self._instances:
+                    self._take_for_instance(message, *self._instances[message.instance])
             case StopExtensions():
                 self._may_start = False
                 self._remind(STOP_TIMEOUT_S, StopTimeout())
@@ -119,28 +119,28 @@ class LifeKeeper:
                 self._shutdown.begin(STOP_TIMEOUT_S)
             case StopNext():
                 assert self._shutdown is not None, "only a shutdown sends it"
-                self._shutdown.note_delay(message.life)
+                self._shutdown.note_delay(message.instance)
             case StopTimeout():
-                for extension, life in list(self._lives.values()):
-                    self._abandon(extension, life)
+                for extension, instance in list(self._instances.values()):
+                    self._abandon(extension, instance)
             case _:
                 assert_never(message)
 
-    def note_start(self, life: int) -> Extension | None:
-        """Record that the setup of *life* has finished, and return its extension; None if the life has ended."""
-        if life not in self._lives:
+    def note_start(self, instance: int) -> Extension | None:
+        """Record that the setup of *instance* has finished, and return its extension; None if it has ended."""
+        if instance not in self._instances:
             return None
-        extension, _ = self._lives[life]
+        extension, _ = self._instances[instance]
         extension.cycle.note_start()
         self._logger.info("started an extension", extension=extension.name)
         extension.flush_audit()
         return extension
 
-    def _take_for_life(
+    def _take_for_instance(
         self,
         message: StillStarting | ExtensionCrashed | ExtensionQuits | StillStopping | ExtensionEnded,
         extension: Extension,
-        life: Life,
+        instance: Instance,
     ) -> None:
         match message:
             case StillStarting():
@@ -151,15 +151,15 @@ class LifeKeeper:
                     "an extension crashed", extension=extension.name, error=message.error, stacktrace=message.stacktrace
                 )
                 extension.cycle.note_crash(message.kind)
-                life.incoming.reject_all("the extension has stopped")
+                instance.incoming.reject_all("the extension has stopped")
                 self._stop(extension)
             case ExtensionQuits():
                 extension.cycle.note_quit()
                 self._stop(extension)
             case StillStopping():
-                self._abandon(extension, life)
+                self._abandon(extension, instance)
             case ExtensionEnded():
-                self._end(extension, life)
+                self._end(extension, instance)
             case _:
                 assert_never(message)
 
@@ -189,14 +189,14 @@ class LifeKeeper:
                 )
 
     def _reconcile(self) -> None:
-        """End the lives whose terms are over, and start the extensions that should run."""
+        """End the instances whose terms are over, and start the extensions that should run."""
         led_term = self._role.term if self._role is not None and self._role.is_leader else 0
-        new: list[Life] = []
+        new: list[Instance] = []
         for extension in self.extensions.values():
             kind, cycle = extension.kind, extension.cycle
-            if extension.life is not None:
+            if extension.instance is not None:
                 if cycle.has_lost_term(led_term):
-                    self._cut_off(extension.life)
+                    self._cut_off(extension.instance)
                     self._stop(extension)
             elif self._may_start and self._member is not None and not extension.is_removed:
                 term = led_term if kind.leader_only else 0
@@ -204,49 +204,49 @@ class LifeKeeper:
                     cycle.stand_by()
                 elif cycle.may_begin(term):
                     new.append(self._begin(extension, term))
-        for life in new:  # last, so that extensions that start together can reach each other at once
-            self._launch(life.dispatcher)
+        for instance in new:  # last, so that extensions that start together can reach each other at once
+            self._launch(instance.dispatcher)
 
-    def _begin(self, extension: Extension, led_term: int) -> Life:
-        number, kind = next(self._life_numbers), extension.kind
+    def _begin(self, extension: Extension, led_term: int) -> Instance:
+        number, kind = next(self._instance_numbers), extension.kind
         metadata = {AUTHOR: str(extension.number), **({LED_TERM: str(led_term)} if led_term else {})}
         node = NodeApi(kind.info, number, self._supervisor, metadata)
-        life = extension.life = Life(number, ExtensionDispatcher(kind, node, number, self._supervisor))
+        instance = extension.instance = Instance(number, ExtensionDispatcher(kind, node, number, self._supervisor))
         extension.cycle.begin(led_term, self._clock.monotonic_s())
-        kind.info.directory.publish(extension.name, life.dispatcher.inbox)
-        self._lives[number] = extension, life
+        kind.info.directory.publish(extension.name, instance.dispatcher.inbox)
+        self._instances[number] = extension, instance
         if self._role is not None:
-            life.tell_role(self._role)
-        self.tell_listener(LifeBegan(number, life.dispatcher, metadata))
+            instance.tell_role(self._role)
+        self.tell_listener(InstanceBegan(number, instance.dispatcher, metadata))
         self._remind(START_SLOW_S, StillStarting(number))
-        return life
+        return instance
 
     def _stop(self, extension: Extension) -> None:
-        """Let the current life end, if there is one. It is abandoned if it takes too long."""
-        life, cycle = extension.life, extension.cycle
-        if life is not None and cycle.state is not State.STOPPING:
-            if not cycle.has_crashed and not life.is_cut_off:
+        """Let the current instance end, if there is one. It is abandoned if it takes too long."""
+        instance, cycle = extension.instance, extension.cycle
+        if instance is not None and cycle.state is not State.STOPPING:
+            if not cycle.has_crashed and not instance.is_cut_off:
                 # send the rest of the calls, even if the previous message has not been processed
                 extension.audit.acknowledge()
                 extension.flush_audit()
-            life.dispatcher.stop()
-            self._remind(STOP_TIMEOUT_S, StillStopping(life.number))
+            instance.dispatcher.stop()
+            self._remind(STOP_TIMEOUT_S, StillStopping(instance.number))
         cycle.stop()
 
-    def _abandon(self, extension: Extension, life: Life) -> None:
+    def _abandon(self, extension: Extension, instance: Instance) -> None:
         self._logger.warning("an extension did not stop in time and is abandoned", extension=extension.name)
-        self._end(extension, life)
+        self._end(extension, instance)
 
-    def _end(self, extension: Extension, life: Life) -> None:
-        del self._lives[life.number]
-        extension.life = None
-        self._cut_off(life)
-        extension.audit.end_life()
+    def _end(self, extension: Extension, instance: Instance) -> None:
+        del self._instances[instance.number]
+        extension.instance = None
+        self._cut_off(instance)
+        extension.audit.end_instance()
         wait_s = extension.cycle.end(self._clock.monotonic_s(), may_restart=self._shutdown is None)
         if wait_s is None:
             self._logger.info("stopped an extension", extension=extension.name)
             if self._shutdown is not None:
-                self._shutdown.note_end(life.number)
+                self._shutdown.note_end(instance.number)
             self._reconcile()
         else:
             restarts = extension.cycle.restarts
@@ -255,13 +255,13 @@ class LifeKeeper:
             )
             self._remind(wait_s, RestartExtension(extension.number, restarts))
 
-    def _cut_off(self, life: Life) -> None:
-        """End all requests of a life, in both directions, and drop its mailbox."""
-        if not life.is_cut_off:
-            life.is_cut_off = True
-            life.dispatcher.cut_off()
-            life.incoming.reject_all("the extension has stopped")
-            self.tell_listener(LifeEnded(life.number))
+    def _cut_off(self, instance: Instance) -> None:
+        """End all requests of an instance, in both directions, and drop its mailbox."""
+        if not instance.is_cut_off:
+            instance.is_cut_off = True
+            instance.dispatcher.cut_off()
+            instance.incoming.reject_all("the extension has stopped")
+            self.tell_listener(InstanceEnded(instance.number))
 
-    def _remind(self, delay_s: float, message: LifeMessage) -> None:
+    def _remind(self, delay_s: float, message: InstanceMessage) -> None:
         self._later(delay_s, Delivery(self._supervisor, message))

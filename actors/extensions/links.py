@@ -1,4 +1,4 @@
-"""The connections between one life of an extension and its member.
+"""The connections between one instance of an extension and its member.
 
 They are pairs of sockets, which no other process can reach. So the ordinary Client works unchanged, with its watches
 and leases, and its requests are checked like those of any client.
@@ -35,13 +35,13 @@ class _MemberEnd(socket.socket):
 
 
 class Links:
-    """Creates the clients of one life."""
+    """Creates the clients of one instance."""
 
-    def __init__(self, life: int, supervisor: Address[SupervisorMessage], metadata: Mapping[str, str]) -> None:
+    def __init__(self, instance: int, supervisor: Address[SupervisorMessage], metadata: Mapping[str, str]) -> None:
         self.is_cut_off = False
         """Set by the supervisor when it ends the connections."""
         self.is_bound_to_term = LED_TERM in metadata
-        self._life = life
+        self._instance = instance
         self._supervisor = supervisor
         self._metadata = metadata
 
@@ -68,5 +68,5 @@ class Links:
         ours, other = socket.socketpair()
         members = _MemberEnd(fileno=other.detach())
         members.peer = peer
-        self._supervisor.tell(Connect(self._life, members))
+        self._supervisor.tell(Connect(self._instance, members))
         return ours

@@ -1,4 +1,4 @@
-"""The mailbox of an extension during one life. Requests can be withdrawn from it when their clients leave.
+"""The mailbox of one instance of an extension. Requests can be withdrawn from it when their clients leave.
 
 Each ask gets an outcome: those that the extension will not answer any more fail with ActorDeadError.
 """

@@ -115,7 +115,7 @@ class NodeApi(Generic[O_co]):
     def __init__(
         self,
         info: ExtensionInfo,
-        life: int,
+        instance: int,
         supervisor: Address[SupervisorMessage],
         metadata: Mapping[str, str] | None = None,
     ) -> None:
@@ -123,12 +123,12 @@ class NodeApi(Generic[O_co]):
         """Set when this instance is about to stop. Threads and long loops of the extension should end then."""
         self.is_write_pending: Callable[[], bool] = lambda: True
         """For a slow guard: returns whether the client of the write that it checks still waits for the verdict."""
-        self.links = Links(life, supervisor, metadata or {})
-        self.own_metrics = OwnMetrics(info, life, supervisor)
+        self.links = Links(instance, supervisor, metadata or {})
+        self.own_metrics = OwnMetrics(info, instance, supervisor)
         self.timers = Timers(info)
         self._logger = ExtensionLogger(info.logger)
         self._info = info
-        self._life = life
+        self._instance = instance
         self._supervisor = supervisor
         self.followers: list[Follower] = []
         self._last_token = 0
@@ -216,13 +216,13 @@ class NodeApi(Generic[O_co]):
         check_blocking(response.FromString)
         token = self._question()
         self._decoders[token] = partial(_answer, token, response)
-        self._supervisor.tell(MakeCall(self._life, token, method, payload, caller))
+        self._supervisor.tell(MakeCall(self._instance, token, method, payload, caller))
         return token
 
     def metrics(self) -> int:
         """Request the member's metrics. The response is Metrics."""
         token = self._question()
-        self._supervisor.tell(GatherMetrics(self._life, token))
+        self._supervisor.tell(GatherMetrics(self._instance, token))
         return token
 
     def actors(self) -> int:
@@ -231,7 +231,7 @@ class NodeApi(Generic[O_co]):
         The first request starts to trace the messages between actors. Tracing ends ten seconds after the last request.
         """
         token = self._question()
-        self._supervisor.tell(ReportActors(self._life, token))
+        self._supervisor.tell(ReportActors(self._instance, token))
         return token
 
     def publish(self, samples: Sequence[Sample]) -> None:
@@ -239,7 +239,7 @@ class NodeApi(Generic[O_co]):
 
         Only the families of services/http/metric_families.py can have labels; `registry` has no such limit.
         """
-        self._supervisor.tell(PublishMetrics(self._life, [checked_sample(each, self.name) for each in samples]))
+        self._supervisor.tell(PublishMetrics(self._instance, [checked_sample(each, self.name) for each in samples]))
 
     def put(self, key: bytes, value: bytes, *, lease: int = 0, prev_kv: bool = False) -> int:
         """Put one key. The response is a PutResponse."""
@@ -362,14 +362,14 @@ class NodeApi(Generic[O_co]):
         checked(message, bytes)
         if token not in self._streams:
             return
-        self._supervisor.tell(SendToStream(self._life, token, message, bool(last)))
+        self._supervisor.tell(SendToStream(self._instance, token, message, bool(last)))
 
     def close(self, token: int) -> None:
         """Close a watch or stream. Messages in flight may still arrive; StreamEnded does not."""
         if token in self._streams:
             self._streams.discard(token)
             del self._decoders[token]
-            self._supervisor.tell(CloseStream(self._life, token))
+            self._supervisor.tell(CloseStream(self._instance, token))
 
     # -- responses to requests of clients ----------------------------------------------------------------------------
 
@@ -398,11 +398,15 @@ class NodeApi(Generic[O_co]):
 
     def send_to_client(self, opened: StreamOpened, message: bytes) -> None:
         """Send a message on a client's stream. The stream is closed if the client does not read for too long."""
-        self._supervisor.tell(SendStreamMessage(self._life, ticket_of(opened, StreamOpened), checked(message, bytes)))
+        self._supervisor.tell(
+            SendStreamMessage(self._instance, ticket_of(opened, StreamOpened), checked(message, bytes))
+        )
 
     def finish(self, opened: StreamOpened, status: Status = OK) -> None:
         """Close a client's stream."""
-        self._supervisor.tell(SendStreamMessage(self._life, ticket_of(opened, StreamOpened), checked_status(status)))
+        self._supervisor.tell(
+            SendStreamMessage(self._instance, ticket_of(opened, StreamOpened), checked_status(status))
+        )
 
     # -- time --------------------------------------------------------------------------------------------------------
 
@@ -480,11 +484,11 @@ class NodeApi(Generic[O_co]):
         token = self._token()
         self._streams.add(token)
         self._decoders[token] = partial(wrap, token)
-        self._supervisor.tell(OpenStream(self._life, token, method, caller, batched))
+        self._supervisor.tell(OpenStream(self._instance, token, method, caller, batched))
         return token
 
     def _answer(self, ticket: int, answer: bytes | Status | PageResponse) -> None:
-        self._supervisor.tell(SendResponse(self._life, ticket, answer))
+        self._supervisor.tell(SendResponse(self._instance, ticket, answer))
 
     def _token(self) -> int:
         self._last_token += 1

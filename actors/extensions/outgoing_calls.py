@@ -1,4 +1,4 @@
-"""Calls and streams of an extension to the member's services during one life."""
+"""Calls and streams of one instance of an extension to the member's services."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ class OutgoingCalls:
             _run_for(stream, partial(stream.taken, size_bytes))
 
     def cancel_all(self) -> None:
-        """Cancel everything, because this life of the extension has ended."""
+        """Cancel everything, because this instance of the extension has ended."""
         for call in list(self._calls.values()):
             call.drop()
         for stream in list(self._streams.values()):

@@ -1,4 +1,4 @@
-"""The registry of prometheus-client for one life of an extension.
+"""The registry of prometheus-client for one instance of an extension.
 
 Reading it can run the extension's code, so no thread of the member does that. The extension's own thread may be blocked
 just when its metrics matter. Therefore a further thread reads it.
@@ -24,9 +24,9 @@ if TYPE_CHECKING:
 
 
 class OwnMetrics:
-    def __init__(self, info: ExtensionInfo, life: int, supervisor: Address[SupervisorMessage]) -> None:
+    def __init__(self, info: ExtensionInfo, instance: int, supervisor: Address[SupervisorMessage]) -> None:
         self._info = info
-        self._life = life
+        self._instance = instance
         self._supervisor = supervisor
         self._asked = Event()
         self._scrape = 0
@@ -57,7 +57,7 @@ class OwnMetrics:
             self._asked.clear()
             if self._is_closed:
                 return
-            self._supervisor.tell(RegistryRead(self._life, self._scrape, self._read(registry)))
+            self._supervisor.tell(RegistryRead(self._instance, self._scrape, self._read(registry)))
 
     def _read(self, registry: CollectorRegistry) -> list[Sample]:
         samples: list[Sample] = []

@@ -25,8 +25,8 @@ from actcd.core.metrics import Sample
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from actcd.actors.extensions.keeper import LifeKeeper
-    from actcd.actors.extensions.lives import Extension
+    from actcd.actors.extensions.instances import Extension
+    from actcd.actors.extensions.keeper import InstanceKeeper
     from actcd.actors.extensions.scrapes import Scrapes
     from actcd.actors.messages.extension import ReportMessage
     from actcd.actors.messages.metrics import MetricsMessage
@@ -45,7 +45,7 @@ class Reports:
     def __init__(
         self,
         supervisor: Address[Reply],
-        keeper: LifeKeeper,
+        keeper: InstanceKeeper,
         scrapes: Scrapes,
         metrics: Address[MetricsMessage],
         report: Callable[[], Sequence[ActorReport]],
@@ -65,7 +65,7 @@ class Reports:
     def take(self, message: ReportMessage) -> None:
         match message:
             case PublishMetrics():
-                if (found := self._keeper.connected(message.life)) is not None:
+                if (found := self._keeper.connected(message.instance)) is not None:
                     found[1].samples = message.samples
             case SlowRequestEnded():
                 self._slow.append(message.request)
@@ -75,22 +75,22 @@ class Reports:
             case Reply():
                 asked, outcome = self._gathering.pop(message.token), message.outcome
                 assert isinstance(outcome, tuple), type(outcome)
-                self._answer(asked.life, Metrics(asked.token, outcome, tuple(self._slow)))
+                self._answer(asked.instance, Metrics(asked.token, outcome, tuple(self._slow)))
             case ReportActors():
-                self._answer(message.life, Actors(message.token, self._report(), self._statuses()))
+                self._answer(message.instance, Actors(message.token, self._report(), self._statuses()))
             case Describe():
                 message.requester.respond(self._statuses())
             case Collect():
                 now_s = self._clock.monotonic_s()
                 samples = [sample for each in self._keeper.configured() for sample in _samples(each, now_s)]
-                self._scrapes.begin(message, samples, self._keeper.connected_lives())
+                self._scrapes.begin(message, samples, self._keeper.connected_instances())
             case RegistryRead() | ScrapeTimeout():
                 self._scrapes.take(message)
             case _:
                 assert_never(message)
 
-    def _answer(self, life: int, answer: Metrics | Actors) -> None:
-        if (found := self._keeper.connected(life)) is not None:
+    def _answer(self, instance: int, answer: Metrics | Actors) -> None:
+        if (found := self._keeper.connected(instance)) is not None:
             found[1].dispatcher.tell(TrackedMessage(answer))
 
     def _statuses(self) -> list[dict[str, object]]:
@@ -105,18 +105,18 @@ def _status(extension: Extension) -> dict[str, object]:
         "state": extension.cycle.state.value,
         "restarts": extension.cycle.restarts,
         "last_error": extension.cycle.last_error,
-        "mailbox_depth": 0 if extension.life is None else extension.life.dispatcher.depth,
+        "mailbox_depth": 0 if extension.instance is None else extension.instance.dispatcher.depth,
         "calls_lost": extension.audit.lost_in_all,
     }
 
 
 def _samples(extension: Extension, now_s: float) -> list[Sample]:
-    name, life, cycle = extension.name, extension.life, extension.cycle
+    name, instance, cycle = extension.name, extension.instance, extension.cycle
     return [
         Sample("actcd_extension_state", 1, (name, cycle.state.value)),
         Sample("actcd_extension_failing", int(cycle.is_failing(now_s)), (name,)),
         Sample("actcd_extension_restarts_total", cycle.restarts, (name,)),
-        Sample("actcd_extension_mailbox_depth", 0 if life is None else life.dispatcher.depth, (name,)),
+        Sample("actcd_extension_mailbox_depth", 0 if instance is None else instance.dispatcher.depth, (name,)),
         Sample("actcd_extension_calls_lost_total", extension.audit.lost_in_all, (name,)),
-        *(life.samples if life is not None else ()),
+        *(instance.samples if instance is not None else ()),
     ]

@@ -28,34 +28,34 @@ from actcd.core.extension_life_cycle import State
 
 if TYPE_CHECKING:
     from actcd.actors.extensions.incoming_requests import IncomingRequests
-    from actcd.actors.extensions.keeper import LifeKeeper
-    from actcd.actors.extensions.lives import Extension, Life
-    from actcd.actors.messages.extension import FromClient, FromLife, Requester
+    from actcd.actors.extensions.instances import Extension, Instance
+    from actcd.actors.extensions.keeper import InstanceKeeper
+    from actcd.actors.messages.extension import FromClient, FromInstance, Requester
     from actcd.net.rpc import Status
 
 
 class Routing:
     """Belongs to ExtensionSupervisor."""
 
-    def __init__(self, keeper: LifeKeeper) -> None:
+    def __init__(self, keeper: InstanceKeeper) -> None:
         self._keeper = keeper
         self._streams: dict[Requester, tuple[IncomingRequests, int]] = {}
         """For each client's stream: the requests of the extension that serves it, and its ticket."""
 
-    def from_life(self, message: FromLife) -> None:
-        """Pass on a message of an extension, unless its life is cut off."""
-        if (found := self._keeper.connected(message.life)) is None:
+    def from_instance(self, message: FromInstance) -> None:
+        """Pass on a message of an extension, unless its instance is cut off."""
+        if (found := self._keeper.connected(message.instance)) is None:
             if isinstance(message, Connect):
                 message.socket.close()
             return
-        extension, life = found
+        extension, instance = found
         match message:
             case SendResponse():
-                life.incoming.answer(message)
+                instance.incoming.answer(message)
             case SendStreamMessage():
-                life.incoming.send(message)
+                instance.incoming.send(message)
             case Ack():
-                self._acknowledge(message, extension, life)
+                self._acknowledge(message, extension, instance)
             case MakeCall() | OpenStream() | SendToStream() | CloseStream() | Connect():
                 self._keeper.tell_listener(message)
             case _:
@@ -68,8 +68,8 @@ class Routing:
             case RequestWithdrawn():
                 extension = self._keeper.extensions[message.number]
                 extension.held.pop(message.requester, None)
-                if extension.life is not None:
-                    extension.life.incoming.withdraw(message.requester)
+                if extension.instance is not None:
+                    extension.instance.incoming.withdraw(message.requester)
             case StreamReceived():
                 self._open(message)
             case ClientMessage():
@@ -89,30 +89,30 @@ class Routing:
         for message in held.values():
             self._ask(message)
 
-    def _acknowledge(self, message: Ack, extension: Extension, life: Life) -> None:
+    def _acknowledge(self, message: Ack, extension: Extension, instance: Instance) -> None:
         if message.token < 0:
-            life.incoming.acknowledge(-message.token, message.size_bytes)
+            instance.incoming.acknowledge(-message.token, message.size_bytes)
         elif message.token:
             self._keeper.tell_listener(message)
         elif message.kind is SoftState:
-            life.acknowledge_role()
+            instance.acknowledge_role()
         elif message.kind is ObservedCalls:
             extension.audit.acknowledge()
             extension.flush_audit()
 
     def _ask(self, message: HttpRequestReceived | CallReceived | WriteReceived) -> None:
         extension = self._keeper.extensions[message.number]
-        life = extension.serving
-        if life is None and isinstance(message, WriteReceived) and len(extension.held) < ASKED_MAX:
+        instance = extension.serving
+        if instance is None and isinstance(message, WriteReceived) and len(extension.held) < ASKED_MAX:
             extension.held[message.requester] = message
-        elif life is None or not life.incoming.ask(message):
+        elif instance is None or not instance.incoming.ask(message):
             message.requester.respond(_refusal(extension))
 
     def _open(self, message: StreamReceived) -> None:
         extension = self._keeper.extensions[message.number]
-        life = extension.serving
-        if life is not None and (ticket := life.incoming.open(message)) is not None:
-            self._streams[message.requester] = life.incoming, ticket
+        instance = extension.serving
+        if instance is not None and (ticket := instance.incoming.open(message)) is not None:
+            self._streams[message.requester] = instance.incoming, ticket
         else:
             message.requester.send(_refusal(extension))
 

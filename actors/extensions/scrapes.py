@@ -12,7 +12,7 @@ from actcd.actors.runtime.address import Delivery
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from actcd.actors.extensions.lives import Life
+    from actcd.actors.extensions.instances import Instance
     from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.metrics import Sample
 
@@ -23,7 +23,7 @@ TIMEOUT_S: Final = 0.5
 class _Scrape(NamedTuple):
     request: Collect
     samples: list[Sample]
-    missing_lives: set[int]
+    missing_instances: set[int]
 
 
 class Scrapes:
@@ -35,10 +35,10 @@ class Scrapes:
         self._numbers = count(1)
         self._open: dict[int, _Scrape] = {}
 
-    def begin(self, request: Collect, samples: list[Sample], lives: Sequence[Life]) -> None:
-        """Respond with *samples*, and those in the registries of *lives*."""
+    def begin(self, request: Collect, samples: list[Sample], instances: Sequence[Instance]) -> None:
+        """Respond with *samples*, and those in the registries of *instances*."""
         number = next(self._numbers)
-        asked = {life.number for life in lives if life.dispatcher.node.own_metrics.ask(number)}
+        asked = {instance.number for instance in instances if instance.dispatcher.node.own_metrics.ask(number)}
         self._open[number] = _Scrape(request, samples, asked)
         if asked:
             self._later(TIMEOUT_S, Delivery(self._supervisor, ScrapeTimeout(number)))
@@ -50,10 +50,10 @@ class Scrapes:
             self._end(message.number)
             return
         for number, scrape in list(self._open.items()):
-            if number <= message.number and message.life in scrape.missing_lives:
+            if number <= message.number and message.instance in scrape.missing_instances:
                 scrape.samples.extend(message.samples)
-                scrape.missing_lives.remove(message.life)
-                if not scrape.missing_lives:
+                scrape.missing_instances.remove(message.instance)
+                if not scrape.missing_instances:
                     self._end(number)
 
     def _end(self, number: int) -> None:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, assert_never, final
 
-from actcd.actors.extensions.keeper import LifeKeeper
+from actcd.actors.extensions.keeper import InstanceKeeper
 from actcd.actors.extensions.reports import Reports
 from actcd.actors.extensions.routing import Routing
 from actcd.actors.extensions.scrapes import Scrapes
@@ -18,8 +18,8 @@ from actcd.actors.messages.extension import (
     CallEnded,
     ExtensionStarted,
     FromClient,
-    FromLife,
-    LifeMessage,
+    FromInstance,
+    InstanceMessage,
     ReportMessage,
     SupervisorMessage,
 )
@@ -50,8 +50,8 @@ class _Flush:
 class ExtensionSupervisor(NodeActor[SupervisorMessage | Configure | _Flush]):
     """Runs the extensions.
 
-    Owns: their lives, and the requests to them. Tells: extensions, listeners. Fails when: never by itself, nor because
-    of an extension.
+    Owns: their instances, and the requests to them. Tells: extensions, listeners. Fails when: never by itself, nor
+    because of an extension.
     """
 
     def __init__(
@@ -70,7 +70,7 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | Configure | _Flush]):
         """*report* returns the statistics of all actors. *launch* starts a dispatcher."""
         super().__init__(dispatcher)
         self._raft = raft
-        self._keeper = LifeKeeper(self.actor_ref, clock, later, launch, logger)
+        self._keeper = InstanceKeeper(self.actor_ref, clock, later, launch, logger)
         self._routing = Routing(self._keeper)
         self._reports = Reports(self.actor_ref, self._keeper, Scrapes(self.actor_ref, later), metrics, report, clock)
         self._is_flush_sent = False
@@ -87,16 +87,16 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | Configure | _Flush]):
             self._is_flush_sent = False
             for extension in self._keeper.extensions.values():
                 extension.flush_audit()
-        elif isinstance(message, FromLife):
-            self._routing.from_life(message)
+        elif isinstance(message, FromInstance):
+            self._routing.from_instance(message)
         elif isinstance(message, FromClient):
             self._routing.from_client(message)
         elif isinstance(message, ReportMessage):
             self._reports.take(message)
         elif isinstance(message, ExtensionStarted):
-            if (started := self._keeper.note_start(message.life)) is not None:
+            if (started := self._keeper.note_start(message.instance)) is not None:
                 self._routing.release_writes(started)
-        elif isinstance(message, LifeMessage | Configure):
+        elif isinstance(message, InstanceMessage | Configure):
             self._keeper.take(message)
         else:
             assert_never(message)

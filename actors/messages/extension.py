@@ -232,14 +232,14 @@ class SetListener(NamedTuple):
 class Connect(NamedTuple):
     """An extension's client opens a connection. The receiver owns *socket*, which is one end of a pair."""
 
-    life: int
+    instance: int
     socket: socket.socket
 
 
 class MakeCall(NamedTuple):
-    """An extension calls a unary method. *life* identifies the extension and its restart."""
+    """An extension calls a unary method. *instance* identifies the extension and its restart."""
 
-    life: int
+    instance: int
     token: int
     method: str
     payload: bytes
@@ -250,7 +250,7 @@ class MakeCall(NamedTuple):
 class OpenStream(NamedTuple):
     """An extension opens a stream."""
 
-    life: int
+    instance: int
     token: int
     method: str
     caller: Caller | None = None
@@ -260,21 +260,21 @@ class OpenStream(NamedTuple):
 class GatherMetrics(NamedTuple):
     """An extension requests the member's metrics."""
 
-    life: int
+    instance: int
     token: int
 
 
 class ReportActors(NamedTuple):
     """An extension requests a report of the actors."""
 
-    life: int
+    instance: int
     token: int
 
 
 class SendToStream(NamedTuple):
     """An extension sends a message on one of its streams. *last*: no more will follow."""
 
-    life: int
+    instance: int
     token: int
     payload: bytes
     last: bool = False
@@ -283,7 +283,7 @@ class SendToStream(NamedTuple):
 class CloseStream(NamedTuple):
     """An extension closes a stream or watch."""
 
-    life: int
+    instance: int
     token: int
 
 
@@ -293,7 +293,7 @@ class Ack(NamedTuple):
     A client's stream is identified by its ticket, which is negative.
     """
 
-    life: int
+    instance: int
     token: int
     size_bytes: int
     kind: type
@@ -308,7 +308,7 @@ class PageResponse(NamedTuple):
 class SendResponse(NamedTuple):
     """An extension responds to a request."""
 
-    life: int
+    instance: int
     ticket: int
     outcome: bytes | Status | PageResponse
 
@@ -316,28 +316,31 @@ class SendResponse(NamedTuple):
 class ExtensionStarted(NamedTuple):
     """The extension's setup has finished."""
 
-    life: int
+    instance: int
 
 
 class ExtensionCrashed(NamedTuple):
-    """An exception ends this life; its teardown follows. Only texts, because formatting runs the extension's code."""
+    """An exception ends this instance; its teardown follows.
 
-    life: int
+    The fields are texts, because formatting the exception runs the extension's code.
+    """
+
+    instance: int
     kind: str
     error: str
     stacktrace: str
 
 
 class ExtensionQuits(NamedTuple):
-    """Pykka's `stop` ends this life; its on_stop follows. The extension is not restarted."""
+    """Pykka's `stop` ends this instance; its on_stop follows. The extension is not restarted."""
 
-    life: int
+    instance: int
 
 
 class ExtensionEnded(NamedTuple):
     """The extension's thread has ended."""
 
-    life: int
+    instance: int
 
 
 class RestartExtension(NamedTuple):
@@ -348,21 +351,21 @@ class RestartExtension(NamedTuple):
 
 
 class StillStopping(NamedTuple):
-    """The time for the end of this life is over."""
+    """The time for the end of this instance is over."""
 
-    life: int
+    instance: int
 
 
 class StillStarting(NamedTuple):
-    """The time for the start of this life is over."""
+    """The time for the start of this instance is over."""
 
-    life: int
+    instance: int
 
 
 class StopNext(NamedTuple):
-    """This life has used its share of the time for stopping, so the next extension is stopped now."""
+    """This instance has used its share of the time for stopping, so the next extension is stopped now."""
 
-    life: int
+    instance: int
 
 
 class StopTimeout(NamedTuple):
@@ -449,7 +452,7 @@ class ClientLeft(NamedTuple):
 class SendStreamMessage(NamedTuple):
     """An extension sends a message on a client's stream. A Status ends the stream."""
 
-    life: int
+    instance: int
     ticket: int
     content: bytes | Status
 
@@ -457,14 +460,14 @@ class SendStreamMessage(NamedTuple):
 class PublishMetrics(NamedTuple):
     """An extension's own metrics, which replace those that it published before."""
 
-    life: int
+    instance: int
     samples: Sequence[Sample]
 
 
 class RegistryRead(NamedTuple):
     """The metrics in an extension's registry, as of the scrape *number* or later."""
 
-    life: int
+    instance: int
     number: int
     samples: Sequence[Sample]
 
@@ -493,7 +496,7 @@ class Describe(NamedTuple):
     requester: Requester
 
 
-FromLife = MakeCall | OpenStream | SendToStream | CloseStream | Connect | SendResponse | SendStreamMessage | Ack
+FromInstance = MakeCall | OpenStream | SendToStream | CloseStream | Connect | SendResponse | SendStreamMessage | Ack
 FromClient = (
     HttpRequestReceived | CallReceived | WriteReceived | RequestWithdrawn | StreamReceived | ClientMessage | ClientLeft
 )
@@ -508,7 +511,7 @@ ReportMessage = (
     | RegistryRead
     | ScrapeTimeout
 )
-LifeMessage = (
+InstanceMessage = (
     SoftState
     | SetListener
     | StartExtensions
@@ -522,7 +525,7 @@ LifeMessage = (
     | StopNext
     | StopTimeout
 )
-SupervisorMessage = CallEnded | FromLife | FromClient | ReportMessage | ExtensionStarted | LifeMessage
+SupervisorMessage = CallEnded | FromInstance | FromClient | ReportMessage | ExtensionStarted | InstanceMessage
 """The supervisor also receives Configure, of extension_config.py."""
 
 # -- to a listener, inside FromExtensions --------------------------------------------------------------------------
@@ -549,27 +552,27 @@ class PauseClient(NamedTuple):
     is_paused: bool
 
 
-class LifeBegan(NamedTuple):
-    """Send the outcomes of the calls and streams of *life* to *extension*."""
+class InstanceBegan(NamedTuple):
+    """Send the outcomes of the calls and streams of *instance* to *extension*."""
 
-    life: int
+    instance: int
     extension: Address[TrackedMessage]
     metadata: Mapping[str, str]
     """For each of them."""
 
 
-class LifeEnded(NamedTuple):
-    """Cancel the calls and streams of *life*. No message about it follows."""
+class InstanceEnded(NamedTuple):
+    """Cancel the calls and streams of *instance*. No message about it follows."""
 
-    life: int
+    instance: int
 
 
 ListenerMessage = (
     Respond
     | SendToClient
     | PauseClient
-    | LifeBegan
-    | LifeEnded
+    | InstanceBegan
+    | InstanceEnded
     | Connect
     | MakeCall
     | OpenStream

@@ -78,7 +78,7 @@ class Probe(ExtensionActor):
         self.told: list[Any] = []
 
     def setup(self) -> None:
-        self.node.options.lives.append(self)
+        self.node.options.instances.append(self)
         self.node.options.on_setup(self)
 
     def handle(self, message: Any) -> None:
@@ -97,7 +97,7 @@ class Script:
     """The options of a Probe: its behaviour."""
 
     def __init__(self, journal: list[str]) -> None:
-        self.lives: list[Probe] = []
+        self.instances: list[Probe] = []
         self.journal = journal
         self.on_setup: Callable[[Probe], None] = lambda _probe: None
 
@@ -233,7 +233,7 @@ class House:
 
     def probe(self, number: int = 0) -> Probe:
         """Return the current instance of an extension."""
-        return self.scripts[number].lives[-1]
+        return self.scripts[number].instances[-1]
 
     def crash(self, error: BaseException) -> None:
         self.probe().actor_ref.tell(error)
@@ -258,7 +258,7 @@ def test_a_crashed_extension_is_restarted_with_growing_delays() -> None:
         house.dispatcher.later.advance(0.1)
         house.run()
         assert house.state()["state"] == "running"
-    assert [house.state()["restarts"], len(house.scripts[0].lives)] == [3, 4]
+    assert [house.state()["restarts"], len(house.scripts[0].instances)] == [3, 4]
     logged = house.dispatcher.logged("an extension crashed")
     assert [(line["extension"], line["error"]) for line in logged] == [("probe0", "RuntimeError('the cause')")] * 3
     assert "in handle" in logged[0]["stacktrace"]
@@ -739,7 +739,7 @@ def test_asks_fail_when_their_extension_is_abandoned() -> None:
 
 def test_an_extension_waits_for_the_promotion_of_its_learner() -> None:
     house = House(is_learner=True)
-    assert (house.state()["state"], house.scripts[0].lives) == ("standby", [])
+    assert (house.state()["state"], house.scripts[0].instances) == ("standby", [])
     house.backend.report(is_learner=False, has_auth=False)
     house.run()
     assert house.state()["state"] == "running"
@@ -761,4 +761,4 @@ def test_a_removed_extension_is_not_restarted_after_its_back_off() -> None:
     house.tell(Configure({}))
     house.dispatcher.later.advance(BACK_OFF_MAX_S)
     house.run()
-    assert (len(house.scripts[0].lives), house.journal) == (1, ["probe0 teardown"])
+    assert (len(house.scripts[0].instances), house.journal) == (1, ["probe0 teardown"])

@@ -32,7 +32,7 @@ def test_a_lost_term_does_not_shorten_a_back_off():
 
 
 @pytest.mark.parametrize("note", [LifeCycle.note_quit, lambda cycle: cycle.note_crash("ValueError")])
-def test_a_life_that_was_stopping_anyway_does_not_hold_up_the_next_one(note):
+def test_a_instance_that_was_stopping_anyway_does_not_hold_up_the_next_one(note):
     cycle = LifeCycle()
     cycle.begin(0, 0.0)
     cycle.stop()

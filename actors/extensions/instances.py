@@ -1,4 +1,4 @@
-"""The supervisor's records of an extension and of its current life."""
+"""The supervisor's records of an extension and of its current instance."""
 
 from __future__ import annotations
 
@@ -20,8 +20,8 @@ if TYPE_CHECKING:
     from actcd.core.metrics import Sample
 
 
-class Life:
-    """One life of an extension, from a start to its end."""
+class Instance:
+    """One instance of an extension, from a start to its end."""
 
     def __init__(self, number: int, dispatcher: ExtensionDispatcher) -> None:
         self.number = number
@@ -57,23 +57,23 @@ class Extension:
     number: int
     kind: ExtensionSpec
     cycle: LifeCycle = field(default_factory=LifeCycle)
-    life: Life | None = None
+    instance: Instance | None = None
     audit: AuditQueue = field(default_factory=AuditQueue)
     is_removed: bool = False
     """Whether its entry has left the configuration."""
     held: dict[Requester, WriteReceived] = field(default_factory=dict)
-    """Guarded writes that wait for its next life, until their listeners withdraw them."""
+    """Guarded writes that wait for its next instance, until their listeners withdraw them."""
 
     @property
     def name(self) -> str:
         return self.kind.info.name
 
     @property
-    def serving(self) -> Life | None:
-        """The life that takes requests."""
-        return self.life if self.cycle.state is State.RUNNING else None
+    def serving(self) -> Instance | None:
+        """The instance that takes requests."""
+        return self.instance if self.cycle.state is State.RUNNING else None
 
     def flush_audit(self) -> None:
         """Send the observed calls to the extension if it is running."""
-        if (life := self.serving) is not None:
-            self.audit.flush(life.dispatcher)
+        if (instance := self.serving) is not None:
+            self.audit.flush(instance.dispatcher)
