@@ -105,7 +105,7 @@ async def _attempt(address: Address, prepare: Callable[[socket.socket], object])
 
 
 def _alternating(addresses: Sequence[Address]) -> list[Address]:
-    """Return *addresses* with IPv4 and IPv6 in turns, because often a whole family is unreachable."""
+    """Return *addresses* with IPv4 and IPv6 alternating, because often a whole family is unreachable."""
     families = [address[0] for address in addresses]
     order = sorted(range(len(addresses)), key=lambda at: families[:at].count(families[at]))
     return [addresses[at] for at in order]

@@ -36,7 +36,7 @@ PIECE_BYTES: Final = 4096
 """Approximate input that is handled in one step: some forty puts, or a single larger message."""
 
 READ_AHEAD_BYTES_MAX: Final = 64 * 1024
-"""A connection with more unhandled input than this is not read from until its turn comes."""
+"""A connection with more unhandled input than this is not read from until the queue serves it."""
 
 
 class QueuedConnection(Protocol):
@@ -45,7 +45,7 @@ class QueuedConnection(Protocol):
     used_s: float
     """Time that its input has taken, raised after idle periods (see CLAIM_S).  Only FairQueue writes it."""
     queued: bool
-    """Whether it waits for its turn.  Only FairQueue writes it."""
+    """Whether it waits in the queue.  Only FairQueue writes it."""
 
     def proceed(self) -> bool:
         """Handle about PIECE_BYTES of the input; return whether more can be handled."""
@@ -91,7 +91,7 @@ class FairQueue:
             self._serve(reader)
 
     def put(self, reader: QueuedConnection) -> None:
-        """Let *reader* proceed when it is its turn."""
+        """Queue *reader*, unless it is queued already."""
         if not reader.queued:
             reader.used_s = max(reader.used_s, self._fair_share_s - CLAIM_S)
             self._push(reader)

@@ -166,7 +166,7 @@ class ServerState:
                 break
 
     def handle_input(self, reader: QueuedConnection, read_s: float) -> None:
-        """Let *reader* handle its input, which was read at *read_s*: now, or when it is its turn."""
+        """Let *reader* handle its input, which was read at *read_s*: now, or when the fair queue serves it."""
         self.delivering = True
         try:
             self.input.take(reader)
@@ -174,7 +174,7 @@ class ServerState:
             self._delivered(read_s)
 
     def handle_later(self, reader: QueuedConnection) -> None:
-        """Let *reader* handle its buffered input at the end of this turn, or when it is its turn."""
+        """Let *reader* handle its buffered input at the end of this turn, or when the fair queue serves it."""
         self.input.put(reader)
         self._schedule()
 

@@ -116,7 +116,7 @@ def make_app(cluster: Cluster) -> FastAPI:
         redoc_url=None,
         responses=REFUSALS,
     )
-    turn = asyncio.Lock()
+    one_at_a_time = asyncio.Lock()
     faults: dict[int, Fault] = {}
     numbers = count(1)
     recordings: list[History] = []
@@ -125,7 +125,7 @@ def make_app(cluster: Cluster) -> FastAPI:
     async def admit(request: Request, answer: Callable[[Request], Awaitable[Response]]) -> Response:
         if "origin" in request.headers:  # browsers send it with every request of a page that may change something
             return JSONResponse({"detail": "not for web pages"}, 403)
-        async with turn:
+        async with one_at_a_time:
             return await answer(request)
 
     app.add_middleware(TrustedHostMiddleware, allowed_hosts=HOSTS)

@@ -14,11 +14,11 @@ from typing import TYPE_CHECKING, Any, Final
 from pykka import ActorDeadError
 from pykka.messages import _ActorStop
 
+from actcd.actors.extensions.fair_share import FairShare
 from actcd.actors.extensions.handlers import Handlers
 from actcd.actors.extensions.jobs import Job
 from actcd.actors.extensions.log import describe, log_failure
 from actcd.actors.extensions.mailbox import ExtensionMailbox, Stop
-from actcd.actors.extensions.turns import Turns
 from actcd.actors.messages.common import SoftState
 from actcd.actors.messages.extension import (
     Ack,
@@ -62,7 +62,7 @@ class ExtensionDispatcher(Dispatcher):
         self._supervisor = supervisor
         self._actor: ExtensionActor | None = None
         self._handlers: Handlers
-        self._turns = Turns(node.clock.monotonic_s)
+        self._fair_share = FairShare(node.clock.monotonic_s)
         self._error: BaseException | None = None
         """The first exception of this instance."""
 
@@ -184,9 +184,9 @@ class ExtensionDispatcher(Dispatcher):
         elif type(message) is not TrackedMessage:
             actor._handle_receive(message)  # noqa: SLF001 - Pykka's delivery, which knows the messages of proxies
         elif isinstance(write := message.message, WriteRequest):
-            if not self._turns:
+            if not self._fair_share:
                 self.tell(Job(self._check_writes))
-            self._turns.add(write.sender, self._check(write))
+            self._fair_share.add(write.sender, self._check(write))
         else:
             opened = self.node.decode(message.message)
             if opened is not None:
@@ -211,8 +211,8 @@ class ExtensionDispatcher(Dispatcher):
                 future.set(response)
 
     def _check_writes(self) -> None:
-        self._turns.run(CHECKS_SLICE_S)
-        if self._turns:
+        self._fair_share.run(CHECKS_SLICE_S)
+        if self._fair_share:
             self.tell(Job(self._check_writes))
 
     def _check(self, request: WriteRequest) -> Iterator[None]:

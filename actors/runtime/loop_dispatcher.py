@@ -146,7 +146,7 @@ class InlineRef:
 class LoopDispatcher:
     """One thread with one asyncio loop for its actors and their sockets.
 
-    One callback of the loop drains all mailboxes in turn, so a chain of messages among its actors needs no further
+    One callback of the loop drains all mailboxes, so a chain of messages among its actors needs no further
     iteration of the loop.
     """
 

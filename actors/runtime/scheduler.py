@@ -32,7 +32,7 @@ REST_TURNS: Final = 16
 request needs several turns, and would wait for the disk in each."""
 
 RUNNING_PER_CLIENT_MAX: Final = 4
-"""This many jobs of a client take turns. Later ones wait for them, because each may gather a large response."""
+"""Maximum number of a client's jobs that share its time. Others wait, because each may build a large response."""
 
 
 class Client(Protocol):

@@ -45,7 +45,7 @@ class ThreadMailbox(SimpleQueue["Envelope[Any]"], Mailbox):
 
 
 class ThreadDispatcher(Dispatcher):
-    """Runs one actor. The turns of its scheduler are messages, so long work takes turns with the mailbox."""
+    """Runs one actor. The turns of its scheduler are messages, so long work alternates with the mailbox."""
 
     def __init__(self, fatal: FatalHook, now_s: Callable[[], float]) -> None:
         """*now_s* returns monotonic seconds."""

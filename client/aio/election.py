@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Self, TypeVar
 from actcd.client.aio.callbacks import notify
 from actcd.client.aio.lease import wait_for_loss
 from actcd.client.aio.retries import Retries
-from actcd.client.aio.turn import AsyncTurn
+from actcd.client.aio.tenure import AsyncTenure
 from actcd.client.cursor import Watched
 from actcd.client.drivers.aio import Job, current, for_caller, now
 from actcd.client.errors import Closed, Compacted, EtcdError, LeaseLost, LeaseNotFound
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from types import TracebackType
 
     from actcd.client.aio.connections import Connections
-    from actcd.client.aio.turn import Place
+    from actcd.client.aio.tenure import Place
     from actcd.client.drivers.aio import JobFunction
     from actcd.client.durations import Duration
     from actcd.client.items import Value
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 
-class AsyncElection(AsyncTurn):
+class AsyncElection(AsyncTenure):
     """An election that this client observes, or takes part in; the end of a ``with`` block resigns."""
 
     def __init__(
@@ -166,7 +166,7 @@ class AsyncElection(AsyncTurn):
         return bool(answer.succeeded)
 
     async def _resign(self, *, may_raise: bool) -> None:
-        """End the turn.  A running job ends it when it has stopped, so that two leaders' jobs do not overlap."""
+        """End the tenure.  A running job ends it when it has stopped, so that two leaders' jobs do not overlap."""
         self._resignations_count += 1
         jobs, released = self._jobs.copy(), self._released()
         for place, job in jobs.items():
@@ -176,7 +176,7 @@ class AsyncElection(AsyncTurn):
             await self._end(released, may_raise=may_raise)
 
     async def _serve(self, place: Place, job: Job[T], is_wanted: Callable[[], bool]) -> tuple[T | None] | None:
-        """Run *job* for one term, and end the turn.  Return its result if it has ended by itself, in office."""
+        """Run *job* for one term, and end the tenure.  Return its result if it has ended by itself, in office."""
         renewer = self._connections.renewer
         self._jobs[place] = job
         try:

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Self
 
-from actcd.client.aio.turn import AsyncTurn
+from actcd.client.aio.tenure import AsyncTenure
 from actcd.client.drivers.aio import current, for_caller
 from actcd.client.errors import NotHeld
 
 if TYPE_CHECKING:
     from types import TracebackType
 
-    from actcd.client.aio.turn import Place
+    from actcd.client.aio.tenure import Place
     from actcd.client.durations import Duration
 
 
-class AsyncLock(AsyncTurn):
+class AsyncLock(AsyncTenure):
     """A lock that is held from acquire() to release(), or in a ``with`` block, as long as its lease lives."""
 
     @for_caller
@@ -39,7 +39,7 @@ class AsyncLock(AsyncTurn):
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        """End the turn of this block.  If it was released within the block, another task's turn must continue."""
+        """End the tenure of this block.  If it was released within the block, another task's tenure must continue."""
         task, blocks = current(), list(self._blocks)
         place = next((each for each in reversed(blocks) if each.owner is task), blocks[0] if blocks else None)
         if place is not None:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Self, TypeVar
 from actcd.client.blocking.callbacks import notify
 from actcd.client.blocking.lease import wait_for_loss
 from actcd.client.blocking.retries import Retries
-from actcd.client.blocking.turn import Turn
+from actcd.client.blocking.tenure import Tenure
 from actcd.client.cursor import Watched
 from actcd.client.drivers.blocking import Job, current, for_caller, now
 from actcd.client.errors import Closed, Compacted, EtcdError, LeaseLost, LeaseNotFound
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from types import TracebackType
 
     from actcd.client.blocking.connections import Connections
-    from actcd.client.blocking.turn import Place
+    from actcd.client.blocking.tenure import Place
     from actcd.client.drivers.blocking import JobFunction
     from actcd.client.durations import Duration
     from actcd.client.items import Value
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 
-class Election(Turn):
+class Election(Tenure):
     """An election that this client observes, or takes part in; the end of a ``with`` block resigns."""
 
     def __init__(
@@ -165,7 +165,7 @@ class Election(Turn):
         return bool(answer.succeeded)
 
     def _resign(self, *, may_raise: bool) -> None:
-        """End the turn.  A running job ends it when it has stopped, so that two leaders' jobs do not overlap."""
+        """End the tenure.  A running job ends it when it has stopped, so that two leaders' jobs do not overlap."""
         self._resignations_count += 1
         jobs, released = self._jobs.copy(), self._released()
         for place, job in jobs.items():
@@ -175,7 +175,7 @@ class Election(Turn):
             self._end(released, may_raise=may_raise)
 
     def _serve(self, place: Place, job: Job[T], is_wanted: Callable[[], bool]) -> tuple[T | None] | None:
-        """Run *job* for one term, and end the turn.  Return its result if it has ended by itself, in office."""
+        """Run *job* for one term, and end the tenure.  Return its result if it has ended by itself, in office."""
         renewer = self._connections.renewer
         self._jobs[place] = job
         try:

@@ -5,18 +5,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Self
 
-from actcd.client.blocking.turn import Turn
+from actcd.client.blocking.tenure import Tenure
 from actcd.client.drivers.blocking import current, for_caller
 from actcd.client.errors import NotHeld
 
 if TYPE_CHECKING:
     from types import TracebackType
 
-    from actcd.client.blocking.turn import Place
+    from actcd.client.blocking.tenure import Place
     from actcd.client.durations import Duration
 
 
-class Lock(Turn):
+class Lock(Tenure):
     """A lock that is held from acquire() to release(), or in a ``with`` block, as long as its lease lives."""
 
     @for_caller
@@ -40,7 +40,7 @@ class Lock(Turn):
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        """End the turn of this block.  If it was released within the block, another thread's turn must continue."""
+        """End the tenure of this block.  If it was released within the block, another thread's tenure must continue."""
         thread, blocks = current(), list(self._blocks)
         place = next((each for each in reversed(blocks) if each.owner is thread), blocks[0] if blocks else None)
         if place is not None:

@@ -46,7 +46,7 @@ SLOW_ATTEMPT_S_MAX: Final = 12.0
 next() grow only within its timeout."""
 GRACE_S: Final = 0.05
 """Minimum seconds for an attempt to resume, so that next(timeout=0) resumes, too.  Doubled while it is too short."""
-TURN_S_MAX: Final = 1e6
+READER_WAIT_S_MAX: Final = 1e6
 """Longest single wait for another reader, in seconds. Timeouts of locks overflow at larger values."""
 
 PERMISSION_DENIED: Final = 7
@@ -148,7 +148,7 @@ class Watch(Startable, Generic[E]):
         while not self._events:
             if self._is_closed:
                 raise StopIteration
-            self._receive_in_turn(None)
+            self._receive_exclusively(None)
         return self._events.popleft()
 
     def next(self, timeout: Duration | None = None) -> E | None:
@@ -158,7 +158,7 @@ class Watch(Startable, Generic[E]):
             if self._is_closed:
                 return None
             try:
-                self._receive_in_turn(deadline_s)
+                self._receive_exclusively(deadline_s)
             except TimeoutError:
                 return None
         return self._events.popleft()
@@ -171,12 +171,12 @@ class Watch(Startable, Generic[E]):
                 together.append(self._events.popleft())
             yield together
 
-    def _receive_in_turn(self, deadline_s: float | None) -> None:
+    def _receive_exclusively(self, deadline_s: float | None) -> None:
         """Receive, unless another thread has done so meanwhile; raises TimeoutError."""
         try:  # includes acquire(), because a KeyboardInterrupt can be raised as soon as it returns
-            wait_s = TURN_S_MAX if deadline_s is None else min(max(deadline_s - now(), 0.0), TURN_S_MAX)
+            wait_s = READER_WAIT_S_MAX if deadline_s is None else min(max(deadline_s - now(), 0.0), READER_WAIT_S_MAX)
             if not self._reading.acquire(timeout=wait_s):
-                if wait_s < TURN_S_MAX:
+                if wait_s < READER_WAIT_S_MAX:
                     raise TimeoutError
             elif not (self._events or self._is_closed):
                 try:

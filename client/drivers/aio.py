@@ -162,21 +162,21 @@ class Signal:
         """
         if self.count <= seen_count:
             loop = asyncio.get_running_loop()
-            turn = loop.create_future()
-            self._waiting.add(turn)
-            timer = None if timeout_s is None else loop.call_later(timeout_s, _wake, turn)
+            waiter = loop.create_future()
+            self._waiting.add(waiter)
+            timer = None if timeout_s is None else loop.call_later(timeout_s, _wake, waiter)
             try:
-                await turn
+                await waiter
             finally:
-                self._waiting.discard(turn)
+                self._waiting.discard(waiter)
                 if timer is not None:
                     timer.cancel()
         return self.count > seen_count
 
 
-def _wake(turn: asyncio.Future[None]) -> None:
-    if not turn.done() and not turn.get_loop().is_closed():
-        turn.set_result(None)
+def _wake(waiter: asyncio.Future[None]) -> None:
+    if not waiter.done() and not waiter.get_loop().is_closed():
+        waiter.set_result(None)
 
 
 class Lock:
@@ -193,9 +193,9 @@ class Lock:
             self._owner = task
             self._waiting.clear()  # the tasks of a former loop
             return True
-        turn = self._waiting[task] = Signal()
+        waiter = self._waiting[task] = Signal()
         try:
-            await turn.wait(0, timeout)
+            await waiter.wait(0, timeout)
         except asyncio.CancelledError:
             if self._owner is task:
                 self.release()
@@ -210,8 +210,8 @@ class Lock:
             raise RuntimeError("the lock is not held by this task")
         self._owner = None
         if self._waiting:
-            self._owner, turn = self._waiting.popitem(last=False)
-            turn.set()
+            self._owner, waiter = self._waiting.popitem(last=False)
+            waiter.set()
 
     async def __aenter__(self) -> None:
         await self.acquire()

@@ -26,8 +26,8 @@ IDLE_S: Final = 0.1
 """Seconds without a call after which the next one first reads the socket."""
 
 
-class _Turn(asyncio.Future[None]):
-    """A future that can resume its task in the callback that completes it, not in the loop's next round."""
+class _Waiter(asyncio.Future[None]):
+    """A future that can resume its task in the callback that completes it, not in the loop's next turn."""
 
     __slots__ = ("_wakeup",)
 
@@ -67,7 +67,7 @@ class Channel:
         self._loop = asyncio.get_running_loop()
         self._buffer = memoryview(bytearray(READ_BYTES))
         self._unsent = b""
-        self._waiting: dict[Inbox, _Turn] = {}
+        self._waiting: dict[Inbox, _Waiter] = {}
         self._greeted: asyncio.Future[None] = self._loop.create_future()
         self._leaving: asyncio.Future[None] = self._loop.create_future()
         self._look: asyncio.TimerHandle | None = None
@@ -157,12 +157,12 @@ class Channel:
         while not call.messages and call.outcome is None:
             if self._resumes_at_once and hasattr(self._loop, "_nest_patched"):
                 self._allow_nested_runs()
-            turn = self._waiting[call] = _Turn(loop=self._loop)
+            waiter = self._waiting[call] = _Waiter(loop=self._loop)
             timer = None
             if deadline_s is not None:
-                timer = self._loop.call_later(deadline_s - now(), turn.time_out)
+                timer = self._loop.call_later(deadline_s - now(), waiter.time_out)
             try:
-                await turn
+                await waiter
             finally:
                 self._waiting.pop(call, None)
                 if timer is not None:
@@ -299,9 +299,9 @@ class Channel:
         progressed, self.http2.progressed = self.http2.progressed, []
         if self._waiting:
             for call in progressed:
-                turn = self._waiting.get(call)
-                if turn is not None:
-                    turn.end(at_once=at_once)
+                waiter = self._waiting.get(call)
+                if waiter is not None:
+                    waiter.end(at_once=at_once)
         if self._is_draining and not self.http2.calls:
             self._end("the connection was closed by the client")
 

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from actcd.client.http2 import Limits
 
 LOOK_S: Final = 1.0
-TURN_S_MAX: Final = 5.0
+HANDOVER_S_MAX: Final = 5.0
 """Seconds until a waiting thread looks for a reader again, in case an interrupt has prevented the handover."""
 WAIT_S_MAX: Final = 1e6
 """Longest single wait, in seconds. Timeouts of locks and sockets overflow at larger values."""
@@ -152,16 +152,16 @@ class Channel:
                         if self.http2.output:
                             self._flush()
                         return message
-                    left_s = TURN_S_MAX if deadline_s is None else deadline_s - now()
+                    left_s = HANDOVER_S_MAX if deadline_s is None else deadline_s - now()
                     if left_s <= 0:
                         if is_late or self._has_other_reader(thread):
                             raise TimeoutError
                         is_late = True  # even a timeout of 0 returns a message that has arrived, and sends PINGs
-                    turn = self._claim(call, thread)
-                if turn is None:
+                    waiter = self._become_reader(call, thread)
+                if waiter is None:
                     self._wait_for_input(left_s)
                 else:
-                    turn.acquire(timeout=max(min(left_s, TURN_S_MAX), 0.0))
+                    waiter.acquire(timeout=max(min(left_s, HANDOVER_S_MAX), 0.0))
         finally:
             try:
                 if self._reader == thread:  # not in a function, whose call could be interrupted
@@ -220,14 +220,17 @@ class Channel:
     def _has_other_reader(self, thread: int) -> bool:
         return self._reader not in {None, thread}
 
-    def _claim(self, call: Inbox, thread: int) -> threading.Lock | None:
-        """Make *thread* the reader; if there is another one, return a lock that is released when *call* has to look."""
+    def _become_reader(self, call: Inbox, thread: int) -> threading.Lock | None:
+        """Make *thread* the reader; if there is another one, return a lock to wait for.
+
+        That lock is released when *call* has data, or must take over reading.
+        """
         if self._has_other_reader(thread):
-            turn = threading.Lock()
-            turn.acquire()
-            self._waiting[call] = turn
+            waiter = threading.Lock()
+            waiter.acquire()
+            self._waiting[call] = waiter
             if self._has_other_reader(thread):  # again, because the reader leaves without the lock
-                return turn
+                return waiter
             self._waiting.pop(call, None)
         self._reader = thread
         return None
@@ -356,9 +359,9 @@ class Channel:
         """Wake the threads whose calls have progressed."""
         if self._waiting:
             for call in self.http2.progressed:
-                turn = self._waiting.pop(call, None)
-                if turn is not None:
-                    turn.release()
+                waiter = self._waiting.pop(call, None)
+                if waiter is not None:
+                    waiter.release()
         self.http2.progressed.clear()
         if self._is_draining and not self.http2.calls:
             self._end(_CLOSED)

@@ -63,7 +63,7 @@ def range_pieces(view: View, request: RangeRequest, header: bytes, meter: Meter)
     if not (request.range_end or request.count_only or request.keys_only or has_filters):
         return [get_response(view, request.key, request.revision, header)]  # limit and order have no effect
     if _is_long(view, request):
-        yield  # a list that has to wait for its turn loses no work
+        yield  # a list that has to wait for other lists loses no work
     found = yield from read_range(view, request.key, request.range_end, request.revision, meter)
     pieces = [header]
     if not request.count_only:

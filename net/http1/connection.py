@@ -61,7 +61,7 @@ class Http1Connection(SharedBufferProtocol):
         self._check_in(limits.header_timeout_s)
 
     def data_received(self, data: bytes) -> None:
-        """Buffer *data* and handle it when it is this connection's turn.  Called by asyncio."""
+        """Buffer *data* and handle it when the fair queue serves this connection.  Called by asyncio."""
         if self._closing:
             return
         self._parser.feed(data)

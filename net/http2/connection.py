@@ -76,7 +76,7 @@ class Http2Connection(FrameHandler):
         self.data_received(bytes(self._buffer[:nbytes]))
 
     def data_received(self, data: bytes) -> None:
-        """Buffer *data* and handle it when it is this connection's turn."""
+        """Buffer *data* and handle it when the fair queue serves this connection."""
         if self.ended:
             return
         self._rest = self._rest + data if self._rest else data

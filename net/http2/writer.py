@@ -2,7 +2,7 @@
 
 Frames are collected in `out` and written together at the end of the read, or the turn of the event loop, that caused
 them.  DATA that the peer's windows or a full socket hold back waits in its stream.  `pending` lists the streams that
-can send as soon as the connection can; they take turns.  Spec: RFC 9113, sections 5.2 and 6.9.
+can send as soon as the connection can; they alternate.  Spec: RFC 9113, sections 5.2 and 6.9.
 """
 
 from __future__ import annotations
@@ -151,7 +151,7 @@ class ConnectionWriter:
         # attack.
         for name, value in dict(settings).items():
             if name == frames.SETTINGS_MAX_FRAME_SIZE:
-                # Every peer accepts frames of the default size.  Larger messages wait for their turns.
+                # Every peer accepts frames of the default size.  Larger messages alternate with others.
                 self.frame_bytes_max = min(max(value, frames.PAYLOAD_BYTES_DEFAULT), WRITE_BYTES_MAX)
             elif name == frames.SETTINGS_INITIAL_WINDOW_SIZE:
                 self._change_initial_window(value)

@@ -18,8 +18,8 @@ from tests.e2e.harness import ACTCD, ROOT, Server, running, wait_for
 from tools.bench.rows import PUT, Bench, Row
 
 CLIENTS: Final = (1, 100)
-TURNS_COUNT: Final = 5
-"""The servers take turns, because the speed of a shared machine varies by more than an archive costs."""
+REPEATS_COUNT: Final = 5
+"""The servers alternate, because the speed of a shared machine varies by more than an archive costs."""
 BEGIN_TIMEOUT_S: Final = 30.0
 
 
@@ -42,7 +42,7 @@ def _measure(bench: Bench) -> Mapping[str, float]:
         running(Server(program, bench.directory / "with", {} if is_etcd else {"extensions": [extension]})) as archived,
         _recorded(archived, place) if is_etcd else _begun(place),
     ):
-        for count in CLIENTS * TURNS_COUNT:
+        for count in CLIENTS * REPEATS_COUNT:
             rates[_name(count, "without")].append(_drive(bench, plain, count))
             rates[_name(count, "with")].append(_drive(bench, archived, count))
             time.sleep(EVERY_S)  # so that the archive's last segment does not slow down the other server

@@ -11,8 +11,8 @@ from actcd.proto.rpc_pb2 import PutRequest, RangeRequest
 from tests.e2e.harness import Server, running
 from tools.bench.rows import PUT, Bench, Row
 
-TURNS_COUNT: Final = 5
-"""The servers take turns, because the speed of a shared machine varies by more than a guard of other keys costs."""
+REPEATS_COUNT: Final = 5
+"""The servers alternate, because the speed of a shared machine varies by more than a guard of other keys costs."""
 SCHEMA: Final = {"type": "object", "properties": {"port": {"type": "integer"}, "name": {"type": "string"}}}
 EXTENSIONS: Final = [
     {"actor": "tools.bench.guards:Accepting"},
@@ -59,7 +59,7 @@ def _row(name: str, *loads: Load) -> Row:
             running(Server(program, bench.directory / name / "without")) as plain,
             running(Server(program, bench.directory / name / "with", {"extensions": EXTENSIONS})) as guarded,
         ):
-            for figure, (how, request, count) in list(figures.items()) * TURNS_COUNT:
+            for figure, (how, request, count) in list(figures.items()) * REPEATS_COUNT:
                 at = replace(bench, server=plain if how == WITHOUT else guarded)
                 run = (
                     at.drive("KV/Range", READ, count) if request is READ else at.drive_writes("KV/Put", request, count)

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 _OLDEST: Final = 0
 _NEWEST: Final = 1
 _LONGEST_WAITING: Final = 2
-_TURNS: Final = (_OLDEST, _NEWEST, _OLDEST, _OLDEST, _LONGEST_WAITING, _OLDEST)
+_CHOICES: Final = (_OLDEST, _NEWEST, _OLDEST, _OLDEST, _LONGEST_WAITING, _OLDEST)
 
 
 class UnsyncedWatchers:
@@ -39,11 +39,11 @@ class UnsyncedWatchers:
 
     def next_round(self, revisions_count: int) -> list[Watcher]:
         """Return the watchers of the next round, which are less than *revisions_count* apart. There must be any."""
-        turn = _TURNS[self._rounds_count % len(_TURNS)]
+        choice = _CHOICES[self._rounds_count % len(_CHOICES)]
         self._rounds_count += 1
         positions = [watcher.next_revision for watcher in self.watchers]
-        if turn == _NEWEST:
+        if choice == _NEWEST:
             start = max(positions) + 1 - revisions_count
         else:
-            start = min(positions) if turn == _OLDEST else positions[0]
+            start = min(positions) if choice == _OLDEST else positions[0]
         return [watcher for watcher in self.watchers if start <= watcher.next_revision < start + revisions_count]

@@ -6,7 +6,7 @@ import { svg } from "./dom.js";
 const CLEARANCE = 8;
 /** Arrows run this far to the right of their route, so that the two directions do not cover each other. */
 const LANE = 5;
-const TURN_RADIUS = 14;
+const BEND_RADIUS = 14;
 
 const distance = (a, b) => Math.hypot(b.x - a.x, b.y - a.y);
 const between = (a, b, share) => ({ x: a.x + (b.x - a.x) * share, y: a.y + (b.y - a.y) * share });
@@ -35,7 +35,7 @@ function route(start, end, obstacles) {
     if (length === Infinity) return [start, end];
     if (point === end) return [...before, end];
     for (const next of open) {
-      const total = length + distance(point, next.point) + TURN_RADIUS;
+      const total = length + distance(point, next.point) + BEND_RADIUS;
       if (total < next.length && isFree(point, next.point)) Object.assign(next, { length: total, before: [...before, point] });
     }
   }
@@ -51,13 +51,13 @@ export function arrow(from, to, obstacles, rate) {
   const edge = (inside, outside, box) => between(inside, outside, Math.max(0, crossing(inside, outside, box)[1]));
   points[0] = edge(points[0], points[1], from);
   const end = points[points.length - 1] = edge(points.at(-1), points.at(-2), to);
-  const turns = points.slice(1, -1).map((corner, index) =>
-    `L${at(towards(corner, points[index], TURN_RADIUS))}Q${at(corner)} ${at(towards(corner, points[index + 2], TURN_RADIUS))}`);
+  const bends = points.slice(1, -1).map((corner, index) =>
+    `L${at(towards(corner, points[index], BEND_RADIUS))}Q${at(corner)} ${at(towards(corner, points[index + 2], BEND_RADIUS))}`);
   const width = 1 + 1.2 * Math.log10(1 + rate);
   const head = 5 + width * 1.6;
   const angle = Math.atan2(end.y - points.at(-2).y, end.x - points.at(-2).x);
-  const barb = (turn) => at({ x: end.x - head * Math.cos(angle + turn), y: end.y - head * Math.sin(angle + turn) });
-  const line = `M${at(points[0])}${turns.join("")}L${at(towards(end, points.at(-2), head * 0.9))}`;
+  const barb = (spread) => at({ x: end.x - head * Math.cos(angle + spread), y: end.y - head * Math.sin(angle + spread) });
+  const line = `M${at(points[0])}${bends.join("")}L${at(towards(end, points.at(-2), head * 0.9))}`;
   return [
     svg("path", { class: "flow", d: line, "stroke-width": width.toFixed(1) }),
     svg("path", { class: "tip", d: `M${at(end)}L${barb(0.45)}L${barb(-0.45)}Z` }),

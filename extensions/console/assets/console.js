@@ -45,7 +45,7 @@ async function attempt(action) {
 function every(pause, name, question, show, { aside = false } = {}) {
   const gone = new AbortController();
   let timer = 0;
-  async function turn() {
+  async function pollOnce() {
     let wait = pause;
     if (!document.hidden) {
       try {
@@ -56,9 +56,9 @@ function every(pause, name, question, show, { aside = false } = {}) {
         wait = Math.max(pause, 1000);
       }
     }
-    if (!gone.signal.aborted) timer = setTimeout(turn, wait);
+    if (!gone.signal.aborted) timer = setTimeout(pollOnce, wait);
   }
-  turn();
+  pollOnce();
   return () => {
     gone.abort();
     clearTimeout(timer);

@@ -176,11 +176,11 @@ class WatchProxyActor(NodeActor[WatchesMessage]):
         create.key = create.key or b"\x00"
         end = create.range_end
         if create.start_revision < 0:
-            self._turn_down(number, client, Compacted.text)
+            self._refuse_watcher(number, client, Compacted.text)
         elif end not in {b"", FROM_KEY} and end <= create.key:
-            self._turn_down(number, client, EMPTY_RANGE)
+            self._refuse_watcher(number, client, EMPTY_RANGE)
         elif create.watch_id in client.watchers and create.watch_id:
-            self._turn_down(number, client, DUPLICATE_ID)
+            self._refuse_watcher(number, client, DUPLICATE_ID)
         else:
             if self._namespace is not None:
                 create.key, create.range_end = self._namespace.interval(create.key, end)
@@ -209,7 +209,7 @@ class WatchProxyActor(NodeActor[WatchesMessage]):
                 # The permission is unknown.  Clients reconnect after this status, but not after a canceled watcher.
                 self._finish([number], Status(Code.UNAVAILABLE, outcome.message))
                 return
-            self._turn_down(number, client, outcome.message)
+            self._refuse_watcher(number, client, outcome.message)
         else:
             assert isinstance(outcome, bytes), outcome
             now = RangeResponse.FromString(outcome).header.revision + 1
@@ -230,7 +230,7 @@ class WatchProxyActor(NodeActor[WatchesMessage]):
         client.next_id += 1
         return client.next_id - 1
 
-    def _turn_down(self, number: int, client: ClientWatchStream, reason: str) -> None:
+    def _refuse_watcher(self, number: int, client: ClientWatchStream, reason: str) -> None:
         coalescer = client.upstream.coalescer
         answer = WatchResponse(
             header=coalescer.header,

@@ -202,7 +202,7 @@ def test_threads_share_a_lock_object(member):
             assert lock.revision == revision
             lock.release()
             assert acquired.result()
-        assert lock.revision > revision, "the end of the block leaves the other thread's turn alone"
+        assert lock.revision > revision, "the end of the block leaves the other thread's tenure alone"
         lock.release()  # handed over
         assert client.count(prefix="shared/") == 0
         with pytest.raises(NotHeld):
@@ -223,7 +223,7 @@ def test_threads_that_use_a_lock_one_at_a_time_release_it_after_a_failure(member
             assert not second.submit(lock.acquire, 0).result()
         with lock:
             second.submit(lock.release).result()
-            assert client.txn(when=[lock.held]), "the turn of a with block is not handed over"
+            assert client.txn(when=[lock.held]), "the tenure of a with block is not handed over"
 
 
 def test_a_failed_thread_does_not_release_a_later_turn_of_a_shared_lock(member, caplog):

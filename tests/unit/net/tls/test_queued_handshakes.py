@@ -1,4 +1,4 @@
-"""Handshakes that wait for their turn at a busy member."""
+"""Handshakes that are queued at a busy member."""
 
 from actcd.net.tls.handshake import HELLO_BYTES, HandshakeConnection, HandshakeTracker, TlsPolicy
 from tests.unit.net.harness import FakeTransport, World

@@ -40,13 +40,13 @@ class Place:
         """The key's create revision; 0 while it waits."""
 
 
-class AsyncTurn:
-    """Turns in a queue, each of which ends with its lease.
+class AsyncTenure:
+    """A *tenure* is the time for which a task holds a lock or semaphore, or leads.  It ends with its lease.
 
     Several tasks can share the object, and each has its own place in the queue.  A task without a place uses the
-    oldest one, so that a turn can be handed over.  But after its own attempt has failed, its next release may be the
+    oldest one, so that a tenure can be handed over.  But after its own attempt has failed, its next release may be the
     cleanup of that attempt.  If tasks compete for the object, that release does nothing, unless the task has used a
-    later turn since then.
+    later tenure since then.
     """
 
     def __init__(
@@ -69,36 +69,36 @@ class AsyncTurn:
         self._failed: WeakKeyDictionary[Any, list[Place]] = WeakKeyDictionary()
         """The tasks whose last attempt has failed, and the places of the others at that time."""
         self._is_shared = False
-        """Whether attempts or turns of two tasks have ever overlapped.  Until then, all act for one holder."""
+        """Whether attempts or tenures of two tasks have ever overlapped.  Until then, all act for one holder."""
 
     @property
     def key(self) -> str:
-        """The key that stands for this turn; raises NotHeld."""
+        """The key that stands for this tenure; raises NotHeld."""
         return name_of(self._queue.key(self._held().lease.id))
 
     @property
     def lease(self) -> AsyncLease:
-        """The lease of this turn.  Other keys can be attached to it.  Raises NotHeld."""
+        """The lease of this tenure.  Other keys can be attached to it.  Raises NotHeld."""
         return self._held().lease
 
     @property
     def revision(self) -> int:
-        """A fencing token: it is higher for each later turn.  Raises NotHeld."""
+        """A fencing token: it is higher for each later tenure.  Raises NotHeld."""
         return self._held().revision
 
     @property
     def held(self) -> Condition:
-        """The condition, for transactions, that the turn is not over; raises NotHeld."""
+        """The condition, for transactions, that the tenure is not over; raises NotHeld."""
         return Condition(self._is_in_queue(self._held()))
 
     @property
     def lost(self) -> bool:
-        """Whether another client may have its turn now, by this machine's clock; true before the turn has begun."""
+        """Whether another client may be the holder now, by this machine's clock; true before the tenure has begun."""
         place = self._place()
         return place is None or not place.revision or place.lease.lost
 
     def check(self) -> None:
-        """Raise LeaseLost if another client may have its turn now, and NotHeld before the turn has begun."""
+        """Raise LeaseLost if another client may be the holder now, and NotHeld before the tenure has begun."""
         self._held().lease.check()
 
     def _place(self) -> Place | None:
@@ -154,7 +154,7 @@ class AsyncTurn:
         on_lost: Callable[[], object] | None = None,
         is_wanted: Callable[[], bool] = lambda: True,
     ) -> Place | None:
-        """Join the queue, and wait for the turn; return None after a timeout, or when it is no longer wanted.
+        """Join the queue, and wait for the tenure; return None after a timeout, or when it is no longer wanted.
 
         *on_lost* replaces the object's.
         """

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
 
-class Turns:
+class FairShare:
     """The next step is that of the user who has had the least time. A user's own work is done in order."""
 
     def __init__(self, now_s: Callable[[], float]) -> None:
@@ -21,7 +21,7 @@ class Turns:
         """A heap of the users in _work, by their time. One without work stays until the others have had as much."""
         self._order = count()
         self._level_s = 0.0
-        """The time of the user whose turn was the last. A new user begins there."""
+        """The time of the user who had the last step. A new user begins there."""
 
     def __bool__(self) -> bool:
         return bool(self._queue)
