@@ -121,7 +121,7 @@ def create(key: bytes, value: bytes, lease_id: int = 0) -> rpc.TxnRequest:
     return rpc.TxnRequest(compare=[created_at(key, 0)], success=[rpc.RequestOp(request_put=put)])
 
 
-def claim(key: bytes, mod_revision: int) -> rpc.TxnRequest:
+def take_key(key: bytes, mod_revision: int) -> rpc.TxnRequest:
     """Return the transaction that deletes a key; it succeeds for only one client."""
     unchanged = rpc.Compare(key=key, target=rpc.Compare.MOD, result=rpc.Compare.EQUAL, mod_revision=mod_revision)
     delete = rpc.DeleteRangeRequest(key=key)
@@ -130,7 +130,7 @@ def claim(key: bytes, mod_revision: int) -> rpc.TxnRequest:
 
 def end_round(ready: bytes, ready_revision: int, last: bytes) -> rpc.TxnRequest:
     """Return the transaction that deletes the *last* key of a double barrier's round, and its key *ready* with it."""
-    request = claim(ready, ready_revision)
+    request = take_key(ready, ready_revision)
     for operations in (request.success, request.failure):
         operations.add(request_delete_range=rpc.DeleteRangeRequest(key=last))
     return request

@@ -119,7 +119,7 @@ def read_settings(
     wants_tls = ca is not None or cert is not None or not verify
     srv_domain = srv_domain.strip()
     if (srv_domain and endpoints is not None) or (srv_name and not srv_domain):
-        raise ValueError("discovery_srv replaces the endpoints, and discovery_srv_name belongs to it")
+        raise ValueError("pass endpoints or discovery_srv, not both; discovery_srv_name needs discovery_srv")
     found = [] if srv_domain else read_endpoints(endpoints, os.environ, tls=wants_tls, server_name=server_name)
     if user and password is None:
         user, colon, password = user.partition(":")

@@ -21,7 +21,7 @@ _THOUSANDS: Final = re.compile(r"(?<![\w.])[1-9]\d{0,2}\.\d{3}(?![\w.])")
 _INVISIBLE: Final = re.compile("[\u00a0\u00ad\u2000-\u200b\u200e\u200f\u202f\u2060\ufeff]")
 
 
-def doubt(**fields: object) -> ConfigWarning:
+def doubtful_value(**fields: object) -> ConfigWarning:
     return ConfigWarning("warning", DOUBTFUL, fields)
 
 
@@ -29,9 +29,9 @@ def doubtful_values(root: yaml.Node | None) -> Iterator[ConfigWarning]:
     """Yield warnings for the file's tree. They are no faults, because each of these values can be meant."""
     for key, node in _nodes(root, ""):
         if isinstance(node, yaml.ScalarNode) and (reason := _reason(key, node.value)):
-            yield doubt(key=key, line=node.start_mark.line + 1, reason=reason)
+            yield doubtful_value(key=key, line=node.start_mark.line + 1, reason=reason)
         if key == "extensions.options":
-            yield from (doubt(key=key, line=line, reason=reason) for line, reason in misread_parts(node))
+            yield from (doubtful_value(key=key, line=line, reason=reason) for line, reason in misread_parts(node))
 
 
 def misread_parts(root: yaml.Node | None) -> Iterator[tuple[int, str]]:

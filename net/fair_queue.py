@@ -29,7 +29,7 @@ HURRIED_TURN_S: Final = 0.008
 HURRY_S: Final = 5.0
 """The time for input in each turn after `hurry`, and how long that lasts."""
 
-CLAIM_S: Final = 0.005
+CREDIT_S: Final = 0.005
 """Credit of a new or idle connection: it starts at most this far below the average use."""
 
 PIECE_BYTES: Final = 4096
@@ -43,7 +43,7 @@ class QueuedConnection(Protocol):
     """A connection with unhandled input."""
 
     used_s: float
-    """Time that its input has taken, raised after idle periods (see CLAIM_S).  Only FairQueue writes it."""
+    """Time that its input has taken, raised after idle periods (see CREDIT_S).  Only FairQueue writes it."""
     queued: bool
     """Whether it waits in the queue.  Only FairQueue writes it."""
 
@@ -84,7 +84,7 @@ class FairQueue:
         """Let *reader* proceed now if this turn has time left and no waiting connection used less; else queue it."""
         if reader.queued:
             return
-        reader.used_s = max(reader.used_s, self._fair_share_s - CLAIM_S)
+        reader.used_s = max(reader.used_s, self._fair_share_s - CREDIT_S)
         if self._spent_s >= TURN_S or (self._waiting and self._waiting[0][0] < reader.used_s):
             self._push(reader)
         else:
@@ -93,7 +93,7 @@ class FairQueue:
     def put(self, reader: QueuedConnection) -> None:
         """Queue *reader*, unless it is queued already."""
         if not reader.queued:
-            reader.used_s = max(reader.used_s, self._fair_share_s - CLAIM_S)
+            reader.used_s = max(reader.used_s, self._fair_share_s - CREDIT_S)
             self._push(reader)
 
     def go_on(self) -> None:

@@ -41,7 +41,7 @@ class NativeListener:
 
     *fatal* is called with exceptions outside of any call or connection.  *on_batch_end* is called once per turn of the
     event loop in which requests were delivered, after all of them; responses given in it are sent in the same turn.
-    *take_over* may claim HTTP/1.1 connections, and must close them itself.  Without *security* there is no TLS.
+    *take_over* may accept HTTP/1.1 connections, and must close them itself.  Without *security* there is no TLS.
     """
 
     def __init__(

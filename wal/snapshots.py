@@ -149,5 +149,5 @@ class Snapshotter:
             snapshot = decode_snapshot(content)
         except ValueError:
             return None
-        sound = content and crc == checksum(content)
-        return snapshot if sound and (snapshot.metadata.term, snapshot.metadata.index) == name else None
+        is_intact = content and crc == checksum(content)
+        return snapshot if is_intact and (snapshot.metadata.term, snapshot.metadata.index) == name else None

@@ -405,7 +405,7 @@ class ApplyActor(NodeActor[_Message]):
             Sample("etcd_debugging_mvcc_db_compaction_keys_total", store.compaction.removed_count),
             Sample("etcd_mvcc_db_total_size_in_bytes", allocated),
             Sample("etcd_mvcc_db_total_size_in_use_in_bytes", in_use),
-            Sample("etcd_debugging_auth_revision", applier.auth.book.rules.revision),
+            Sample("etcd_debugging_auth_revision", applier.auth.store.rules.revision),
             Sample("etcd_server_snapshot_apply_in_progress_total", int(self._installing)),
             Sample("etcd_cluster_version", 1, (applier.cluster.version.rpartition(".")[0] or "unknown",)),
             *(

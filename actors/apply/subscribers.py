@@ -71,7 +71,7 @@ class Subscribers:
         self.commit = Index(applier.store.applied_index)
         self._led_term = Term(0)
         """The term whose first entry was applied last."""
-        self._rules = applier.auth.book.rules
+        self._rules = applier.auth.store.rules
         """The rules that the observers received last."""
         self._waiters: dict[int, Address[Completed]] = {}
         """By the owner number in their request ids."""
@@ -210,7 +210,7 @@ class Subscribers:
         must end immediately.
         """
         auth = self._applier.auth
-        rules, tokens = auth.book.rules, [*auth.take_token_events(), *more]
+        rules, tokens = auth.store.rules, [*auth.take_token_events(), *more]
         if rules is self._rules and not tokens:
             return
         if rules.enabled != self._rules.enabled:

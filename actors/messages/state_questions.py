@@ -56,7 +56,7 @@ class HasEarlierState(NamedTuple):
 
     def answer(self, applier: Applier) -> bool:
         was_published = any(each.id == self.member and each.client_urls for each in applier.cluster.members)
-        is_secured = applier.auth.book.enabled or not self.needs_auth
+        is_secured = applier.auth.store.enabled or not self.needs_auth
         return was_published and is_secured and applier.store.view().applied_index >= self.last_index
 
 

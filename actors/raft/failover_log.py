@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from actcd.core.raft.node import RaftNode
     from actcd.core.types import MemberId
 
-PATIENCE_TIMEOUTS: Final = 6
+FIRST_WARNING_TIMEOUTS: Final = 6
 """Election timeouts without a leader before the first warning. Several split votes take less."""
 
 REMINDER_S: Final = 30.0
@@ -64,7 +64,7 @@ class FailoverLog:
     def _note_end(self, event: LeadershipEnded) -> None:
         now_s = self._now_s()
         self._ended, self._since_s = event, now_s - event.silent_ticks * self._tick_s
-        self._warning_due_s = now_s + PATIENCE_TIMEOUTS * self._node.config.election_ticks * self._tick_s
+        self._warning_due_s = now_s + FIRST_WARNING_TIMEOUTS * self._node.config.election_ticks * self._tick_s
         logger = self._logger.bind(leader=self._name(event.leader_id), term=event.term)
         if event.ending is Ending.QUORUM_LOST:
             logger.warning("this leader steps down, because no majority responds")

@@ -24,7 +24,7 @@ HELD_PROPOSALS_MAX = 10_000
 HELD_BYTES_MAX = 64 << 20
 """Maximum total size of these proposals: each may be as large as the largest request."""
 
-DOUBT_TIMEOUTS: Final = 2
+BREAK_WAIT_TIMEOUTS: Final = 2
 """How long proposals wait after the connection to the leader broke, in election timeouts.
 
 By then, either they are committed, or a new term has begun and decides their outcome.
@@ -105,9 +105,9 @@ class Proposals:
             self._held_count -= len(message.proposals)
             self._held_bytes -= _size_bytes(message)
             _refuse(message, ProposalDropped)
-        doubted = self._tick_count - DOUBT_TIMEOUTS * node.config.election_ticks
-        if self._breaks.pop(doubted, None) == node.term and node.leader_id:
-            _report(self._open.take_up_to_tick(doubted), TimeoutDueToConnectionLost)
+        broken_tick = self._tick_count - BREAK_WAIT_TIMEOUTS * node.config.election_ticks
+        if self._breaks.pop(broken_tick, None) == node.term and node.leader_id:
+            _report(self._open.take_up_to_tick(broken_tick), TimeoutDueToConnectionLost)
 
     def _may_gather(self) -> bool:
         node = self._node

@@ -33,17 +33,17 @@ def findings(path: str, name: str, machine: SystemInfo, *, strict: bool) -> Iter
     except ConfigError as refused:
         yield from (("error", str(fault)) for fault in refused.faults)
         return
-    doubt = "error" if strict else "warning"
+    minor_level = "error" if strict else "warning"
     if fault := seat_fault(config):
         # The members' common file is often checked on another machine.
-        yield doubt if not name and config.member.name == machine.host_name() else "error", fault
+        yield minor_level if not name and config.member.name == machine.host_name() else "error", fault
     yield from (("error", fault) for fault in _faults(config))
     try:
         notes += tuple(notes_of(find_extensions(config.own.extensions)))
     except ExtensionLoadError as refused:
         yield "error", str(refused)
     for note in notes:
-        yield doubt if note.text in {UNKNOWN_KEY, NOT_FOR_FILES, DOUBTFUL} else note.level, str(note)
+        yield minor_level if note.text in {UNKNOWN_KEY, NOT_FOR_FILES, DOUBTFUL} else note.level, str(note)
     for missing in unused_missing_files(config).values():
         yield "warning", f"the TLS file {missing} is missing, but no URL needs it"
 

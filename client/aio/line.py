@@ -149,16 +149,16 @@ class Login:
     def __init__(self) -> None:
         self.token: str | None = None
         """None before the login; empty if none is needed."""
-        self._doubted: str | None = None
+        self._previous_token: str | None = None
 
-    def doubt(self, line: Line) -> None:
+    def note_timeout(self, line: Line) -> None:
         """Log in again after a timeout on *line*: etcd never answers a token from before a restore.
 
         A token that has worked on this connection is kept, so that a slow disk does not make all clients log in.
         If the login cannot be served, the old token is used again, because local reads need no quorum.
         """
         if self.token and self.token == line.token and line.settings.logs_in and not line.has_answered:
-            self._doubted, self.token = self.token, None
+            self._previous_token, self.token = self.token, None
 
     async def current(self, line: Line, deadline_s: float) -> str:
         """Return the token, after a login if need be.  Raises WireError if another member may serve, or EtcdError."""
@@ -168,14 +168,14 @@ class Login:
                 try:
                     token = await _log_in(Line(line.channel, settings, None), deadline_s)
                 except WireError:
-                    self.token, self._doubted = self.token or self._doubted, None
+                    self.token, self._previous_token = self.token or self._previous_token, None
                     raise
                 except TooManyRequests:
-                    if (token := self._doubted) is None:
+                    if (token := self._previous_token) is None:
                         raise
             else:
                 token = checked_token(await _revealed(settings.token, "token"))
-            self.token, self._doubted = token, None
+            self.token, self._previous_token = token, None
         return token
 
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 from actcd.client.cursor import Watched
 from actcd.client.errors import Compacted
 from actcd.client.items import encode, prefix_end
-from actcd.client.recipes import claim, create, last_key, next_in_sequence
+from actcd.client.recipes import create, last_key, next_in_sequence, take_key
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from actcd.client.items import Text, Value
     from actcd.proto.kv_pb2 import KeyValue
 
-CLAIMED_AT_ONCE = 16
+CANDIDATES_MAX = 16
 """Number of values per read, so that several clients can take different ones at the same time."""
 FINISH_S_MAX: Final = 30.0
 """Longest time for taking a value, and for putting it back.  The end of the program may have to wait for both."""
@@ -34,7 +34,7 @@ class AsyncQueue:
         self._connections = connections
         self._prefix = encode(name) + b"/"
         self._abandoned: list[Shielded[KeyValue | None]] = []
-        """The claims of cancelled calls."""
+        """The deletions that cancelled calls have begun."""
 
     async def put(self, value: Value) -> None:
         """Add *value* at the end."""
@@ -53,22 +53,22 @@ class AsyncQueue:
         """
         connections = self._connections.within(timeout)
         while self._abandoned:  # taking one over keeps the order of the values
-            claiming = self._abandoned.pop(0)
-            if claiming.is_abandoned and (value := await self._value_of(claiming)) is not None:
+            taking = self._abandoned.pop(0)
+            if taking.is_abandoned and (value := await self._value_of(taking)) is not None:
                 return value
         end = prefix_end(self._prefix)
         request = rpc.RangeRequest(
             key=self._prefix,
             range_end=end,
-            limit=CLAIMED_AT_ONCE,
+            limit=CANDIDATES_MAX,
             sort_target=self._sort_target,
             sort_order=rpc.RangeRequest.ASCEND,
         )
         while True:
             answer = await connections.read(request)
             for kv in answer.kvs:
-                claiming = connections.calls.shield.start(partial(self._claim, kv), self._put_back, must_finish=True)
-                if (value := await self._value_of(claiming)) is not None:
+                taking = connections.calls.shield.start(partial(self._take_key, kv), self._put_back, must_finish=True)
+                if (value := await self._value_of(taking)) is not None:
                     return value
             if answer.kvs:
                 continue  # others were quicker
@@ -81,20 +81,20 @@ class AsyncQueue:
             if event is None and not connections.left_s:
                 return None
 
-    async def _value_of(self, claiming: Shielded[KeyValue | None]) -> bytes | None:
+    async def _value_of(self, taking: Shielded[KeyValue | None]) -> bytes | None:
         try:
-            kv = await claiming.result()
+            kv = await taking.result()
         finally:
-            if claiming.is_abandoned:
-                self._abandoned.append(claiming)
+            if taking.is_abandoned:
+                self._abandoned.append(taking)
         return None if kv is None else bytes(kv.value)
 
-    async def _claim(self, kv: KeyValue) -> KeyValue | None:
-        answer = await self._connections.within(FINISH_S_MAX).txn(claim(kv.key, kv.mod_revision), repeatable=False)
+    async def _take_key(self, kv: KeyValue) -> KeyValue | None:
+        answer = await self._connections.within(FINISH_S_MAX).txn(take_key(kv.key, kv.mod_revision), repeatable=False)
         return kv if answer.succeeded else None
 
     async def _put_back(self, kv: KeyValue | None) -> None:
-        """Create the key of a claimed value again."""
+        """Put back a value that was taken, under its former key."""
         if kv is not None:
             answer = await self._connections.txn(create(kv.key, kv.value), repeatable=False, timeout_s=FINISH_S_MAX)
             if not answer.succeeded:  # a newer value has that key

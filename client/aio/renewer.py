@@ -184,7 +184,7 @@ class Renewer:
             if self._callers[-1:] == [caller]:
                 report(f"renew leases at {line.channel.endpoint}: no answer yet, trying another", is_failure=True)
                 if len(self._callers) > 1:  # two connections are silent, so the token may be the cause
-                    caller.login.doubt(line)
+                    caller.login.note_timeout(line)
                 caller.candidates.skip(line.channel.endpoint)
                 self._add_caller()
 

@@ -166,7 +166,7 @@ class Caller:
         *is_silent*: a call has got no answer in time.
         """
         if is_silent:
-            self.login.doubt(line)
+            self.login.note_timeout(line)
         present = self._present
         if present is not None and present.channel is line.channel:
             self._present = None

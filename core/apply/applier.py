@@ -146,7 +146,7 @@ class Applier:
         self._moves = LeaseMoves(self.leases)
         self._kv = KvExecutor(store, self.leases, self.headers, self._moves)
         self.auth = AuthApplier(store, self._header, self.leases.first_key)
-        self._auth_book = self.auth.book
+        self._auth_store = self.auth.store
         self.compaction_hashes = CompactionHashes()
         self._effects = Effects()
         self._long_handlers: dict[str, LongHandler] = {
@@ -280,7 +280,7 @@ class Applier:
     def _apply_request(self, entry: Entry) -> Steps[None] | None:
         data = entry.data
         self._size_bytes = len(data)
-        if len(data) <= self._fits_bytes and not self.alarms.any and not self._auth_book.enabled:
+        if len(data) <= self._fits_bytes and not self.alarms.any and not self._auth_store.enabled:
             plain = parse_entry(data)
             if plain is not None:
                 return self._apply_plain(entry, *plain)
@@ -296,7 +296,7 @@ class Applier:
         kind, request_id = kind or self._kind(request), RequestId(request.header.ID or request.ID)
         outcome: bytes | EtcdError
         try:
-            if self._auth_book.enabled:
+            if self._auth_store.enabled:
                 self.auth.check(kind, request)
             if kind in self._long_handlers:
                 return self._run(entry, request_id, self._long_handlers[kind](request))
@@ -352,7 +352,7 @@ class Applier:
         return self._kv.delete_range(delete.key, delete.range_end, delete.prev_kv)
 
     def _txn(self, request: InternalRaftRequest) -> Steps[bytes]:
-        if self._auth_book.enabled:
+        if self._auth_store.enabled:
             yield from self.auth.check_txn(request)
         if self._size_bytes <= self._fits_bytes and not self.alarms.any:
             return (yield from self._kv.txn(request.txn))

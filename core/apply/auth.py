@@ -86,10 +86,10 @@ class AuthApplier:
 
         *first_key* returns the first key of a lease from a given one on.
         """
-        self._store = store
+        self._kv_store = store
         self._header = header
         self._first_key = first_key
-        self.book = AuthStore(
+        self.store = AuthStore(
             _StoredAuth(store),
             enabled=store.bucket_get(Bucket.AUTH, _ENABLED_KEY) == b"\x01",
             revision=int.from_bytes(store.bucket_get(Bucket.AUTH, _REVISION_KEY) or b""),
@@ -140,7 +140,7 @@ class AuthApplier:
 
         *kind* is the name of its field. Auth is enabled. Transactions need `check_txn` instead.
         """
-        rules, identity = self.book.rules, identity_of(request)
+        rules, identity = self.store.rules, identity_of(request)
         lease_keys = partial(self._lease_keys, identity)
         match kind:
             case "put":
@@ -164,39 +164,39 @@ class AuthApplier:
 
     def check_txn(self, request: InternalRaftRequest) -> Steps[None]:
         identity = identity_of(request)
-        return _check_txn(self.book.rules, identity, request.txn, partial(self._lease_keys, identity), Meter())
+        return _check_txn(self.store.rules, identity, request.txn, partial(self._lease_keys, identity), Meter())
 
     def _lease_keys(self, identity: AuthInfo, lease: LeaseId) -> list[bytes]:
         """Return a few keys of *lease*, because checking all of them for each put would take quadratic time."""
-        return self.book.rules.decisive_keys(identity, lambda start: self._first_key(lease, start), WRITE)
+        return self.store.rules.decisive_keys(identity, lambda start: self._first_key(lease, start), WRITE)
 
     # -- administration ----------------------------------------------------------------------------------------------
 
     def _enable(self, _request: InternalRaftRequest) -> bytes:
-        self.book.enable()
+        self.store.enable()
         return self._header()
 
     def _disable(self, _request: InternalRaftRequest) -> bytes:
-        if self.book.disable():
+        if self.store.disable():
             self._token_events.append(TokensDropped(None))
         return self._header()
 
     def _status(self, _request: InternalRaftRequest) -> bytes:
-        rules = self.book.rules
+        rules = self.store.rules
         return self._answer(AuthStatusResponse(enabled=rules.enabled, authRevision=rules.revision))
 
     def _authenticate(self, request: InternalRaftRequest) -> bytes:
         # The password was checked before the entry was proposed. The member that checked it verifies afterwards that it
         # is still the same.
         asked = request.authenticate
-        if not self.book.enabled:
+        if not self.store.enabled:
             raise AuthNotEnabled
-        user = self.book.rules.users.get(asked.name)
+        user = self.store.rules.users.get(asked.name)
         if user is None or user.no_password:
             raise AuthFailed
         if not asked.simple_token:
             return self._header()  # the member that received the request signs a token, such as a JWT
-        token = token_of(asked.simple_token, self._store.applied_index + 1)
+        token = token_of(asked.simple_token, self._kv_store.applied_index + 1)
         self._token_events.append(TokenAssigned(token, user.name))
         return self._answer(AuthenticateResponse(token=token))
 
@@ -204,62 +204,62 @@ class AuthApplier:
         asked = request.auth_user_add
         no_password = asked.options.no_password
         password = b"" if no_password else _password(asked.password, asked.hashedPassword)
-        self.book.add_user(asked.name, password, no_password)
+        self.store.add_user(asked.name, password, no_password)
         return self._header()
 
     def _delete_user(self, request: InternalRaftRequest) -> bytes:
         name = request.auth_user_delete.name
-        self.book.delete_user(name)
+        self.store.delete_user(name)
         self._token_events.append(TokensDropped(name))
         return self._header()
 
     def _change_password(self, request: InternalRaftRequest) -> bytes:
         asked = request.auth_user_change_password
-        no_password = self.book.user(asked.name).no_password
-        self.book.change_password(asked.name, b"" if no_password else _password(asked.password, asked.hashedPassword))
+        no_password = self.store.user(asked.name).no_password
+        self.store.change_password(asked.name, b"" if no_password else _password(asked.password, asked.hashedPassword))
         self._token_events.append(TokensDropped(asked.name))
         return self._header()
 
     def _get_user(self, request: InternalRaftRequest) -> bytes:
-        return self._answer(AuthUserGetResponse(roles=self.book.user(request.auth_user_get.name).roles))
+        return self._answer(AuthUserGetResponse(roles=self.store.user(request.auth_user_get.name).roles))
 
     def _list_users(self, _request: InternalRaftRequest) -> bytes:
-        return self._answer(AuthUserListResponse(users=self.book.user_names()))
+        return self._answer(AuthUserListResponse(users=self.store.user_names()))
 
     def _grant_role(self, request: InternalRaftRequest) -> bytes:
-        self.book.grant_role(request.auth_user_grant_role.user, request.auth_user_grant_role.role)
+        self.store.grant_role(request.auth_user_grant_role.user, request.auth_user_grant_role.role)
         return self._header()
 
     def _revoke_role(self, request: InternalRaftRequest) -> bytes:
-        self.book.revoke_role(request.auth_user_revoke_role.name, request.auth_user_revoke_role.role)
+        self.store.revoke_role(request.auth_user_revoke_role.name, request.auth_user_revoke_role.role)
         return self._header()
 
     def _add_role(self, request: InternalRaftRequest) -> bytes:
-        self.book.add_role(request.auth_role_add.name)
+        self.store.add_role(request.auth_role_add.name)
         return self._header()
 
     def _delete_role(self, request: InternalRaftRequest) -> bytes:
-        self.book.delete_role(request.auth_role_delete.role)
+        self.store.delete_role(request.auth_role_delete.role)
         return self._header()
 
     def _get_role(self, request: InternalRaftRequest) -> bytes:
-        role = self.book.role(request.auth_role_get.role)
+        role = self.store.role(request.auth_role_get.role)
         permissions = (EVERYTHING,) if role.name == ROOT_ROLE else role.permissions
         return self._answer(AuthRoleGetResponse(perm=[encoded_permission(each) for each in permissions]))
 
     def _list_roles(self, _request: InternalRaftRequest) -> bytes:
-        return self._answer(AuthRoleListResponse(roles=self.book.role_names()))
+        return self._answer(AuthRoleListResponse(roles=self.store.role_names()))
 
     def _grant_permission(self, request: InternalRaftRequest) -> bytes:
         asked = request.auth_role_grant_permission
         if not asked.HasField("perm"):
             raise PermissionNotGiven
-        self.book.grant_permission(asked.name, decoded_permission(asked.perm))
+        self.store.grant_permission(asked.name, decoded_permission(asked.perm))
         return self._header()
 
     def _revoke_permission(self, request: InternalRaftRequest) -> bytes:
         asked = request.auth_role_revoke_permission
-        self.book.revoke_permission(asked.role, asked.key, asked.range_end)
+        self.store.revoke_permission(asked.role, asked.key, asked.range_end)
         return self._header()
 
     def _answer(self, answer: Message) -> bytes:

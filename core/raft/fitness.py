@@ -19,7 +19,7 @@ SLOW_FACTOR: Final = 4
 SLOW_TIMEOUTS: Final = 10
 """A leader hands over when it has been slow for this many more election timeouts than it has been fast."""
 
-TENURE_TIMEOUTS: Final = 300
+COOLDOWN_TIMEOUTS: Final = 300
 """For this many election timeouts after a transfer, slowness causes no other. So leadership cannot flap."""
 
 
@@ -28,7 +28,7 @@ class Fitness:
 
     def __init__(self, election_ticks: int, *, transferred: bool) -> None:
         self._election_ticks = election_ticks
-        self._tenure_ticks = TENURE_TIMEOUTS * election_ticks if transferred else 0
+        self._cooldown_ticks = COOLDOWN_TIMEOUTS * election_ticks if transferred else 0
         self._slow_ticks = 0
         self._commit = 0
         """The commit index at the previous tick."""
@@ -59,7 +59,7 @@ class Fitness:
         is_slow = synced < self._commit and last - synced > SLOW_FACTOR * (last - commit)
         slow_ticks = self._slow_ticks + (1 if is_slow else -1)
         self._slow_ticks = max(0, min(slow_ticks, SLOW_TIMEOUTS * self._election_ticks))
-        self._tenure_ticks = max(0, self._tenure_ticks - 1)
+        self._cooldown_ticks = max(0, self._cooldown_ticks - 1)
         self._commit = commit
 
     @property
@@ -71,8 +71,8 @@ class Fitness:
         )
 
     def take_slow(self) -> bool:
-        """Return whether to hand over for slowness now. An attempt that fails is not repeated for a tenure."""
-        if self._tenure_ticks or self._slow_ticks < SLOW_TIMEOUTS * self._election_ticks:
+        """Return whether to hand over for slowness now. An attempt that fails is not repeated for COOLDOWN_TIMEOUTS."""
+        if self._cooldown_ticks or self._slow_ticks < SLOW_TIMEOUTS * self._election_ticks:
             return False
-        self._tenure_ticks = TENURE_TIMEOUTS * self._election_ticks
+        self._cooldown_ticks = COOLDOWN_TIMEOUTS * self._election_ticks
         return True

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from actcd.core.raft.fitness import TENURE_TIMEOUTS
+from actcd.core.raft.fitness import COOLDOWN_TIMEOUTS
 from actcd.core.raft.role import Role
 
 if TYPE_CHECKING:
@@ -20,7 +20,7 @@ STREAMLESS_TIMEOUTS: Final = 10
 """Election timeouts without a stream from the leader. After a partition, a dial may still hang for seconds."""
 
 RETRY_TIMEOUTS: Final = 3
-"""The first pause between two requests. It doubles up to a tenure, so that leadership cannot flap."""
+"""The first pause between two requests. It doubles up to COOLDOWN_TIMEOUTS, so that leadership cannot flap."""
 
 
 class Reach:
@@ -45,12 +45,12 @@ class Reach:
         is_unreached = self._unreached_term == node.term or self._streamless_ticks >= STREAMLESS_TIMEOUTS * ticks
         self._unreached_term = 0
         self._quiet_ticks += 1
-        if self._quiet_ticks > 2 * TENURE_TIMEOUTS * ticks:
+        if self._quiet_ticks > 2 * COOLDOWN_TIMEOUTS * ticks:
             self._pause_ticks = 0
         if not (is_led and is_unreached and self._quiet_ticks >= self._pause_ticks and self._does_better()):
             return False
         self._quiet_ticks = 0
-        self._pause_ticks = min(max(2 * self._pause_ticks, RETRY_TIMEOUTS * ticks), TENURE_TIMEOUTS * ticks)
+        self._pause_ticks = min(max(2 * self._pause_ticks, RETRY_TIMEOUTS * ticks), COOLDOWN_TIMEOUTS * ticks)
         return True
 
     def _does_better(self) -> bool:

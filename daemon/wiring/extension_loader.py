@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from actcd.config.extensions import GuardPolicy
-from actcd.config.slips import doubt
+from actcd.config.slips import doubtful_value
 from actcd.services.extension_routes import method_fault, page_fault
 
 if TYPE_CHECKING:
@@ -81,7 +81,7 @@ def find_extensions(
                 extension = _found(entry, given or _class_of(entry), {each.name for each in (*found, *kept.values())})
             elif extension.current_files() != extension.files:
                 extension = _found(entry, _class_of(entry), ())._replace(name=extension.name)
-            _claim(extension, taken)
+            _reserve_paths(extension, taken)
         except ExtensionLoadError as refused:
             faults.append(f"extension {number} ({entry.actor}): {refused}")
         else:
@@ -155,16 +155,16 @@ def _found(entry: ExtensionEntry, make: type, taken_names: Container[str]) -> Ex
         raise ExtensionLoadError(f"the key guard has no effect, because {class_name} guards nothing")
     names = chain([make.__name__], (f"{make.__name__}-{number}" for number in count(2)))
     name = next(name for name in names if name not in taken_names)
-    notes = tuple(doubt(key="extensions", actor=entry.actor, reason=reason) for reason in recorded.warnings)
+    notes = tuple(doubtful_value(key="extensions", actor=entry.actor, reason=reason) for reason in recorded.warnings)
     return Extension(name, entry.actor, make, create, options, declared, entry, recorded.files, notes)
 
 
-def _claim(extension: Extension, taken: dict[str, str]) -> None:
+def _reserve_paths(extension: Extension, taken: dict[str, str]) -> None:
     """Add the paths of *extension* to *taken*.  Raises ExtensionLoadError if another extension has one of them."""
-    declared, claimed = extension.declared, extension.declared.paths
+    declared, wanted = extension.declared, extension.declared.paths
     checked = (*map(page_fault, declared.pages), *map(method_fault, (*declared.methods, *declared.streams)))
     faults = [fault for fault in checked if fault]
-    faults += [f"{path} is answered by the extension {taken[path]}" for path in claimed if path in taken]
+    faults += [f"{path} is answered by the extension {taken[path]}" for path in wanted if path in taken]
     if faults:
         raise ExtensionLoadError("; ".join(faults))
-    taken.update(dict.fromkeys(claimed, extension.name))
+    taken.update(dict.fromkeys(wanted, extension.name))

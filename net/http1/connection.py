@@ -211,7 +211,7 @@ class Http1Connection(SharedBufferProtocol):
             self._await("head", self._server.limits.header_timeout_s)
 
     def _hand_over(self, take_over: TakeOver) -> bool:
-        """Hand the connection over if *take_over* claims the request that has begun; return whether it did."""
+        """Hand the connection over if *take_over* accepts the request that has begun; return whether it did."""
         head = self._parser.next_head()
         protocol = None if head is None else take_over(head)
         if protocol is None:

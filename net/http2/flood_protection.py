@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from typing import Final
 
-PATIENCE_MAX: Final = 5000
-PATIENCE_PER_SECOND: Final = 500
+TOKENS_MAX: Final = 5000
+TOKENS_PER_SECOND: Final = 500
 """Capacity and refill rate of the token bucket."""
 
 SETTINGS_COST: Final = 20
@@ -37,10 +37,10 @@ IDLE_PING_INTERVAL_S: Final = 2 * 3600.0
 
 
 class TokenBucket:
-    """Holds at most PATIENCE_MAX tokens and regains PATIENCE_PER_SECOND."""
+    """Holds at most TOKENS_MAX tokens and regains TOKENS_PER_SECOND."""
 
     def __init__(self, now_s: float) -> None:
-        self._tokens = float(PATIENCE_MAX)
+        self._tokens = float(TOKENS_MAX)
         self._filled_at_s = now_s
 
     def spend(self, cost: int, now_s: float) -> bool:
@@ -50,7 +50,7 @@ class TokenBucket:
             return True
         # The bucket is refilled only when it is empty.
         elapsed_s, self._filled_at_s = now_s - self._filled_at_s, now_s
-        self._tokens = min(self._tokens + elapsed_s * PATIENCE_PER_SECOND, PATIENCE_MAX)
+        self._tokens = min(self._tokens + elapsed_s * TOKENS_PER_SECOND, TOKENS_MAX)
         return self._tokens >= 0
 
 

@@ -29,7 +29,7 @@ BYTES_MAX: Final = 64 << 20
 WRITES_REMEMBERED: Final = 1024
 """Recent writes that new responses are compared with, because a response may come from a member that lags behind."""
 
-DOUBT_S: Final = 60.0
+LATE_APPLY_S: Final = 60.0
 """A failed write may still be applied within this time.  Meanwhile, responses in its range are not cached."""
 
 EVERYTHING: Final = (b"\0", FROM_KEY)
@@ -53,7 +53,7 @@ class WriteEnd(NamedTuple):
     end: bytes
     revision: int
     """Revision of the acknowledgement; 0 if the write failed."""
-    doubt_until_s: float
+    may_apply_until_s: float
     """End of the time in which a failed write may still be applied; 0 if it succeeded."""
 
 
@@ -121,13 +121,13 @@ class RangeCache:
         *revision* is that of its acknowledgement; None if it failed.
         """
         self.invalidate(key, end)
-        doubt_until_s = self._now_s() + DOUBT_S if revision is None else 0.0
-        self._writes.append(WriteEnd(key, end, revision or 0, doubt_until_s))
+        may_apply_until_s = self._now_s() + LATE_APPLY_S if revision is None else 0.0
+        self._writes.append(WriteEnd(key, end, revision or 0, may_apply_until_s))
         if len(self._writes) > WRITES_REMEMBERED:
             oldest, others = self._writes.popleft(), self._forgotten
             self._forgotten = others._replace(
                 revision=max(others.revision, oldest.revision),
-                doubt_until_s=max(others.doubt_until_s, oldest.doubt_until_s),
+                may_apply_until_s=max(others.may_apply_until_s, oldest.may_apply_until_s),
             )
 
     def invalidate(self, key: bytes, end: bytes = b"") -> None:
@@ -151,7 +151,7 @@ class RangeCache:
     def _may_lack_write(self, read_at: int, key: bytes, end: bytes) -> bool:
         now_s = self._now_s()
         return any(
-            (write.revision > read_at or write.doubt_until_s > now_s) and overlap(key, end, write.key, write.end)
+            (write.revision > read_at or write.may_apply_until_s > now_s) and overlap(key, end, write.key, write.end)
             for write in (self._forgotten, *self._writes)
         )
 

@@ -21,7 +21,7 @@ class Asked(NamedTuple):
 
     client: str
     at: str
-    """The member, and which of its runs."""
+    """The member that served the request, and its restart count."""
     operation: Operation
     began_s: float
     ended_s: float

@@ -636,7 +636,7 @@ def test_a_proposal_on_a_broken_connection_fails_early_if_the_leader_stays() -> 
     raft.propose(1)
     raft.tell(Unreachable(MemberId(2)), Tick(0.0))
     raft.propose(2)
-    for _ in range(proposals.DOUBT_TIMEOUTS * raft.node.config.election_ticks):
+    for _ in range(proposals.BREAK_WAIT_TIMEOUTS * raft.node.config.election_ticks):
         raft.tell(Tick(0.0))
         led_by_two(raft)
     assert dropped(raft) == [([1], TimeoutDueToConnectionLost)]

@@ -16,7 +16,7 @@ from actcd.core.mvcc.store import Store
 from actcd.core.steps import ROWS_PER_STEP, finish
 from actcd.proto.rpc_pb2 import RangeRequest, RangeResponse
 from tests.naive_history import NaiveHistory
-from tests.properties.test_mvcc_store import Book
+from tests.properties.test_mvcc_store import FakeLeases
 
 if TYPE_CHECKING:
     from actcd.core.mvcc.view import View
@@ -43,7 +43,7 @@ REQUESTS = st.builds(
 def filled(*, is_indexed) -> tuple[View, NaiveHistory]:
     """Return a view of a store and its model, with various values and leases. Some keys were written twice."""
     store, model = Store.open(MemoryBackend()), NaiveHistory()
-    kv = KvExecutor(store, Book(set()), ResponseHeaders(0, 0))
+    kv = KvExecutor(store, FakeLeases(set()), ResponseHeaders(0, 0))
     for number in [*range(COUNT), *range(0, COUNT, 7)]:
         key, value, lease = b"%04d" % number, b"v" * (number * 37 % 300), (0, 7, -7)[number % 3]
         kv.put(key, value or b"*" * 9000, lease)

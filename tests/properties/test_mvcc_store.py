@@ -103,7 +103,7 @@ def txns(draw: st.DrawFn, depth: int = 1) -> TxnRequest:
     return TxnRequest(compare=draw(st.lists(COMPARES, max_size=2)), success=branch(), failure=branch())
 
 
-class Book:
+class FakeLeases:
     """A lease store that checks each attachment."""
 
     def __init__(self, attached: set[tuple[int, bytes]]) -> None:
@@ -139,8 +139,8 @@ class StoreMachine(RuleBasedStateMachine):
     def _open(self) -> None:
         self.store = Store.open(self.backend)
         self.index = self.store.applied_index
-        self.book = Book(set(self.store.attached_keys()))
-        self.kv = KvExecutor(self.store, self.book, ResponseHeaders(0, 0))
+        self.lease_store = FakeLeases(set(self.store.attached_keys()))
+        self.kv = KvExecutor(self.store, self.lease_store, ResponseHeaders(0, 0))
         self.announced: list[RevisionEvents] = []
         self.opened_at = self.store.revision
 
@@ -333,7 +333,7 @@ class StoreMachine(RuleBasedStateMachine):
     @invariant()
     def leases_agree(self) -> None:
         attached = {(kv.lease, kv.key) for kv in self.model.live().values() if kv.lease}
-        assert self.book.attached == attached
+        assert self.lease_store.attached == attached
         assert set(self.store.attached_keys()) == attached
 
     @invariant()

@@ -72,7 +72,7 @@ class LeasingKv(Forwarder):
         self._session = LeasingSession(upstream, prefix, namespace, self._seen, log)
         self._owned: dict[bytes, LeaseKey] = {}
         self._acquiring: dict[bytes, bool] = {}
-        """Keys that are being acquired, and whether a write or another proxy has claimed them since."""
+        """Keys that are being acquired, and whether a write or another proxy has asked for them since."""
         self._yielded: dict[bytes, float] = {}
         """Times at which keys were given up or could not be acquired."""
         self._yielding: dict[bytes, int] = {}

@@ -44,7 +44,7 @@ EVERY_KEY: Final = b"\x00"
 
 
 class GrantedLeases:
-    """A lease book that only knows the existing leases."""
+    """A lease store that only knows the existing leases."""
 
     def __init__(self) -> None:
         self.granted: set[int] = set()

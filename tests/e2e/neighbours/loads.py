@@ -3,7 +3,7 @@
 from typing import NamedTuple
 
 from actcd.actors.serve import long_reads
-from actcd.net.http2.flood_protection import PATIENCE_MAX
+from actcd.net.http2.flood_protection import TOKENS_MAX
 from actcd.net.http2.uploads import RESERVED_BYTES_MAX
 from actcd.net.http2.writer import CONGESTED_BYTES, QUEUED_BYTES_MAX
 from actcd.proto import rpc_pb2 as pb
@@ -60,8 +60,8 @@ LOADS = {
         3 * long_reads.RUNNING_MAX,
         keys=(10_000, 10),
     ),
-    "short watches": Load("Watch/Watch", WATCH, 3 * PATIENCE_MAX, 200, "stream"),
-    "single renewals": Load("Lease/LeaseKeepAlive", pb.LeaseKeepAliveRequest(ID=7), 3 * PATIENCE_MAX, 200, "stream"),
+    "short watches": Load("Watch/Watch", WATCH, 3 * TOKENS_MAX, 200, "stream"),
+    "single renewals": Load("Lease/LeaseKeepAlive", pb.LeaseKeepAliveRequest(ID=7), 3 * TOKENS_MAX, 200, "stream"),
     "many streams": Load("Watch/Watch", WATCH, 3000, 200, "kept stream"),
     "stalled watchers": Load(
         "Watch/Watch",

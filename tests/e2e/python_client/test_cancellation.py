@@ -267,7 +267,7 @@ def test_the_programs_call_every_public_coroutine():
     assert {name for name in names if f".{name}" not in source and name[0] != "_"} == {"load"}  # caches call it
 
 
-async def claiming(client, queue):
+async def taking(client, queue):
     """Return a task whose get() has begun to take a value."""
     await client.revision()
     task = asyncio.create_task(queue.get())
@@ -282,7 +282,7 @@ def test_a_value_is_put_back_when_the_program_cancels_all_its_tasks(member):
     with Client(member.endpoint) as other:
         other.queue("last").put("job")
         client = AsyncClient(member.endpoint)
-        assert asyncio.run(claiming(client, client.queue("last"))).cancelled()
+        assert asyncio.run(taking(client, client.queue("last"))).cancelled()
         asyncio.run(client.close())
         assert other.queue("last").get(timeout=0) == b"job"
 
@@ -293,10 +293,10 @@ def test_the_next_get_takes_over_the_value_and_close_puts_one_back(member):
             queue = client.queue("ordered")
             for value in "abc":
                 await queue.put(value)
-            (await claiming(client, queue)).cancel()
+            (await taking(client, queue)).cancel()
             await asyncio.sleep(0)
             assert await queue.get() == b"a"
-            (await claiming(client, queue)).cancel()
+            (await taking(client, queue)).cancel()
 
     asyncio.run(main())
     with Client(member.endpoint) as other:

@@ -39,7 +39,7 @@ def test_conditions_are_never_dropped(mistake):
         ({"headers": {"a": "secret\r\nb: c"}}, "printable ASCII$"),
         ({"headers": {"a": "x" * 20_000}}, "more than"),
         ({"user": "a:b", "token": "c"}, "either a user or a token"),
-        ({"discovery_srv": "example.test"}, "replaces the endpoints"),
+        ({"discovery_srv": "example.test"}, "not both"),
         ({"cert": "-----BEGIN PRIVATE KEY-----\nsecret"}, r"certificate \(PEM in memory\) with the key \(PEM in"),
     ],
 )

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actcd.net.fair_queue import CLAIM_S, TURN_S, FairQueue
+from actcd.net.fair_queue import CREDIT_S, TURN_S, FairQueue
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -114,7 +114,7 @@ def test_a_pause_earns_no_credit() -> None:
     for _ in range(50):
         world.turn()
     for each, before_s in zip(busy, before, strict=True):
-        assert late.spent_s - (each.spent_s - before_s) <= CLAIM_S + 0.003
+        assert late.spent_s - (each.spent_s - before_s) <= CREDIT_S + 0.003
 
 
 def test_new_connections_do_not_starve_old_ones() -> None:

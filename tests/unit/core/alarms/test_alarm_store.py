@@ -14,75 +14,75 @@ ONE, TWO = MemberId(1), MemberId(2)
 
 def test_an_alarm_is_raised_once_per_member() -> None:
     """Activating an active alarm again reports no change."""
-    book = AlarmStore()
-    assert book.activate(ONE, Alarm.NOSPACE)
-    assert not book.activate(ONE, Alarm.NOSPACE)
-    assert book.activate(TWO, Alarm.NOSPACE)
-    assert book.activate(ONE, Alarm.CORRUPT)
+    store = AlarmStore()
+    assert store.activate(ONE, Alarm.NOSPACE)
+    assert not store.activate(ONE, Alarm.NOSPACE)
+    assert store.activate(TWO, Alarm.NOSPACE)
+    assert store.activate(ONE, Alarm.CORRUPT)
 
 
 def test_none_is_no_alarm() -> None:
     """Clients send NONE to ask for all kinds of alarms. Activating it changes nothing."""
-    book = AlarmStore()
-    assert not book.activate(ONE, Alarm.NONE)
-    assert not book.deactivate(ONE, Alarm.NONE)
-    assert book.active() == []
+    store = AlarmStore()
+    assert not store.activate(ONE, Alarm.NONE)
+    assert not store.deactivate(ONE, Alarm.NONE)
+    assert store.active() == []
 
 
 def test_list_all_or_of_one_kind() -> None:
     """Alarms are listed in a fixed order, so that all members return the same list."""
-    book = AlarmStore()
-    book.activate(TWO, Alarm.CORRUPT)
-    book.activate(TWO, Alarm.NOSPACE)
-    book.activate(ONE, Alarm.NOSPACE)
-    assert book.active() == [(ONE, Alarm.NOSPACE), (TWO, Alarm.NOSPACE), (TWO, Alarm.CORRUPT)]
-    assert book.active(Alarm.CORRUPT) == [(TWO, Alarm.CORRUPT)]
+    store = AlarmStore()
+    store.activate(TWO, Alarm.CORRUPT)
+    store.activate(TWO, Alarm.NOSPACE)
+    store.activate(ONE, Alarm.NOSPACE)
+    assert store.active() == [(ONE, Alarm.NOSPACE), (TWO, Alarm.NOSPACE), (TWO, Alarm.CORRUPT)]
+    assert store.active(Alarm.CORRUPT) == [(TWO, Alarm.CORRUPT)]
 
 
 def test_nospace_stops_growth_only() -> None:
     """Deletes and compactions stay allowed, because they free space."""
-    book = AlarmStore()
-    book.activate(TWO, Alarm.NOSPACE)
-    book.check_write()
+    store = AlarmStore()
+    store.activate(TWO, Alarm.NOSPACE)
+    store.check_write()
     with pytest.raises(NoSpace):
-        book.check_growth()
+        store.check_growth()
 
 
 def test_corrupt_stops_every_write_and_comes_first() -> None:
     """Members with different data must not diverge further, so CORRUPT blocks even the writes that free space."""
-    book = AlarmStore()
-    book.activate(ONE, Alarm.NOSPACE)
-    book.activate(ONE, Alarm.CORRUPT)
-    for check in (book.check_write, book.check_growth):
+    store = AlarmStore()
+    store.activate(ONE, Alarm.NOSPACE)
+    store.activate(ONE, Alarm.CORRUPT)
+    for check in (store.check_write, store.check_growth):
         with pytest.raises(CorruptCluster):
             check()
 
 
 def test_writes_go_on_when_the_last_member_is_clear() -> None:
     """NOSPACE holds for the whole cluster until its last member is clear."""
-    book = AlarmStore()
-    book.check_growth()
-    book.activate(ONE, Alarm.NOSPACE)
-    book.activate(TWO, Alarm.NOSPACE)
-    assert book.deactivate(ONE, Alarm.NOSPACE)
-    assert not book.deactivate(ONE, Alarm.NOSPACE)
+    store = AlarmStore()
+    store.check_growth()
+    store.activate(ONE, Alarm.NOSPACE)
+    store.activate(TWO, Alarm.NOSPACE)
+    assert store.deactivate(ONE, Alarm.NOSPACE)
+    assert not store.deactivate(ONE, Alarm.NOSPACE)
     with pytest.raises(NoSpace):
-        book.check_growth()
-    assert book.deactivate(TWO, Alarm.NOSPACE)
-    book.check_growth()
+        store.check_growth()
+    assert store.deactivate(TWO, Alarm.NOSPACE)
+    store.check_growth()
 
 
 @pytest.mark.parametrize("number", [3, 99, -1])
 def test_an_unknown_alarm_is_kept_and_forbids_nothing(number: int) -> None:
     """Clients may send any number. An unknown alarm must not crash the member that applies it."""
-    book = AlarmStore()
-    assert book.activate(ONE, Alarm(number))
-    assert not book.activate(ONE, Alarm(number))
-    assert [(member, int(alarm)) for member, alarm in book.active()] == [(ONE, number)]
-    assert [int(alarm) for _, alarm in book.active(Alarm(number))] == [number]
-    book.check_growth()
-    assert book.deactivate(ONE, Alarm(number))
-    assert book.active() == []
+    store = AlarmStore()
+    assert store.activate(ONE, Alarm(number))
+    assert not store.activate(ONE, Alarm(number))
+    assert [(member, int(alarm)) for member, alarm in store.active()] == [(ONE, number)]
+    assert [int(alarm) for _, alarm in store.active(Alarm(number))] == [number]
+    store.check_growth()
+    assert store.deactivate(ONE, Alarm(number))
+    assert store.active() == []
 
 
 def test_an_alarm_is_a_number() -> None:

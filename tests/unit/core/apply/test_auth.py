@@ -53,7 +53,7 @@ class AuthMember:
 
     def apply(self, identity: AuthInfo = ANONYMOUS, **fields: Any) -> bytes | EtcdError:
         """Apply one request as *identity* and return its outcome."""
-        revision = self.applier.auth.book.rules.revision if identity.revision == CURRENT else identity.revision
+        revision = self.applier.auth.store.rules.revision if identity.revision == CURRENT else identity.revision
         header = RequestHeader(ID=self.log.ids.make(), username=identity.user, auth_revision=revision)
         data = InternalRaftRequest(header=header, **fields).SerializeToString()
         self.applier.apply([self.log.entry(data)], Term(1))
@@ -203,11 +203,11 @@ def test_only_root_administers_whatever_alarm_there_is(
     if alarm is not None:
         member.done(alarm=pb.AlarmRequest(action=pb.AlarmRequest.ACTIVATE, memberID=1, alarm=alarm))
     request = {kind: ADMINISTRATION[kind]}
-    before = member.applier.auth.book.rules
+    before = member.applier.auth.store.rules
     assert member.ended(ANONYMOUS, **request) is UserEmpty
     assert member.ended(USER, **request) is PermissionDenied
     assert member.ended(AuthInfo("gone", CURRENT), **request) is UserNotFound
-    assert member.applier.auth.book.rules is before
+    assert member.applier.auth.store.rules is before
     assert member.ended(AuthInfo("root", 1), **request) is None  # administration ignores the age of a token
 
 
@@ -243,7 +243,7 @@ def test_lists_and_state(member: AuthMember) -> None:
     roles = pb.AuthRoleListResponse.FromString(member.done(ROOT, auth_role_list=pb.AuthRoleListRequest()))
     assert (list(users.users), list(roles.roles)) == (["root", "user"], ["role"])
     status = pb.AuthStatusResponse.FromString(member.done(auth_status=pb.AuthStatusRequest()))
-    assert (status.enabled, status.authRevision) == (True, member.applier.auth.book.rules.revision)
+    assert (status.enabled, status.authRevision) == (True, member.applier.auth.store.rules.revision)
     assert status.header.revision == member.applier.store.revision
     missing = pb.AuthRoleGrantPermissionRequest(name="role")
     assert member.ended(ROOT, auth_role_grant_permission=missing) is PermissionNotGiven
@@ -265,7 +265,7 @@ def test_a_member_that_starts_again_knows_all_of_it(member: AuthMember) -> None:
     """Users, roles, the switch and the auth revision are stored in the same batch as the applied index."""
     member.applier.store.flush()
     again = AuthMember(member.backend)
-    rules, before = again.applier.auth.book.rules, member.applier.auth.book.rules
+    rules, before = again.applier.auth.store.rules, member.applier.auth.store.rules
     assert (rules.enabled, rules.revision) == (before.enabled, before.revision)
     assert (rules.users, rules.roles) == (before.users, before.roles)
     assert rules.users["user"] == User("user", HASH, ("role",))

@@ -67,7 +67,7 @@ def test_names_that_are_not_utf8_are_stored_as_by_etcd():
     stored = dict(applier.store.bucket_items(Bucket.AUTH_USERS))
     assert stored == {b"\xfe": b"\x0a\x01\xfe\x22\x02\x08\x01", b"\xff": b"\x0a\x01\xff\x1a\x02r\xff\x22\x02\x08\x01"}
     assert [encode_user(decode_user(value)) for value in stored.values()] == list(stored.values())
-    assert make_applier(applier.store.backend).auth.book.rules.users == applier.auth.book.rules.users
+    assert make_applier(applier.store.backend).auth.store.rules.users == applier.auth.store.rules.users
 
 
 @pytest.mark.parametrize(

@@ -64,7 +64,7 @@ class Records:
         self.revision = revision
 
 
-def open_book(records: Records) -> AuthStore:
+def open_store(records: Records) -> AuthStore:
     """Return an AuthStore with the contents of *records*."""
     return AuthStore(records, records.enabled, records.revision, records.users.values(), records.roles.values())
 
@@ -72,144 +72,144 @@ def open_book(records: Records) -> AuthStore:
 def filled(*, enabled: bool = True) -> tuple[AuthStore, Records]:
     """Return a store with root, a user, the user's role, and a role without users."""
     records = Records()
-    book = open_book(records)
-    book.add_user("root", b"hash", no_password=False)
-    book.grant_role("root", "root")
-    book.add_user("user", b"hash", no_password=False)
-    book.add_role("role")
-    book.add_role("spare")
-    book.grant_permission("role", Permission(READ, b"k"))
-    book.grant_role("user", "role")
+    store = open_store(records)
+    store.add_user("root", b"hash", no_password=False)
+    store.grant_role("root", "root")
+    store.add_user("user", b"hash", no_password=False)
+    store.add_role("role")
+    store.add_role("spare")
+    store.grant_permission("role", Permission(READ, b"k"))
+    store.grant_role("user", "role")
     if enabled:
-        book.enable()
-    return book, records
+        store.enable()
+    return store, records
 
 
 CHANGES: dict[str, Change] = {
-    "add user": lambda book: book.add_user("new", b"hash", no_password=False),
-    "delete user": lambda book: book.delete_user("user"),
-    "change password": lambda book: book.change_password("user", b"other"),
-    "grant role": lambda book: book.grant_role("user", "spare"),
-    "grant the root role, which is not there": lambda book: book.grant_role("user", "root"),
-    "revoke role": lambda book: book.revoke_role("user", "role"),
-    "add role": lambda book: book.add_role("new"),
-    "delete role": lambda book: book.delete_role("role"),
-    "grant permission": lambda book: book.grant_permission("role", Permission(WRITE, b"w")),
-    "grant it again": lambda book: book.grant_permission("role", Permission(READ, b"k")),
-    "revoke permission": lambda book: book.revoke_permission("role", b"k", b""),
-    "disable": lambda book: book.disable(),
+    "add user": lambda store: store.add_user("new", b"hash", no_password=False),
+    "delete user": lambda store: store.delete_user("user"),
+    "change password": lambda store: store.change_password("user", b"other"),
+    "grant role": lambda store: store.grant_role("user", "spare"),
+    "grant the root role, which is not there": lambda store: store.grant_role("user", "root"),
+    "revoke role": lambda store: store.revoke_role("user", "role"),
+    "add role": lambda store: store.add_role("new"),
+    "delete role": lambda store: store.delete_role("role"),
+    "grant permission": lambda store: store.grant_permission("role", Permission(WRITE, b"w")),
+    "grant it again": lambda store: store.grant_permission("role", Permission(READ, b"k")),
+    "revoke permission": lambda store: store.revoke_permission("role", b"k", b""),
+    "disable": lambda store: store.disable(),
 }
 NO_CHANGES: dict[str, Change] = {
-    "grant a role that is held": lambda book: book.grant_role("user", "role"),
-    "enable again": lambda book: book.enable(),
+    "grant a role that is held": lambda store: store.grant_role("user", "role"),
+    "enable again": lambda store: store.enable(),
 }
 
 
 @pytest.mark.parametrize("name", [*CHANGES, *NO_CHANGES])
 def test_the_auth_revision_counts_changes(name: str) -> None:
     """Each change makes all older signed tokens invalid, so a request that changes nothing must not count."""
-    book, records = filled()
-    before, rules = book.rules.revision, book.rules
-    (CHANGES | NO_CHANGES)[name](book)
+    store, records = filled()
+    before, rules = store.rules.revision, store.rules
+    (CHANGES | NO_CHANGES)[name](store)
     counted = int(name in CHANGES)
-    assert book.rules.revision == before + counted
+    assert store.rules.revision == before + counted
     assert records.revision == before + counted
-    assert (book.rules is rules) is not counted
+    assert (store.rules is rules) is not counted
 
 
 @pytest.mark.parametrize("name", [*CHANGES, *NO_CHANGES])
 def test_a_restarted_member_knows_every_change(name: str) -> None:
     """A restarted member must know the same users, roles and revision."""
-    book, records = filled()
-    (CHANGES | NO_CHANGES)[name](book)
-    again = open_book(records)
-    assert again.rules.users == book.rules.users
-    assert again.rules.roles == book.rules.roles
-    assert (again.rules.revision, again.enabled) == (book.rules.revision, book.enabled)
+    store, records = filled()
+    (CHANGES | NO_CHANGES)[name](store)
+    again = open_store(records)
+    assert again.rules.users == store.rules.users
+    assert again.rules.roles == store.rules.roles
+    assert (again.rules.revision, again.enabled) == (store.rules.revision, store.enabled)
 
 
 @pytest.mark.parametrize(
     ("change", "error"),
     [
-        (lambda book: book.add_user("", b"", no_password=True), UserEmpty),
-        (lambda book: book.add_user("user", b"", no_password=True), UserAlreadyExists),
-        (lambda book: book.delete_user("none"), UserNotFound),
-        (lambda book: book.delete_user("root"), InvalidAuthManagement),
-        (lambda book: book.change_password("none", b""), UserNotFound),
-        (lambda book: book.grant_role("none", "role"), UserNotFound),
-        (lambda book: book.grant_role("user", "none"), RoleNotFound),
-        (lambda book: book.revoke_role("none", "role"), UserNotFound),
-        (lambda book: book.revoke_role("user", "spare"), RoleNotGranted),
-        (lambda book: book.revoke_role("root", "root"), InvalidAuthManagement),
-        (lambda book: book.user("none"), UserNotFound),
-        (lambda book: book.role("none"), RoleNotFound),
-        (lambda book: book.add_role(""), RoleEmpty),
-        (lambda book: book.add_role("role"), RoleAlreadyExists),
-        (lambda book: book.delete_role("none"), RoleNotFound),
-        (lambda book: book.delete_role("root"), InvalidAuthManagement),
-        (lambda book: book.grant_permission("none", Permission(READ, b"k")), RoleNotFound),
-        (lambda book: book.grant_permission("role", Permission(READ, b"")), InvalidAuthManagement),
-        (lambda book: book.grant_permission("role", Permission(READ, b"b", b"a")), InvalidAuthManagement),
-        (lambda book: book.revoke_permission("none", b"k", b""), RoleNotFound),
-        (lambda book: book.revoke_permission("role", b"k", b"l"), PermissionNotGranted),
+        (lambda store: store.add_user("", b"", no_password=True), UserEmpty),
+        (lambda store: store.add_user("user", b"", no_password=True), UserAlreadyExists),
+        (lambda store: store.delete_user("none"), UserNotFound),
+        (lambda store: store.delete_user("root"), InvalidAuthManagement),
+        (lambda store: store.change_password("none", b""), UserNotFound),
+        (lambda store: store.grant_role("none", "role"), UserNotFound),
+        (lambda store: store.grant_role("user", "none"), RoleNotFound),
+        (lambda store: store.revoke_role("none", "role"), UserNotFound),
+        (lambda store: store.revoke_role("user", "spare"), RoleNotGranted),
+        (lambda store: store.revoke_role("root", "root"), InvalidAuthManagement),
+        (lambda store: store.user("none"), UserNotFound),
+        (lambda store: store.role("none"), RoleNotFound),
+        (lambda store: store.add_role(""), RoleEmpty),
+        (lambda store: store.add_role("role"), RoleAlreadyExists),
+        (lambda store: store.delete_role("none"), RoleNotFound),
+        (lambda store: store.delete_role("root"), InvalidAuthManagement),
+        (lambda store: store.grant_permission("none", Permission(READ, b"k")), RoleNotFound),
+        (lambda store: store.grant_permission("role", Permission(READ, b"")), InvalidAuthManagement),
+        (lambda store: store.grant_permission("role", Permission(READ, b"b", b"a")), InvalidAuthManagement),
+        (lambda store: store.revoke_permission("none", b"k", b""), RoleNotFound),
+        (lambda store: store.revoke_permission("role", b"k", b"l"), PermissionNotGranted),
     ],
 )
 def test_a_refusal_changes_nothing(change: Change, error: type[EtcdError]) -> None:
     """Every member rejects the same requests, without a trace."""
-    book, records = filled()
-    before = book.rules
+    store, records = filled()
+    before = store.rules
     with pytest.raises(error):
-        change(book)
-    assert book.rules is before
+        change(store)
+    assert store.rules is before
     assert records.revision == before.revision
 
 
 def test_enabling_needs_a_root_that_can_undo_it() -> None:
     """Without a root user, auth could never be administered again."""
-    book = open_book(Records())
+    store = open_store(Records())
     with pytest.raises(RootUserNotExist):
-        book.enable()
-    book.add_user("root", b"hash", no_password=False)
+        store.enable()
+    store.add_user("root", b"hash", no_password=False)
     with pytest.raises(RootRoleNotExist):
-        book.enable()
-    book.grant_role("root", "root")
-    book.enable()
-    assert book.enabled
+        store.enable()
+    store.grant_role("root", "root")
+    store.enable()
+    assert store.enabled
 
 
 def test_root_may_be_touched_while_auth_is_off() -> None:
     """Only enabled auth needs a root user."""
-    book, _ = filled(enabled=False)
-    book.revoke_role("root", "root")
-    book.delete_user("root")
-    assert book.user_names() == ["user"]
+    store, _ = filled(enabled=False)
+    store.revoke_role("root", "root")
+    store.delete_user("root")
+    assert store.user_names() == ["user"]
 
 
 def test_a_deleted_role_is_revoked_from_its_users() -> None:
     """A role that is created again under the same name has no users."""
-    book, _ = filled()
-    book.delete_role("role")
-    assert book.user("user").roles == ()
-    book.add_role("role")
-    assert book.user("user").roles == ()
+    store, _ = filled()
+    store.delete_role("role")
+    assert store.user("user").roles == ()
+    store.add_role("role")
+    assert store.user("user").roles == ()
 
 
 def test_a_user_without_password_never_gets_one() -> None:
     """The user logs in with a certificate. A password would be a second way in."""
-    book, _ = filled()
-    book.add_user("ghost", b"hash", no_password=True)
-    book.change_password("ghost", b"hash")
-    assert book.user("ghost") == User("ghost", b"", no_password=True)
+    store, _ = filled()
+    store.add_user("ghost", b"hash", no_password=True)
+    store.change_password("ghost", b"hash")
+    assert store.user("ghost") == User("ghost", b"", no_password=True)
 
 
 def test_a_grant_on_the_same_range_changes_its_type() -> None:
     """A grant with fewer rights must remove the others."""
-    book, _ = filled()
-    book.grant_permission("role", Permission(READWRITE, b"a", b"c"))
-    book.grant_permission("role", Permission(READWRITE, b"k", b"m"))
-    book.grant_permission("role", Permission(WRITE, b"k"))
-    book.grant_permission("role", Permission(READ, b"a", b"c"))
-    assert book.role("role").permissions == (
+    store, _ = filled()
+    store.grant_permission("role", Permission(READWRITE, b"a", b"c"))
+    store.grant_permission("role", Permission(READWRITE, b"k", b"m"))
+    store.grant_permission("role", Permission(WRITE, b"k"))
+    store.grant_permission("role", Permission(READ, b"a", b"c"))
+    assert store.role("role").permissions == (
         Permission(READ, b"a", b"c"),
         Permission(WRITE, b"k"),
         Permission(READWRITE, b"k", b"m"),
@@ -218,28 +218,28 @@ def test_a_grant_on_the_same_range_changes_its_type() -> None:
 
 def test_a_second_range_from_the_same_key_is_added() -> None:
     """As in etcd, which compares with the first permission on the key only: the earlier grant still counts."""
-    book, _ = filled()
+    store, _ = filled()
     for permission in (Permission(WRITE, b"a", b"c"), Permission(READWRITE, b"a"), Permission(READ, b"a")):
-        book.grant_permission("role", permission)
-    assert book.role("role").permissions[:3] == (
+        store.grant_permission("role", permission)
+    assert store.role("role").permissions[:3] == (
         Permission(WRITE, b"a", b"c"),
         Permission(READWRITE, b"a"),
         Permission(READ, b"a"),
     )
-    book.revoke_permission("role", b"a", b"")
-    assert book.role("role").permissions[:2] == (Permission(WRITE, b"a", b"c"), Permission(READ, b"k"))
+    store.revoke_permission("role", b"a", b"")
+    assert store.role("role").permissions[:2] == (Permission(WRITE, b"a", b"c"), Permission(READ, b"k"))
 
 
 def test_names_come_sorted() -> None:
     """All members return the same order, however the names were added."""
-    book = open_book(Records())
+    store = open_store(Records())
     for name in ("b", "ä", "a", "Z"):
-        book.add_user(name, b"", no_password=True)
-        book.add_role(name)
-    assert book.user_names() == book.role_names() == ["Z", "a", "b", "ä"]
+        store.add_user(name, b"", no_password=True)
+        store.add_role(name)
+    assert store.user_names() == store.role_names() == ["Z", "a", "b", "ä"]
     for role in ("b", "a"):
-        book.grant_role("Z", role)
-    assert book.user("Z").roles == ("a", "b")
+        store.grant_role("Z", role)
+    assert store.user("Z").roles == ("a", "b")
 
 
 @pytest.mark.parametrize(

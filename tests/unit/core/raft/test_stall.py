@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from actcd.core.raft.fitness import TENURE_TIMEOUTS
+from actcd.core.raft.fitness import COOLDOWN_TIMEOUTS
 from actcd.core.raft.messages import NO_NODE, MessageType
 from actcd.core.raft.role import ProposeResult, Role
 from tests.unit.core.raft.nodes import acknowledge, make_leader, make_node, message
@@ -73,10 +73,10 @@ def test_a_single_better_voter_takes_over_late() -> None:
     assert successors(node, 10, working=(2,)) == [2]
 
 
-def test_a_slow_leader_stays_for_a_tenure_after_a_transfer() -> None:
+def test_a_slow_leader_stays_for_a_cooldown_after_a_transfer() -> None:
     """Otherwise slowness that follows the leadership would make it flap."""
     node = make_leader()
-    assert not successors(node, TENURE_TIMEOUTS * 10 - 1, (2, 3), lambda: node.report_late(2))
+    assert not successors(node, COOLDOWN_TIMEOUTS * 10 - 1, (2, 3), lambda: node.report_late(2))
     assert successors(node, 100, (2, 3), lambda: node.report_late(2)) == [2]
 
 

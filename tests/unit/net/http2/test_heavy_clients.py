@@ -83,7 +83,7 @@ def test_stalled_streams_are_no_congestion_for_other_calls():
 
 def test_cancelling_streams_is_no_flood():
     client = FrameClient()
-    for first in range(1, 4 * guard.PATIENCE_MAX, 200):
+    for first in range(1, 4 * guard.TOKENS_MAX, 200):
         ids = range(first, first + 200, 2)
         client.feed(*(client.headers(each, path="Stream") for each in ids))
         client.feed(*(frames.reset_frame(each, ErrorCode.CANCEL) for each in ids))
@@ -95,7 +95,7 @@ def test_with_tls_only_a_flood_of_pings_ends_the_connection(monkeypatch):
     client, ping = FrameClient(), frame(frames.PING, 0, 0, bytes(8))
     client.feed(ping * 100)
     assert [each.kind for each in client.received()] == [frames.PING] * 100
-    client.feed(ping * guard.PATIENCE_MAX)
+    client.feed(ping * guard.TOKENS_MAX)
     assert client.goaway()[0] == ErrorCode.ENHANCE_YOUR_CALM
 
 

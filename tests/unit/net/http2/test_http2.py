@@ -233,7 +233,7 @@ def test_frames_that_grpc_go_tolerates_disturb_no_call(name):
 @pytest.mark.parametrize("name", [name for name in TOLERATED if "idle" in name])
 def test_a_flood_of_frames_on_idle_streams_ends_the_connection(name):
     client = FrameClient()
-    client.feed(TOLERATED[name] * 2 * guard.PATIENCE_MAX)
+    client.feed(TOLERATED[name] * 2 * guard.TOKENS_MAX)
     assert client.goaway()[0] == ErrorCode.ENHANCE_YOUR_CALM
 
 
@@ -533,7 +533,7 @@ def test_concurrent_streams_limit() -> None:
 def test_rapid_reset() -> None:
     """CVE-2023-44487: a client that opens and resets streams without end loses its connection."""
     client = FrameClient()
-    for number in range(2 * guard.PATIENCE_MAX):
+    for number in range(2 * guard.TOKENS_MAX):
         stream_id = 2 * number + 1
         client.feed(client.headers(stream_id, path="Hold"), data(stream_id, b""), frames.reset_frame(stream_id, 8))
         if client.transport.sent_eof:
@@ -541,7 +541,7 @@ def test_rapid_reset() -> None:
     goaway = client.goaway()
     assert goaway is not None
     assert goaway[0] == ErrorCode.ENHANCE_YOUR_CALM
-    assert guard.PATIENCE_MAX - 100 < number <= guard.PATIENCE_MAX
+    assert guard.TOKENS_MAX - 100 < number <= guard.TOKENS_MAX
     assert all(call.done for call, _ in client.service.held)
 
 
@@ -577,7 +577,7 @@ def test_floods(name: str) -> None:
     """Frames that cost the server time without a purpose are tolerated only in small numbers."""
     client = FrameClient()
     client.feed(client.headers(1, path="Stream"), client.headers(3), data(3, b""))
-    for _ in range(guard.PATIENCE_MAX // 100 + 2):
+    for _ in range(guard.TOKENS_MAX // 100 + 2):
         client.feed(FLOODS[name] * 100)
     goaway = client.goaway()
     assert goaway is not None
@@ -590,7 +590,7 @@ def test_settings_cost_more_with_many_streams() -> None:
     count = 4000
     client.feed(*(client.headers(2 * number + 1, path="Stream") for number in range(count)))
     change = frames.settings_frame({frames.SETTINGS_INITIAL_WINDOW_SIZE: 1})
-    allowed = guard.PATIENCE_MAX // (guard.SETTINGS_COST + count // guard.STREAMS_PER_SETTINGS_COST)
+    allowed = guard.TOKENS_MAX // (guard.SETTINGS_COST + count // guard.STREAMS_PER_SETTINGS_COST)
     client.feed(change * (allowed - 1))
     assert client.goaway() is None
     client.feed(change * 2)
@@ -625,7 +625,7 @@ def test_oversized_headers_without_end() -> None:
     client = FrameClient()
     large = encode_literal(b"a", b"b" * 16_000) * 4 + encode_literal(b"a", b"b" * 2000)
     first, rest = large[:16_000], [large[at : at + 16_000] for at in range(16_000, len(large), 16_000)]
-    allowed = (guard.PATIENCE_MAX - guard.SETTINGS_COST - 1) // (guard.OVERSIZED_COST + len(rest))
+    allowed = (guard.TOKENS_MAX - guard.SETTINGS_COST - 1) // (guard.OVERSIZED_COST + len(rest))
 
     def request(number: int) -> list[bytes]:
         more = [frame(frames.CONTINUATION, 0, 2 * number + 1, piece) for piece in rest[:-1]]
@@ -645,7 +645,7 @@ def test_provoked_resets_count_as_the_clients() -> None:
     """CVE-2025-8671: provoking the server's resets without end has the same consequence as sending resets."""
     client = FrameClient()
     nothing = frame(frames.WINDOW_UPDATE, 0, 1, bytes(4))
-    for number in range(guard.PATIENCE_MAX // 100 + 1):
+    for number in range(guard.TOKENS_MAX // 100 + 1):
         ids = range(200 * number + 1, 200 * (number + 1), 2)
         client.feed(*(client.headers(each) + nothing[:5] + each.to_bytes(4, "big") + nothing[9:] for each in ids))
     goaway = client.goaway()

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from actcd.core.errors import Compacted
 from actcd.proto.rpc_pb2 import RangeRequest
-from actcd.proxy.grpcproxy.cache import DOUBT_S, WRITES_REMEMBERED, RangeCache, overlap
+from actcd.proxy.grpcproxy.cache import LATE_APPLY_S, WRITES_REMEMBERED, RangeCache, overlap
 
 
 def request(key: bytes = b"k", end: bytes = b"", **more: int | bool) -> RangeRequest:
@@ -82,13 +82,13 @@ def test_a_failed_write_may_still_be_applied() -> None:
     cache.written(b"k", b"", None)
     filled(request(), request(b"other"), cache=cache)
     assert (cache.find(request()), cache.find(request(b"other"))) == (None, b"answer")
-    clock.now_s += DOUBT_S + 1
+    clock.now_s += LATE_APPLY_S + 1
     assert filled(request(), cache=cache).find(request()) == b"answer"
     for _ in range(WRITES_REMEMBERED + 1):
         cache.written(b"x", b"", None)
     filled(request(b"third"), cache=cache)
     assert cache.find(request(b"third")) is None
-    clock.now_s += DOUBT_S + 1
+    clock.now_s += LATE_APPLY_S + 1
     assert filled(request(b"third"), cache=cache).find(request(b"third")) == b"answer"
 
 
