@@ -18,12 +18,13 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 TURN_S: Final = 0.002
-"""Time for clients' input in one turn of the event loop.  A piece that has begun is finished, and at least one waiting
-connection is served in each turn."""
+"""Seconds for clients' input in one turn of the event loop.  A piece that has begun is finished, and at least one
+waiting connection is served in each turn."""
 
 FLOOD_WEIGHT: Final = 8
-"""A piece after which its connection has more input counts this many times for the turn.  Requests cause several times
-the work of reading them, and a light client waits for that work in each of the turns that its own request takes."""
+"""Factor on the time of a piece, as counted against TURN_S, if its connection has more input.  Requests cause several
+times the work of reading them, and a light client waits for that work in each of the turns that its own request
+takes."""
 
 HURRIED_TURN_S: Final = 0.008
 HURRY_S: Final = 5.0
@@ -43,7 +44,8 @@ class QueuedConnection(Protocol):
     """A connection with unhandled input."""
 
     used_s: float
-    """Time that its input has taken, raised after idle periods (see CREDIT_S).  Only FairQueue writes it."""
+    """Seconds that the connection's input has taken, raised after idle periods (see CREDIT_S).  Only FairQueue writes
+    it."""
     queued: bool
     """Whether it waits in the queue.  Only FairQueue writes it."""
 
@@ -74,7 +76,10 @@ class FairQueue:
         self._spent_s = 0.0
 
     def hurry(self) -> None:
-        """Read faster than requests are served, because they expire unseen in a socket.  Services drop late ones."""
+        """Read faster than requests are served, for HURRY_S.
+
+        Otherwise requests expire unread in a socket.  Once they are read, the services drop the late ones.
+        """
         self._hurried_until_s = self._now() + HURRY_S
 
     def is_hurried(self, now_s: float) -> bool:

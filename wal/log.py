@@ -113,7 +113,7 @@ class WriteAheadLog:
         segment_size_bytes: int,
         max_wals: int,
     ) -> None:
-        """Use `create` or `open` instead, which open the *segments*."""
+        """For `create` and `open`, which open the *segments*."""
         self._folder = folder
         self._fs = fs
         self._metadata = metadata
@@ -272,7 +272,7 @@ class WriteAheadLog:
 
     @property
     def waits_for_disk(self) -> bool:
-        """Whether syncs take time. Those of files that the system writes at its own time do not."""
+        """Whether syncs wait for the disk. They do not if the system writes the files whenever it chooses."""
         return self._tail.descriptor >= 0
 
     def synced(self, error: OSError | None) -> None:
@@ -329,7 +329,10 @@ class WriteAheadLog:
         return self._needless(self._max_wals)
 
     def take_needless(self) -> list[Path]:
-        """Return all closed segments for remove(), unless the last call has, or *max_wals* keeps all."""
+        """Return all closed segments for remove().
+
+        Return none if no segment was closed since the last call, or if *max_wals* keeps all.
+        """
         taken, self._taken_below = self._taken_below, self._segments[0].name.sequence
         return self._needless(1) if taken != self._taken_below else []
 

@@ -63,13 +63,13 @@ class WriteBatch:
 
 
 class WriteScheduler:
-    """The state described above. Each method is a transition or returns a part of the state."""
+    """The batches and snapshots that wait to be written. Each method is a transition or returns a part of the state."""
 
     def __init__(self, hard_state: HardState) -> None:
         """*hard_state* is the last one in the log."""
         self._hard_state = hard_state
         self._staged: deque[WriteBatch] = deque([WriteBatch()])
-        """Never empty: new entries are added to the last batch."""
+        """The batches that wait to be written. There is always one, because new entries are added to the last."""
         self._writing: WriteBatch | None = None
         self._files: deque[Snapshot] = deque()
         """Requested snapshots. While *saving*, the file of the first one is being written."""

@@ -86,7 +86,8 @@ SHARE_S: Final = 1.0
 """Time over which the share of this member's own requests is averaged."""
 
 _HANDLED_DURING_INSTALL: Final = (Reply, Tick, _WriteDue, LocalQuery, ReportStoreSize, Collect)
-"""On a full disk, an installation may take hours. Questions are answered from the state before it."""
+"""Messages that are handled while a snapshot replaces the store, which may take hours on a full disk. Questions are
+answered from the state before the snapshot."""
 
 
 @final
@@ -259,7 +260,10 @@ class ApplyActor(NodeActor[_Message]):
         return not self._writer.full and not self._subscribers.are_behind
 
     def _apply(self) -> Steps[None]:
-        """Apply the waiting entries. The job ends with an entry that takes several steps, so that it can be written."""
+        """Apply the waiting entries.
+
+        The job ends after an entry that has taken several steps, so that its changes can be written.
+        """
         entries = self._entries
         while entries and self._next_install is None and self._may_apply():
             if self._compaction.is_behind():
@@ -280,7 +284,7 @@ class ApplyActor(NodeActor[_Message]):
             except Exception as error:
                 raise EntryFailed(entry, error) from error
             self._unannounced.append(entry)
-            if began_s:  # only a backlog needs the share
+            if began_s:  # the share of own requests matters only with a backlog
                 weight = min((self._clock.monotonic_s() - began_s) / SHARE_S, 1.0)
                 self._subscribers.own_share += weight * (int(self._applier.is_last_own) - self._subscribers.own_share)
             if is_large:

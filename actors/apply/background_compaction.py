@@ -29,14 +29,16 @@ if TYPE_CHECKING:
     from actcd.core.types import RequestId
 
 HASHES_WAITING_MAX: Final = 3
-"""With more compactions behind the one that is being hashed, the oldest gets no hash. Each keeps a view open."""
+"""Maximum number of compactions that wait for their hash, because each keeps a view open. Beyond it, the oldest gets no
+hash."""
 
 
 SCANNED_PER_PUT: Final = 2
 """A running compaction scans at least this many revisions for each new put: one for the put, one for its deletion."""
 
 OWED_MAX = 4000
-"""Entries wait while a compaction is more revisions behind that pace. Its batches alone keep up with lighter loads."""
+"""Maximum number of revisions by which a compaction may fall behind the pace of SCANNED_PER_PUT. Beyond it, entries
+wait. Under lighter loads, the compaction's regular batches keep up."""
 
 
 class CompactionRate(NamedTuple):
@@ -84,7 +86,7 @@ class BackgroundCompaction:
         """Return whether further entries have to wait for `catch_up`. Call it before each one."""
         compaction = self._applier.store.compaction
         puts_count, scanned_count = self._applier.operation_counts.puts, compaction.scanned_count
-        if compaction.running:  # the counts begin anew when a snapshot replaces the store
+        if compaction.running:  # the counts restart when a snapshot replaces the store
             owed_count = SCANNED_PER_PUT * (puts_count - self._puts_count) - max(scanned_count - self._scanned_count, 0)
             self._owed_count = max(self._owed_count + owed_count, 0)
         else:

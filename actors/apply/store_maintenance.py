@@ -46,7 +46,7 @@ class Defragmented(NamedTuple):
 
 
 class StoreMaintenance:
-    """Belongs to ApplyActor. All times are monotonic seconds."""
+    """Starts the maintenance jobs on workers. Belongs to ApplyActor. All times are monotonic seconds."""
 
     def __init__(
         self,
@@ -74,7 +74,7 @@ class StoreMaintenance:
         self._readers_since_s: float | None = None
         """The time at which a defragmentation started to wait for old views."""
         self._newest_reader = 0
-        """The newest snapshot at that time."""
+        """The newest open snapshot of the backend at the start of that wait."""
 
     def tick(self, now_s: float) -> None:
         """Start the maintenance that is due."""

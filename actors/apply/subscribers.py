@@ -58,7 +58,7 @@ class CaughtUp:
 
 
 class Subscribers:
-    """Belongs to ApplyActor. New observers receive the current state immediately."""
+    """The observers of the applied state. Belongs to ApplyActor. New ones receive the current state immediately."""
 
     def __init__(
         self, applier: Applier, dispatcher: Dispatcher, owner: Address[CaughtUp], logger: structlog.stdlib.BoundLogger
@@ -74,7 +74,7 @@ class Subscribers:
         self._rules = applier.auth.store.rules
         """The rules that the observers received last."""
         self._waiters: dict[int, Address[Completed]] = {}
-        """By the owner number in their request ids."""
+        """The actors that wait for results, by the owner number in their request ids."""
         self._inline_owners: set[int] = set()
         """Owners whose actors run on this thread."""
         self._on_deferred: dict[int, Address[CompletionDeferred]] = {}
@@ -88,7 +88,7 @@ class Subscribers:
         self.pins_views = False
         """Whether an observer of views or changes has another thread."""
         self._unconfirmed_count = 0
-        """The number of batches that these observers may not have handled yet."""
+        """The number of batches that observers on other threads may not have handled yet."""
 
     def add(self, subscription: Subscription) -> None:
         """Register an observer, and send it the current state."""
@@ -137,7 +137,10 @@ class Subscribers:
             observer.tell(published)
 
     def renew_views(self) -> None:
-        """Send the current view to all observers. Their pinned ones keep written rows in memory, and obsolete files."""
+        """Send the current view to all observers.
+
+        Their old pinned views keep written rows in memory, and obsolete files on the disk.
+        """
         view = self.view()
         self.tell_changes((), view)
         self.publish(view)
@@ -252,7 +255,7 @@ class Subscribers:
     def replace_watched_view(self) -> None:
         """Give the observers of changes the current view immediately, because the earlier ones become unreadable.
 
-        Their jobs may otherwise run before their next messages.
+        Through a mailbox it could come too late: an observer's jobs may run before its next message.
         """
         current = RevisionsApplied((), self.view(), self.term)
         for observer in self._changes:

@@ -56,7 +56,7 @@ class ObserveOutcomes(NamedTuple):
     owner: int
     waiter: Address[Completed]
     on_deferred: Address[CompletionDeferred] | None = None
-    """Is notified of the requests that take longer."""
+    """Receives the ids of requests whose results wait for background work."""
 
 
 class ObserveChanges(NamedTuple):

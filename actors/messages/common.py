@@ -38,13 +38,16 @@ class ConfigUpdate(NamedTuple):
 
     config: Config
     extensions: Sequence[Any] = ()
-    """The loaded entries of *config*, for the daemon."""
+    """The extensions that were loaded for *config*. Only the daemon reads them."""
     refusal: str = ""
     """Why the file is refused at present; empty if it is not."""
 
 
 class Barrier(NamedTuple):
-    """Send *after*, which shows that the receiver has handled all earlier messages. NodeActor does it for any actor."""
+    """Send *after*, which shows that the receiver has handled all earlier messages.
+
+    NodeActor handles this message for all actors.
+    """
 
     after: AnyDelivery
 

@@ -17,7 +17,7 @@ class ObserveDiskSpace(NamedTuple):
 
     observer: Address[DiskSpaceUpdate]
     writes: bool = True
-    """Whether it accepts writes. Such observers share the space."""
+    """Whether the observer accepts writes. The available space is divided among such observers."""
 
 
 class DiskFullUpdate(NamedTuple):
@@ -40,7 +40,7 @@ class StoreSizeUpdate(NamedTuple):
     size_bytes: int
     rewriting_bytes: int
     lacks_space: bool = False
-    """Whether its changes cannot be written."""
+    """Whether the disk has no space for the store's changes."""
 
 
 SpaceMessage = ObserveDiskSpace | StoreSizeUpdate | DiskFullUpdate | UnappliedEntries | Reply | Tick | Collect

@@ -288,9 +288,9 @@ class CloseStream(NamedTuple):
 
 
 class Ack(NamedTuple):
-    """An extension has handled a message: *size_bytes* of the stream *token*, or a message without a stream for 0.
+    """An extension has handled a message of *size_bytes* on the stream *token*.
 
-    A client's stream is identified by its ticket, which is negative.
+    *token* is 0 for a message without a stream. For a client's stream, it is the negated ticket.
     """
 
     instance: int
@@ -351,13 +351,13 @@ class RestartExtension(NamedTuple):
 
 
 class StillStopping(NamedTuple):
-    """The time for the end of this instance is over."""
+    """The time limit for stopping this instance is over."""
 
     instance: int
 
 
 class StillStarting(NamedTuple):
-    """The time for the start of this instance is over."""
+    """The time in which this instance should have finished its setup is over."""
 
     instance: int
 
@@ -473,7 +473,7 @@ class RegistryRead(NamedTuple):
 
 
 class ScrapeTimeout(NamedTuple):
-    """The scrape *number* waits no longer for registries."""
+    """The scrape *number* has timed out: respond without the registries that are still missing."""
 
     number: int
 
@@ -558,7 +558,7 @@ class InstanceBegan(NamedTuple):
     instance: int
     extension: Address[TrackedMessage]
     metadata: Mapping[str, str]
-    """For each of them."""
+    """The gRPC metadata of each call and stream."""
 
 
 class InstanceEnded(NamedTuple):

@@ -19,4 +19,5 @@ class Configure(NamedTuple):
 
     kinds: Mapping[int, ExtensionSpec]
     announcements: Sequence[AnyDelivery] = ()
-    """Sent first, so that a listener has the new guards before any verdict of theirs: a number can change its owner."""
+    """Messages that announce the new guards to the listeners. They are sent before any verdict of these guards, because
+    a number can pass to another extension."""

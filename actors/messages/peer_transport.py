@@ -49,7 +49,8 @@ class PeerRequest(NamedTuple):
     timeout_s: float
     content_type: str = "application/protobuf"
     lane: str = ""
-    """For small requests that come in crowds, and are safe to repeat: each lane has its own pipelined connections."""
+    """Names a set of pipelined connections, for small and frequent requests that are safe to repeat; empty for
+    others."""
 
 
 class PeerResponse(NamedTuple):

@@ -29,7 +29,7 @@ class Propose(NamedTuple):
     proposals: Sequence[tuple[RequestId, bytes]]
     refuse_to: Address[ProposalsDropped]
     led_term: Term | None = None
-    """For proposals that only the leader of this term may make. They are rejected if this member does not lead the
+    """If set, only the leader of this term may make these proposals. They are rejected if this member does not lead the
     term, and never forwarded."""
 
 

@@ -45,7 +45,7 @@ class Decided(NamedTuple):
 
 
 class Waiting(NamedTuple):
-    """To the process: what this seat waits for; empty if nothing."""
+    """To the process: the reason why this seat waits; empty if it does not."""
 
     reason: str
 

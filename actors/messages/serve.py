@@ -56,7 +56,8 @@ class LagUpdate(NamedTuple):
 
     standing: Standing
     backlog_s: float = 0.0
-    """This member's, or that of a majority if it is longer. So the fastest member does not leave the others behind."""
+    """How long synced entries wait to be applied: on this member, or on a majority if that is longer. The majority
+    counts so that the fastest member does not leave the others behind."""
 
 
 class ReadIndexResult(NamedTuple):
@@ -88,7 +89,7 @@ class AuthUpdate(NamedTuple):
 
 
 class TokensUsed(NamedTuple):
-    """From a ServeActor through ApplyActor: one listener received these tokens, so all listeners extend their life."""
+    """From a ServeActor through ApplyActor: one listener received these tokens, so all listeners renew them."""
 
     used_s: Mapping[str, float]
     """Times of use in monotonic seconds."""
@@ -107,9 +108,9 @@ class DiskSpaceUpdate(NamedTuple):
     """From DiskSpaceActor: the available disk space until the next measurement."""
 
     growth_bytes: int
-    """For requests that make the store grow."""
+    """Space for requests that make the store grow."""
     entries_bytes: int
-    """For any other requests, including the tombstones that they cause."""
+    """Space for any other requests, including the tombstones that they cause."""
 
     @property
     def takes_entries(self) -> bool:

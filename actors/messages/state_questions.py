@@ -1,7 +1,8 @@
 """Questions about the applied state, for LocalQuery. They are rare, and a view cannot answer them.
 
-Only ApplyActor calls `answer`, which changes nothing, and returns a value that the actor does not change later. It may
-do so between the steps of an entry, which only the store's view, its revision and the keys of leases hide.
+Only ApplyActor calls `answer`, which changes nothing, and returns a value that the actor does not change later. The
+call may come between the steps of an entry. Only the store's view, its revision and the keys of leases hide the changes
+of such an unfinished entry.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ class CompactRevision(NamedTuple):
 
 
 class CopyMark(NamedTuple):
-    """Empty unless the store is an unconfirmed copy of a leader's."""
+    """The store's COPY_MARK. It is empty unless the store is an unconfirmed copy of a leader's."""
 
     def answer(self, applier: Applier) -> bytes:
         return applier.store.view().reader.get(COPY_MARK) or b""

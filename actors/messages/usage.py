@@ -27,7 +27,7 @@ class SpaceUpdate(NamedTuple):
 
     used: tuple[tuple[bytes, Space], ...]
     revision: int = 0
-    """All changes up to this one are counted."""
+    """All changes up to this revision are counted."""
     recounted: frozenset[bytes] = frozenset()
     """The prefixes whose space may be lower, after a large deletion or a compaction."""
 
@@ -92,7 +92,7 @@ class StoreFull(NamedTuple):
     """From ApplyActor: the NOSPACE alarm was raised."""
 
     view: View
-    """Pinned."""
+    """A pinned view of the store."""
     store_bytes: int
 
 

@@ -1,4 +1,4 @@
-"""A part of RaftActor: logs who led, why that ended, who leads now, and how long the change took."""
+"""A part of RaftActor: logs each change of leader, with both leaders, its cause and its duration."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class FailoverLog:
         self._logger = logger
         self._ended: LeadershipEnded | None = None
         self._since_s = now_s()
-        """The last sign of life of the previous leader, or the start."""
+        """Time of the last sign of life of the previous leader, or of this member's start."""
         self._warning_due_s = self._since_s + REMINDER_S
 
     def note(self, event: RaftEvent) -> None:

@@ -43,10 +43,10 @@ if TYPE_CHECKING:
     from actcd.core.types import MemberId
 
 ASK_TIMEOUT_S: Final = 5.0
-"""Enough for a peer to get a leader, which it needs to confirm its list."""
+"""Time limit for a peer's list of members. It includes an election, because the peer needs a leader to confirm it."""
 
 HELD_MAX: Final = 16
-"""Messages that are kept of each peer. Raft repeats those that are dropped."""
+"""Maximum number of held messages of each peer. Raft repeats those that are dropped."""
 
 LEADERLESS_TIMEOUTS: Final = 3
 """After this many election timeouts without a leader, the peers may have been replaced."""
@@ -71,7 +71,7 @@ def expect_no_other_leader(node: RaftNode, messages: Sequence[Message]) -> None:
 
 
 class HistoryCheck:
-    """Belongs to RaftActor's thread. Its callbacks raise DataLost."""
+    """The state of the check. Belongs to RaftActor's thread. Its callbacks raise DataLost."""
 
     def __init__(
         self,
@@ -122,7 +122,7 @@ class HistoryCheck:
     def tick(self) -> None:
         node = self._node
         self._leaderless_ticks = 0 if node.leader_id else self._leaderless_ticks + 1
-        if self.is_new:  # also those that send nothing: any of them may know this member
+        if self.is_new:  # ask silent peers, too: any of them may know this member
             for peer in sorted({*members(node.conf_state), *self._held} - {node.id}):
                 self._ask(peer)
         elif self._leaderless_ticks == LEADERLESS_TIMEOUTS * node.config.election_ticks:

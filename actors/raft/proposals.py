@@ -45,7 +45,7 @@ class Proposals:
         self._gathered_bytes = 0
         self._is_gathering = True
         self._held: list[tuple[int, Propose]] = []
-        """Each with the tick at which it started to wait."""
+        """The proposals that wait for a leader, each with the tick at which it started to wait."""
         self._held_count = self._held_bytes = 0
         self._open: OpenProposals[Address[ProposalsDropped]] = OpenProposals()
         self._breaks: dict[int, int] = {}
@@ -72,7 +72,7 @@ class Proposals:
                 self._propose(message, self._tick_count)
 
     def release_held(self) -> None:
-        """Try again, because a leader may accept proposals now."""
+        """Propose the held proposals again, because a leader may accept them now."""
         held, self._held = self._held, []
         self._held_count = self._held_bytes = 0
         for tick, message in held:
@@ -86,7 +86,7 @@ class Proposals:
         self._breaks[self._tick_count] = self._node.term
 
     def follow(self, ready: Ready) -> None:
-        """Report the proposals whose outcome *ready* decides or hides."""
+        """Report the proposals that *ready* shows to be lost, or whose outcome its snapshot hides."""
         if ready.must_sync and len(self._node.writes) > 1:
             self._is_gathering = False  # the next sync begins as soon as the current one ends
             self.release_gathered()
@@ -122,7 +122,7 @@ class Proposals:
             return
         result = ProposeResult.NO_LEADER if self.is_new else node.propose([data for _, data in message.proposals])
         if result.accepted:
-            if led_term is None and len(node.progress) != 1:  # a single member loses none
+            if led_term is None and len(node.progress) != 1:  # a cluster of one loses no proposals
                 self._open.add(message.proposals, message.refuse_to, node.term, self._tick_count)
             return
         count, size_bytes = self._held_count + len(message.proposals), self._held_bytes + _size_bytes(message)

@@ -17,7 +17,7 @@ PING: Final = 0
 
 
 class Punctuality:
-    """Belongs to RaftActor's thread."""
+    """Times a ReadIndex round after a late tick. Belongs to RaftActor's thread."""
 
     def __init__(self, node: RaftNode, tick_s: float, now_s: Callable[[], float]) -> None:
         self.missed_count = 0
@@ -27,7 +27,7 @@ class Punctuality:
         self._now_s = now_s
         self._ticked_s = now_s()
         self._ping: tuple[float, float] | None = None
-        """The start of the running round, and the length of the tick before it."""
+        """The start of the running round, and the length of the late tick before it, in seconds."""
 
     def tick(self) -> None:
         now_s = self._now_s()

@@ -32,7 +32,8 @@ class ActorReport(NamedTuple):
     busy_s: float
     """Time spent on its messages. On a thread of its own, that includes waiting for the disk or the GIL."""
     kinds: Mapping[str, KindReport]
-    """Only for actors on a shared loop, since tracing started, like the next one."""
+    """Statistics by type of message. Like `told`, they exist only on a shared loop, and count from the start of
+    tracing."""
     told: Mapping[str, Mapping[str, int]]
     """Number of sent messages, by receiver and type."""
 

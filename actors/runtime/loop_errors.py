@@ -20,7 +20,7 @@ _LIBRARIES: Final = frozenset(("asyncio", "concurrent", "grpc", "selectors", "so
 def handle_loop_error(
     fatal: Callable[[BaseException], None], loop: asyncio.AbstractEventLoop, context: dict[str, Any]
 ) -> None:
-    """Be the exception handler of *loop*."""
+    """Handle an exception that has reached *loop* (asyncio's exception handler)."""
     error, transport = context.get("exception"), context.get("transport")
     if not isinstance(error, Exception) or _stayed_in_libraries(error):
         loop.default_exception_handler(context)

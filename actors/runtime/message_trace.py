@@ -37,14 +37,14 @@ class KindStats:
 
 
 class MessageTrace:
-    """Counts messages between the actors of *mailboxes*. Ends LOOK_S after the last call of look.
+    """Counts messages between the actors of *mailboxes*. Ends LOOK_S after the last call of `prolong`.
 
     *now_s* is a monotonic clock. *end* is called while a message is being handled, to stop tracing the next ones.
     """
 
     def __init__(self, mailboxes: Sequence[TracedMailbox], now_s: Callable[[], float], end: Callable[[], None]) -> None:
         self.kinds: dict[tuple[ActorStats, str], KindStats] = {}
-        """By receiver and type of message."""
+        """Statistics by receiver and type of message."""
         self.told: dict[tuple[ActorStats, ActorStats, str], int] = {}
         """Number of messages by sender, receiver and type."""
         self._mailboxes = mailboxes

@@ -22,14 +22,14 @@ READING: Final = 1
 UPKEEP: Final = 2
 
 SLICE_S: Final = 0.002
-"""Time of a job at its start. The slices in each turn are derived from it."""
+"""Seconds for which a new job runs before it is queued. The slices in each turn are derived from this value."""
 
 NEW_SLICES_MAX: Final = 10
-"""New jobs get this many slices together between two turns, because thousands may become ready at once."""
+"""Maximum number of slices for all new jobs between two turns, because thousands may become ready at once."""
 
 REST_TURNS: Final = 16
-"""A read that has waited for a cold disk is followed by this many turns without reads, but at most by as much time. A
-request needs several turns, and would wait for the disk in each."""
+"""Number of turns without reads after a read has waited for a cold disk. The pause lasts at most as long as that wait.
+A request needs several turns, and would otherwise wait for the disk in each."""
 
 RUNNING_PER_CLIENT_MAX: Final = 4
 """Maximum number of a client's jobs that share its time. Others wait, because each may build a large response."""
@@ -48,7 +48,7 @@ class Client(Protocol):
 
 
 class Share:
-    """A client for the member's own jobs that get one share together."""
+    """Stands in for a client, so that several of the member's own jobs get one share of the time together."""
 
     def __init__(self, name: str) -> None:
         self.peer = name
@@ -72,7 +72,7 @@ class _Job:
 
 
 class Scheduler:
-    """Belongs to one dispatcher, and is used on its thread."""
+    """Runs jobs in slices. Belongs to one dispatcher, and is used on its thread."""
 
     def __init__(self, now_s: Callable[[], float], wake: Callable[[], None], slice_s: float = SLICE_S) -> None:
         """*wake* schedules a call of turn() after the sockets' next turn."""
@@ -114,7 +114,7 @@ class Scheduler:
         has_ended = self._advance(job, 0.0 if self._is_behind else began_s + self._slice_s)
         if not has_ended and not job.is_cancelled:
             self._add(job, priority)
-        if priority != APPLYING:  # it has one job at a time
+        if priority != APPLYING:  # applying has only one job at a time
             self._new_s += self._now_s() - began_s
         if not has_ended or self._new_s > NEW_SLICES_MAX * self._slice_s:
             self._is_behind = True
@@ -145,7 +145,7 @@ class Scheduler:
         self._queues, self.counts = [{}, {}, {}], [0, 0, 0]
 
     def _slice_of(self, priority: int, others_s: float) -> float:
-        """Return a slice that follows *others_s*, the time of the thread's other work since the last turn.
+        """Return the slice of *priority*. It grows with *others_s*, the time of other work since the last turn.
 
         So a light client waits only briefly, and under a heavy load the jobs still get their share.
         """

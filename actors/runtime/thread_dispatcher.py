@@ -1,6 +1,7 @@
 """The dispatcher of an actor with a thread of its own, which Pykka starts and runs.
 
-Workers always have one, because their jobs block. With `dispatcher: threads`, so has every actor that needs no loop.
+Workers always have their own thread, because their jobs block. With `dispatcher: threads`, every actor that needs no
+loop has one, too.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ class ThreadMailbox(SimpleQueue["Envelope[Any]"], Mailbox):
     def get(self, block: bool = True, timeout: float | None = None) -> Envelope[Any]:
         """Wait for the oldest message, then remove and return it."""
         if self._handled is not None:
-            # Pykka keeps the envelope until the next one arrives, and so everything that an idle worker's job has read.
+            # Pykka keeps the envelope until the next one arrives. Empty it, so that an idle worker keeps no data.
             self._handled.message = None
             self.load.busy_s += self._now_s() - self._handled_since_s
         envelope = self._handled = super().get(block, timeout)

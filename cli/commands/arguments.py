@@ -39,7 +39,7 @@ class ShowHelp(NamedTuple):
 
     text: str
     on_terminal: str = ""
-    """A shorter text for people. Scripts search the whole one for the flags that a member supports."""
+    """A shorter text to print on a terminal. Scripts get *text*, in which they search for the supported flags."""
 
 
 class ShowVersion(NamedTuple):
@@ -55,7 +55,7 @@ class CheckConfig(NamedTuple):
     path: str
     strict: bool = False
     name: str = ""
-    """The seat to check it for; by default that of this host."""
+    """The seat for which the file is checked; by default that of this host."""
 
 
 class RunTool(NamedTuple):

@@ -64,7 +64,7 @@ def _faults(config: Config) -> Iterator[str]:
 
 
 def _log_faults(settings: Logging) -> Iterator[str]:
-    is_folder = os.path.isdir  # which raises no errors
+    is_folder = os.path.isdir  # unlike Path.is_dir, it raises no errors
     for output in () if "/dev/null" in settings.log_outputs else sorted(set(settings.log_outputs) - NOT_FILES):
         if is_folder(output):
             yield f"log-outputs: {output} is a folder"

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 EXIT_FAILED = 1
 RETRY_DELAY_0_S = 300.0
-"""Used if retry-delay is 0."""
+"""Seconds between retries if the flag retry-delay is 0."""
 
 PORT_MAX = 65535
 

@@ -93,9 +93,9 @@ class ProxyPlan:
     pages_secure: bool
     """Whether the listener for HTTP pages uses TLS, too."""
     server_tls: ServerTls | None
-    """For clients; None without TLS."""
+    """TLS configuration of the listeners for clients; None without TLS."""
     fetching: ClientTls | None
-    """For fetching pages from the members; None without TLS."""
+    """TLS configuration for fetching pages from the members; None without TLS."""
 
 
 def run(arguments: Sequence[str]) -> int:

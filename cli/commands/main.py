@@ -87,7 +87,7 @@ def action(command: Command) -> Callable[[], int]:
 
 
 def _in_image(run: Callable[[], int], command: RunServer | RunOldProxy) -> Callable[[], int]:
-    """Return *run*, after the image's preparations if this is its container."""
+    """Return *run*. In a container of actcd's image, the result makes the image's preparations first."""
     container = THIS_MACHINE.container
     if container is None:
         return run

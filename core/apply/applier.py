@@ -1,7 +1,9 @@
 """Apply committed entries: bytes in, effects out.
 
-The applier is a pure function of its state and an entry, so that all members reach the same state. It uses no clock, no
-configuration that may differ between members, and no other actor. The consequences of an entry outside the store
+The applier is a pure function of its state and an entry, so that all members reach the same state. It uses no clock and
+no other actor. As in etcd, the state depends on a few settings, which must therefore be equal on all members:
+`max-learners`, the minimum TTL of leases (which follows from `election-timeout` and `heartbeat-interval`), and below
+cluster version 3.6 the feature gate `LeaseCheckpointPersist`. The consequences of an entry outside the store
 (responses, events, lease changes) are collected in Effects, and ApplyActor carries them out.
 
 A write is checked for permissions, then alarms, then the request itself. Formats: InternalRaftRequest in
@@ -108,11 +110,12 @@ class Applier:
         self._persist_checkpoints = persist_checkpoints
         self._learners_max = learners_max
         self.lacks_space = False
-        """Set by the owner while the disk has no space for the store's changes."""
+        """Whether the disk has no space for the store's changes. ApplyActor sets it."""
         self.unfinished: RequestId | None = None
         """The request whose steps are running. The store must not be sealed until they end."""
         self.replayed_until = (0, 0)
-        """Term and index of the log's last entry at the start. No client of this process waits for one up to it."""
+        """Term and index of the log's last entry at the start. No client of this process waits for it, or for earlier
+        entries."""
         self._load(store)
 
     def restart(self) -> None:

@@ -167,7 +167,10 @@ class AuthApplier:
         return _check_txn(self.store.rules, identity, request.txn, partial(self._lease_keys, identity), Meter())
 
     def _lease_keys(self, identity: AuthInfo, lease: LeaseId) -> list[bytes]:
-        """Return a few keys of *lease*, because checking all of them for each put would take quadratic time."""
+        """Return the few keys of *lease* that decide whether *identity* may write all of them.
+
+        Checking all keys for each put would take quadratic time.
+        """
         return self.store.rules.decisive_keys(identity, lambda start: self._first_key(lease, start), WRITE)
 
     # -- administration ----------------------------------------------------------------------------------------------

@@ -49,7 +49,7 @@ def txn_cost(request: TxnRequest) -> int:
 
 
 def deletion_cost(request: DeleteRangeRequest | TxnRequest, keys: SortedKeys) -> int:
-    """Return what the deletions of *request* add to the disk until a compaction. The quota does not count it."""
+    """Return the bytes that the deletions of *request* add to the disk until a compaction. The quota ignores them."""
     if isinstance(request, DeleteRangeRequest):
         count = keys.count_range(request.key, request.range_end) if request.range_end else 0  # one key always fits
         if not count:

@@ -18,4 +18,4 @@ class EntryFailed(Exception):
             "entry_kind": ENTRY_FIELDS.get(entry.data[:1], "unknown") if is_request else "conf_change",
             "entry_bytes": len(entry.data),
         }
-        """For the last line of the log."""
+        """The fields that describe the entry in the last line of the log."""

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 def touches(tag: bytes, body: bytes, prefixes: tuple[bytes, ...]) -> bool:
     """Whether the request *body*, the field *tag* of an entry, may put or delete a key below one of *prefixes*."""
-    if tag == tags.ENTRY_PUT:  # plain or encoded anew, so the key is the first field
+    if tag == tags.ENTRY_PUT:  # the put is plain or was encoded again, so the key is the first field
         size, at = read_varint(body, 1)
         return body[at : at + size].startswith(prefixes)
     for write in writes_of(tag, body):

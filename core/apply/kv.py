@@ -52,7 +52,7 @@ class KvExecutor:
     def __init__(
         self, store: Store, leases: Leases, headers: ResponseHeaders, moves: LeaseAttachments | None = None
     ) -> None:
-        """Give *moves* to record how deletions and transactions, which may pause, change the keys of *leases*."""
+        """Pass *moves* to record how deletions and transactions, which may pause, change the keys of *leases*."""
         self._store = store
         self._leases = leases
         self._moves: LeaseAttachments = leases if moves is None else moves

@@ -1,8 +1,9 @@
 """Recognizes an overload of one listener, and paces its writes until the overload ends.
 
-An entry in the log is applied even if its client has left. A member that spends most of its time on such entries helps
-nobody, and retries keep it there. That is the only evidence of an overload, so a load in which every write succeeds is
-never paced. Times are monotonic seconds, and a write without a deadline has an infinite timeout.
+An entry in the log is applied even if its client has left. A member that spends most of its time on such entries serves
+few clients, and their retries keep it in that state. This wasted time is the only evidence of an overload, so a load in
+which every write succeeds is never paced. Times are monotonic seconds, and a write without a deadline has an infinite
+timeout.
 """
 
 from __future__ import annotations
@@ -24,7 +25,8 @@ class Overload:
         self.backlog_s = 0.0
         """How long entries wait to be applied after their sync: on this member, or on a majority if that is longer."""
         self.is_cause = True
-        """Whether the writes of this member's clients take at least half of its share of the time for applying."""
+        """Whether this member's clients cause a significant part of the load: of the time for applying, their writes
+        take at least half of an equal share among the voters."""
         self.timeout_s = 0.0
         """The longest timeout of the writes that have failed recently; 0 without an overload. Writes with longer
         timeouts are not paced, so impatient clients cannot delay patient ones."""
@@ -37,11 +39,17 @@ class Overload:
         """The longest timeout of the paced writes that have failed in this period."""
 
     def paces(self, timeout_s: float) -> bool:
-        """Whether a write with this timeout needs credit. Equal timeouts of clients arrive slightly different."""
+        """Whether a write with this timeout needs credit.
+
+        It may exceed the paced timeout by a tenth, because equal timeouts of clients vary in transit.
+        """
         return timeout_s <= 1.1 * self.timeout_s
 
     def weigh(self, took_s: float, count: int, wasted_timeouts_s: list[float], now_s: float) -> None:
-        """Weigh *count* results, which took *took_s*. The list has the timeouts of those whose clients had left."""
+        """Look for an overload in *count* results, which took *took_s*.
+
+        *wasted_timeouts_s* has the timeouts of the writes whose clients had left.
+        """
         if not wasted_timeouts_s or not self.is_cause:
             self._excess_s = max(0.0, self._excess_s - took_s)
             return
@@ -60,7 +68,7 @@ class Overload:
         self.credit, self._spent_s = self.credit - 1.0, now_s
 
     def earn(self, timeout_s: float) -> None:
-        """Count a paced write that was answered in time. It earns up to 1.5 more, and 1 at the target."""
+        """Add credit for a paced write that was answered in time: 1.5 without a backlog, and 1 at the target."""
         fullness = (
             max(self.backlog_s - self._foreign_s, 0.0) / min(timeout_s / 5, TARGET_S_MAX) if self.is_cause else 0.0
         )

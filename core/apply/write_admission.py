@@ -16,7 +16,7 @@ SLOWED_FROM_BYTES: Final = 24 << 20
 limit of memory at full speed, and then wait for seconds."""
 SLOWED_MOST_BYTES: Final = 128 << 20
 PAUSE_S_MAX: Final = 0.1
-"""The pause grows from zero to this between the two sizes."""
+"""Longest pause of a write. The pause grows from zero at SLOWED_FROM_BYTES to this value at SLOWED_MOST_BYTES."""
 
 
 class Decision(Enum):

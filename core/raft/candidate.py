@@ -98,7 +98,10 @@ class PreCandidate(_Campaign):
         self.node.become_candidate(transferred=False)
 
     def notice_rival(self, request: Message) -> None:
-        """Withdraw for a rival that goes first. Ask any other again: it may have followed the leader until now."""
+        """Become a follower if the sender of *request* goes first; otherwise ask it again for a missing pre-vote.
+
+        The rival may have ignored the first request, because it still followed the leader.
+        """
         node = self.node
         if request.type is not self.request or request.term != node.term + 1:
             return
@@ -133,7 +136,10 @@ class Candidate(_Campaign):
         self.node.become_leader(transferred=self._context == CAMPAIGN_TRANSFER)
 
     def notice_rival(self, request: Message) -> None:
-        """Prepare for a split vote. Without pre-vote, an early second attempt would depose a rival that has won."""
+        """Shorten the election timeout if this member goes first, because the vote may be split.
+
+        This needs pre-vote. Without it, an early second attempt would depose a rival that has won.
+        """
         node = self.node
         if request.type is self.request and node.config.pre_vote and self.precedes(request):
             node.election_timeout = min(node.election_timeout, node.election_elapsed + SPLIT_VOTE_TICKS)

@@ -117,7 +117,7 @@ class HandoverStarted(NamedTuple):
 
 
 class Ending(Enum):
-    """Why a leader's time has ended, as far as this member knows."""
+    """Why a leadership has ended, as far as this member knows."""
 
     GONE = "its process has ended"
     SILENT = "it was silent for an election timeout"

@@ -1,6 +1,6 @@
 """Whether a leader should hand over, because it is stalled or slow and the other members are not.
 
-Each verdict needs evidence that the others do better. If all members share the trouble, an election only adds to it.
+A handover needs evidence that the others do better. If all members are stalled or slow, an election makes it worse.
 """
 
 from __future__ import annotations
@@ -11,7 +11,8 @@ STALL_MARGIN_TIMEOUTS: Final = 0.6
 """Election timeouts by which a stall must outlast the others' commit, because shared storage resumes unevenly."""
 
 MINORITY_TIMEOUTS: Final = 5
-"""Election timeouts after which a single better voter is enough. It may reach a majority that the leader does not."""
+"""Election timeouts after which a stalled leader hands over even if only one other voter has synced the entry. That
+voter may reach a majority that the leader does not."""
 
 SLOW_FACTOR: Final = 4
 """A slow leader takes this many times as long as the others."""
@@ -24,7 +25,7 @@ COOLDOWN_TIMEOUTS: Final = 300
 
 
 class Fitness:
-    """The record of one leader in one term."""
+    """Counts the stalled and the slow ticks of one leader in one term."""
 
     def __init__(self, election_ticks: int, *, transferred: bool) -> None:
         self._election_ticks = election_ticks
@@ -47,7 +48,11 @@ class Fitness:
         self._slow_ticks += min(ticks, self._election_ticks) + 1  # that tick was counted as fast
 
     def tick(self, last: int, acknowledged: int, commit: int, synced: int, *, is_stalled: bool) -> None:
-        """Compare the ends of the log: in memory, and on the disks of the best voter, a majority and the leader."""
+        """Update the counts from four ends of the log.
+
+        *last* is the end in memory. *acknowledged* is durable on the best other voter, *commit* on a majority, and
+        *synced* on the leader.
+        """
         if not is_stalled:
             self.note_stall(0)
         if self._trial_index:

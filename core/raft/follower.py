@@ -43,13 +43,20 @@ class Follower(RoleBehaviour):
         )
 
     def tick(self) -> None:
-        """Count no silence during a write: if shared storage has stalled, an etcd leader sends nothing."""
+        """Advance the election timer, except while a write is pending under a known leader.
+
+        If shared storage has stalled, an etcd leader sends nothing, although it has not failed.
+        """
         node = self.node
         if not node.writes or node.disk_full or node.leader_id == NO_NODE:
             super().tick()
 
     def timeout_ticks(self) -> int:
-        """Replace a silent leader soon after the others stop ignoring polls. Pre-candidates agree on their order."""
+        """Return the election timeout. With a known leader and pre-vote, it has only a quarter of its random part.
+
+        A silent leader is then replaced soon after the others stop ignoring polls. Little randomness is enough, because
+        pre-candidates agree on their order.
+        """
         node, ticks = self.node, self.node.config.election_ticks
         if node.leader_id == NO_NODE or not (node.config.pre_vote and node.is_fit_to_lead):
             return node.election_timeout

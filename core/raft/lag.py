@@ -1,4 +1,4 @@
-"""Whether a member keeps up with its cluster, by what it has synced and applied of the committed entries.
+"""Decides whether a member keeps up with its cluster, from the committed entries that it has synced and applied.
 
 A member is behind only if another one does better, so that its clients gain by moving. Heartbeats carry the evidence:
 the highest applied index of the voters. Time is counted in ticks, so a pause of the process is no lag.
@@ -17,8 +17,8 @@ RECEIVE_TIMEOUTS_MAX: Final = 5
 """The longer limit for an entry that had not arrived yet. TCP stalls for seconds after a few lost packets in a row."""
 
 APPLY_TIMEOUTS_MAX: Final = 10
-"""Election timeouts within which it must apply an entry that another voter has applied. This is long, because members
-differ by seconds in a large entry."""
+"""Election timeouts within which a member must apply an entry that another voter has applied. This is long, because the
+times for applying a large entry differ by seconds between members."""
 
 
 class Standing(IntEnum):
@@ -28,7 +28,7 @@ class Standing(IntEnum):
     DELAYED_WITH_ALL = 1
     """Delayed, and all other voters are known to be delayed as much."""
     DELAYED = 2
-    """It has not applied an entry within an election timeout of its commit."""
+    """The member has not applied an entry within an election timeout of its commit."""
     BEHIND = 3
     """Delayed for longer than the limits above, while another member does better."""
     FAR_BEHIND = 4
@@ -46,7 +46,7 @@ class Lag:
         self.backlog_ticks = 0
         """The age of the oldest committed entry that this member has synced and not applied."""
         self.majority_backlog_ticks = 0
-        """A majority of the voters has at least this backlog. Those that report none count with 0."""
+        """The backlog that a majority of the voters has at least. Voters that report none count with 0."""
         self._election_ticks = election_ticks
         self._request_timeouts = request_ticks / election_ticks
         length = max(APPLY_TIMEOUTS_MAX * election_ticks, request_ticks) + 1

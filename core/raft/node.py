@@ -175,7 +175,7 @@ class RaftNode:
     def tick(self) -> None:
         """Advance the clock by one tick, which may start an election or send heartbeats."""
         self.lag.note_commit(self.commit)
-        received = self.lag.commit if self.disk_full else self.commit  # a full disk drops what arrives
+        received = self.lag.commit if self.disk_full else self.commit  # a full disk drops new entries
         self.lag.tick(received, self._deliverable(), self.applied)
         if self.disk_stalled and self.role is not Role.LEADER:
             return  # this member's own vote would not become durable
@@ -204,7 +204,7 @@ class RaftNode:
         elif not stalled and self.disk_stalled:
             self.disk_stalled = False
             if self.role is not Role.LEADER:
-                self._restart_election_timer()  # messages of that time were not answered
+                self._restart_election_timer()  # this member has answered no messages during the stall
 
     @property
     def disk_full(self) -> bool:
@@ -419,7 +419,7 @@ class RaftNode:
     def become_follower(self, term: Term, leader_id: MemberId) -> None:
         """Follow *leader_id* in *term*; NO_NODE if the leader is not known yet."""
         if leader_id == self.leader_id:
-            self._set_leader(NO_NODE)  # it was elected again, which is a change, too
+            self._set_leader(NO_NODE)  # the same leader was elected again, which also counts as a change
         self._enter_term(term)
         self.emit(events.BecameFollower(term))
         self._change_role(Follower(self), leader_id)

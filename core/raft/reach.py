@@ -1,8 +1,8 @@
 """Whether a follower should ask for the leadership, because it cannot dial its leader.
 
-Raft goes on over the connections that the leader dials, but renewals need one in the other direction, so the leader
-would revoke the leases of the followers' clients. Only a follower can notice that. It is also the better member: the
-leader has dialled it.
+Raft keeps working over the connections that the leader dials. But renewals of leases need a connection in the other
+direction, so the leader would revoke the leases of the followers' clients. Only a follower can notice that. It is also
+the better leader, because it can be dialled.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ RETRY_TIMEOUTS: Final = 3
 
 
 class Reach:
-    """The record of one member, across terms."""
+    """Tracks whether one member can reach its leader, across terms."""
 
     def __init__(self, node: RaftNode) -> None:
         self.dialled: frozenset[MemberId] = frozenset()
@@ -54,7 +54,11 @@ class Reach:
         return True
 
     def _does_better(self) -> bool:
-        """Whether a transfer helps. A silent leader is replaced anyway; a member that can dial no other is at fault."""
+        """Whether a transfer to this member helps.
+
+        It does not if the leader is silent, because that leader is replaced anyway. Nor does it if this member can dial
+        none of the other voters, because the fault is then its own.
+        """
         node = self._node
         others = set(node.conf_state.voters) - {node.id, node.leader_id}
         hears_leader = node.election_elapsed <= max(node.config.election_ticks // 2, 1)

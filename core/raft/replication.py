@@ -54,7 +54,7 @@ class Replication:
         return max(indexes) if all(indexes) else 0
 
     def majority_backlog_ticks(self) -> int:
-        """Return the longest backlog that a majority of the voters has. So a sick minority slows nobody."""
+        """Return the longest backlog that a majority of the voters has, so that a slow minority slows no writes."""
         backlogs = [self._node.lag.backlog_ticks, *[each.backlog_ticks for each in self._responding_voters()]]
         majority = len(self._node.conf_state.voters) // 2 + 1
         return sorted(backlogs)[-majority] if len(backlogs) >= majority else 0

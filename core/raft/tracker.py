@@ -49,7 +49,7 @@ class Progress:
         self.active = active
         """Whether the member has responded since the last quorum check."""
         self.was_active = False
-        """Whether it did in the period before that check."""
+        """Whether the member responded in the period before the last quorum check."""
         self.applied = Index(0)
         """The applied index in its last response to a heartbeat; 0 if it reports none."""
         self.backlog_ticks = 0

@@ -67,7 +67,7 @@ class DataDirectory:
     path: Path
     wal: Path
     content: Content
-    """Its contents before it was locked."""
+    """The kind of the directory before it was locked."""
     _lock_descriptor: int
 
     @property

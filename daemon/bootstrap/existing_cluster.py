@@ -211,7 +211,7 @@ def expect_no_majority(
 ) -> None:
     """Raise JoinError if a majority of the *voters* runs without *own*, which is about to force a new cluster.
 
-    A copy of a member's data at another address may be forced: the others never hear of it.
+    A copy of a member's data at another address may force one, because the other members never contact it.
     """
     others = [member for member in voters if member.id != own.id]
     if len(others) < quorum(len(voters)):

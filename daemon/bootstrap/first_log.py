@@ -51,7 +51,10 @@ def membership_changes(
 
 
 def write_log(wal_dir: Path, snap_dir: Path, fs: FileSystem, metadata: Metadata, start: Bootstrap, data: bytes) -> None:
-    """Create the log of such a store, with a snapshot of *data*, so that members which join get the store."""
+    """Create the log for a store that `membership_changes` has adapted.
+
+    The log has a snapshot with *data*, so that joining members receive the store.
+    """
     last = start.entries[-1]
     snapshot = Snapshot(SnapshotMetadata(start.conf_state, Index(last.index), last.term), data)
     Snapshotter(snap_dir, fs, 0).save(snapshot)

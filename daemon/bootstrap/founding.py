@@ -28,7 +28,10 @@ def consult_extensions(
     given_up: Callable[[], bool],
     logger: structlog.stdlib.BoundLogger,
 ) -> None:
-    """Call this for a member that has no log, and has found no running cluster. Raises BootstrapError and Cancelled."""
+    """Let the extensions restore data, and move it into *directory*. Raises BootstrapError and Cancelled.
+
+    Call it for a member that has no log, and has found no running cluster.
+    """
     if not extensions or config.clustering.initial_cluster_state == "existing":
         return
     # Each new folder is on the file system of its destination, which may be a mount point.
@@ -60,7 +63,7 @@ def ask_extensions(
     given_up: Callable[[], bool],
     logger: structlog.stdlib.BoundLogger,
 ) -> None:
-    """Let one of them restore data to *new_dir* and *new_wal*. Raises BootstrapError and Cancelled."""
+    """Let one of the *extensions* restore data to *new_dir* and *new_wal*. Raises BootstrapError and Cancelled."""
     from actcd.actors.extensions.founding import Founding, FoundingRefused  # only needed with extensions
 
     clustering = config.clustering
@@ -89,7 +92,10 @@ def find_predecessor(
     given_up: Callable[[], bool],
     warn: Callable[[str], object],
 ) -> Predecessor | None:
-    """Return the first cluster that an extension names. An unreadable backup prevents no recovery. Raises Cancelled."""
+    """Return the first predecessor that an extension finds, or None. Raises Cancelled.
+
+    An unreadable backup only causes a warning, so that it does not prevent a recovery.
+    """
     from actcd.actors.extensions.founding import FoundingRefused  # only needed with extensions
 
     for each in extensions:

@@ -41,7 +41,10 @@ class KeptHistory(NamedTuple):
             sync_path(self._path.parent)
 
     def settle(self, config: Config, booted: BootstrappedServer, begin: Begin | None, noted_cluster_id: int) -> None:
-        """Write the record for a new member, or for data without one.  Seats note their cluster's id since 0.2.0."""
+        """Write the record for a new member, or for data that has no record.
+
+        A *noted_cluster_id* shows that the seat has run 0.2.0 or later.
+        """
         if begin is None and self._path.exists():
             return
         if begin is not None and not begin.is_founder:
@@ -51,6 +54,6 @@ class KeptHistory(NamedTuple):
             is_kept = not any(
                 parse_auto_compaction(clustering.auto_compaction_mode, clustering.auto_compaction_retention)
             )
-        else:  # where 0.2.0 has been compacting, the store would fill up without that
+        else:  # a store that 0.2.0 has been compacting would fill up if compaction stopped
             is_kept = not noted_cluster_id or booted.applier.store.view().compact_revision <= 0
         self.record(is_kept=is_kept)

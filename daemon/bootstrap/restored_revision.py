@@ -1,4 +1,4 @@
-"""The file in which a restore records its revision. Extensions recognize their cursors from before it by that."""
+"""The file in which a restore records its revision. With it, extensions recognize cursors from before the restore."""
 
 from __future__ import annotations
 

@@ -39,7 +39,7 @@ def read_root_password(config: Config) -> Secret:
 
 
 def root_password_hash(config: Config, logger: structlog.stdlib.BoundLogger) -> str:
-    """Return a new hash of that password; empty without the setting. Raises BootstrapError."""
+    """Return a new hash of root's initial password; empty without the setting. Raises BootstrapError."""
     password, cost = read_root_password(config), config.auth.bcrypt_cost
     passwords = Passwords(cost if is_bcrypt_cost(cost) else BCRYPT_COST_DEFAULT, 0, os.urandom, logger)
     return passwords.hash(password.reveal()) if password else ""

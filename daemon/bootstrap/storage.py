@@ -83,7 +83,7 @@ class InconsistentData(BootstrapError):
 
 
 class Renamed(BootstrapError):
-    """The data is that of a seat which is no longer listed."""
+    """The data belongs to a seat that is no longer in the list `members`."""
 
     def __init__(self, name: str, metadata: Metadata) -> None:
         super().__init__(f"its data is that of {name}, which is no longer listed")
@@ -95,7 +95,8 @@ class BootstrapEnv(NamedTuple):
 
     fs: FileSystem
     open_backend: Callable[[Path, Callable[[], None]], Backend]
-    """Opens the store on trial (Backend.accept).  The second argument is a function that frees space on a full disk."""
+    """Opens the store. Until Backend.accept, closing it undoes all changes. The second argument is a function that
+    frees space on a full disk."""
     random: Random
     segment_size_bytes: int = SEGMENT_SIZE_BYTES
     found: RemoteCluster | None = None
@@ -121,7 +122,7 @@ class BootstrappedServer(NamedTuple):
     applier: Applier
     restarted: bool
     is_founder: bool
-    """Whether its log has nothing but the entries that found a cluster."""
+    """Whether the member's log contains only the first entries of a new cluster."""
     known: Mapping[MemberId, Sequence[str]]
     """Peer URLs of the members of a new cluster, which its store does not contain yet."""
     fs: FileSystem
@@ -132,7 +133,8 @@ class BootstrappedServer(NamedTuple):
     log_free_bytes: Callable[[], int]
     """Returns the free space on the disk with the log."""
     is_restored: bool
-    """Whether its log begins with the snapshot of a restore: only those are older than the first leader."""
+    """Whether the member's log begins with the snapshot of a restore. Only such a snapshot has a term before the first
+    leader's."""
 
 
 class _Recovered(NamedTuple):
@@ -444,7 +446,7 @@ def _check_cluster(cluster: Cluster, server_version: str) -> None:
 
 
 def _check_name(cluster: Cluster, metadata: Metadata, config: Config, directory: DataDirectory) -> None:
-    """Check that the data is that of this seat.  The others find a member by its name."""
+    """Check that the data has this seat's name, because the other seats find a member by its name."""
     name = config.member.name
     for member in cluster.members:
         if member.id == metadata.node_id and member.name not in {"", name}:

@@ -41,8 +41,8 @@ PEER_BODY_BYTES_MAX = 64 * 1024 * 1024
 """Limit for one raft message in a POST request.  Snapshots and streams have no limit here."""
 
 METRICS_SPARE_SHARE, PEERS_SPARE_SHARE = 0.85, 0.65
-"""Parts of the spare file descriptors that these listeners leave free.  Probes and peers can connect when clients
-cannot."""
+"""Shares of the spare file descriptors that the listeners for metrics and for peers leave free.  They are below 1, so
+that probes and peers can still connect when clients cannot."""
 
 
 class ClientListener(NamedTuple):
@@ -51,10 +51,10 @@ class ClientListener(NamedTuple):
     urls: tuple[Url, ...]
     """One URL, or two with the same address: with and without TLS."""
     socket: socket.socket | None
-    """Bound and listening.  None for the grpcio engine, which opens its own."""
+    """The bound and listening socket.  None for the grpcio engine, which opens its own."""
     serves: ListenerRole = ListenerRole.ALL
     security: TlsPolicy | None = None
-    """None without TLS."""
+    """The listener's TLS policy; None without TLS."""
 
 
 class PeerListener(NamedTuple):
@@ -191,7 +191,7 @@ class NativeEngine(Engine):
 
 
 class InsideEngine(Engine):
-    """The Engine of the listener that extensions call.  It has no port: their clients bring pairs of sockets."""
+    """The Engine of the listener that extensions call.  It has no port: their clients connect by socket pairs."""
 
     def __init__(self, listener: NativeListener) -> None:
         self._listener = listener

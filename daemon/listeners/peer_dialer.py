@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from actcd.net.tls.context import ClientTls
 
 DIAL_TIMEOUT_S: Final = 1.0
-"""Added to the election timeout (etcd's PeerDialTimeout)."""
+"""The time limit for dialling a peer is this plus the election timeout (etcd's PeerDialTimeout)."""
 
 
 def local_address(config: Config) -> str:

@@ -122,7 +122,9 @@ class ThreadActorSystem:
         return started
 
     def settle(self) -> None:
-        """Wait until each actor has handled its messages so far. Observers then have the first state in their mailbox.
+        """Wait until each actor has handled the messages that were sent to it so far.
+
+        The mailbox of each observer then contains the initial state that it has subscribed to.
 
         Workers are left out, because their jobs may take long.
         """
@@ -149,7 +151,7 @@ class ThreadActorSystem:
     def report(self) -> list[ActorReport]:
         """Return the statistics of each actor.
 
-        A loop on which it is called starts to count the messages between its actors.
+        If it is called on a loop, that loop starts to count the messages between its actors.
         """
         loads = [load for dispatcher in self._dispatchers() for load in dispatcher.loads()]
         return report_actors(loads, [loop.traced() for loop in self._loops.values() if loop.is_current])

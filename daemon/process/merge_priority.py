@@ -17,13 +17,16 @@ from typing import Final
 from actcd.storage import plyvel
 
 NICENESS: Final = 5
-"""A merge gets a third of the time that a busy loop gets, which keeps up with a bulk load."""
+"""Niceness of the merging thread. It gets a third of the time of a busy loop, which is enough for a bulk load."""
 
 _MEMORY_FOLDER: Final = "/dev/shm"  # noqa: S108 - only the parent of a temporary folder
 
 
 def lower_merge_priority() -> None:
-    """Call this before a store is opened. It has no effect on other systems, or without /dev/shm."""
+    """Start LevelDB's merging thread with a low priority. Call it before a store is opened.
+
+    It has an effect only on Linux, and only with /dev/shm.
+    """
     if sys.platform == "linux":  # elsewhere, the priority is that of the whole process
         thread = Thread(target=_start_merge_thread, name="Merge priority")
         thread.start()

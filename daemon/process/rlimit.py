@@ -49,7 +49,8 @@ def raise_limit_to(wanted: int) -> None:
 def descriptor_max(spare_share: float = 1.0) -> int:
     """Return the highest descriptor for a connection; 0 if there is no limit.
 
-    Listeners that must work while clients use up their part leave only *spare_share* of the spare descriptors free.
+    The listener leaves *spare_share* of the spare descriptors free.  With a share below 1, it still accepts connections
+    when clients have used up their descriptors.
     """
     limit = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
     if limit == resource.RLIM_INFINITY:
@@ -58,7 +59,10 @@ def descriptor_max(spare_share: float = 1.0) -> int:
 
 
 def connections_max(listeners: int) -> int:
-    """Return how many connections each of *listeners* listeners of grpcio may have, which hides its descriptors."""
+    """Return the limit of connections for each of *listeners* grpcio listeners.
+
+    grpcio hides its descriptors, so `descriptor_max` cannot limit them.
+    """
     limit = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
     if limit == resource.RLIM_INFINITY:
         return CONNECTIONS_MAX

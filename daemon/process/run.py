@@ -168,7 +168,10 @@ def serve(
 
 
 def reload_on_hangup(member: RunningMember | SeatProcess | None) -> None:
-    """Let SIGHUP reload the file of *member*, which is None while it starts.  A closed terminal still ends it."""
+    """Let SIGHUP reload the configuration file of *member*, which is None during the start.
+
+    If the signal comes from a closed terminal, it still ends the process.
+    """
     had_terminal = os.isatty(2)
 
     def catch(_number: int, _frame: object) -> None:

@@ -180,8 +180,8 @@ def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
         follows_list=bool(config.seats.members),
         request_ids=wiring.request_ids(),
         timeout_s=wiring.request_timeout_s,
-        # Two ticks remain, so that an existing leader has time to contact this member.
         downgrade_check_s=config.features.downgrade_check_time_s,
+        # Two ticks remain, so that an existing leader has time to contact this member.
         ticks_ahead=booted.raft.config.election_ticks - 2 if config.member.initial_election_tick_advance else 0,
         clock=env.clock,
         apply=storage.apply,

@@ -65,7 +65,7 @@ class Listeners(NamedTuple):
     clients: Sequence[ClientListener]
     peers: Sequence[PeerListener]
     peer_tls: ClientTls | None = None
-    """For connections to peers with https URLs."""
+    """TLS configuration for connections to peers with https URLs."""
 
 
 class DiskEnv(NamedTuple):
@@ -77,13 +77,13 @@ class DiskEnv(NamedTuple):
 
 
 class SeatEnv(NamedTuple):
-    """What the process gives the actors of a seat of the list `members`."""
+    """The resources that the process provides to the actors of a seat (see the list `members`)."""
 
     own: Report
     policy: Policy
     process: Address[Decided | Waiting | ConfigUpdate]
     begin: Begin | None = None
-    """How it becomes a member, if it has no data."""
+    """How the seat becomes a member, if it has no data."""
     free_bytes: Callable[[], int] = int
 
 
@@ -109,13 +109,13 @@ class Environment(NamedTuple):
     seat: SeatEnv | None = None
     keeps_history: Callable[[], bool] = bool
     release_history: Callable[[], None] = lambda: None
-    """These two read and change a seat's record in daemon/bootstrap/kept_history.py."""
+    """`keeps_history` reads a seat's record (daemon/bootstrap/kept_history.py), and `release_history` changes it."""
     root_password_hash: str = ""
-    """With `initial-root-password-file`."""
+    """Hash of the password in `initial-root-password-file`; empty without that setting."""
     certificates: Callable[[], tuple[Expiry, ...]] = tuple
-    """Returns when the certificates in its files expire.  Called on any thread."""
+    """Returns the expiry times of the member's certificate files.  Called on any thread."""
     directory: Directory | None = None
-    """Where a program that embeds the member finds its extensions."""
+    """The directory in which a program that embeds the member looks up its extensions."""
 
     def log_of(self, actor: str) -> structlog.stdlib.BoundLogger:
         """Return the logger of one actor."""

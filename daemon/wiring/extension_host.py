@@ -24,7 +24,10 @@ if TYPE_CHECKING:
 
 
 class ExtensionHost:
-    """Used by the thread that starts and stops the member, and by ReloadActor's."""
+    """Starts, changes and stops the extensions.
+
+    Two threads use it: the one that starts and stops the member, and ReloadActor's.
+    """
 
     def __init__(self, wiring: Wiring) -> None:
         self.actors: ExtensionActors | None = None

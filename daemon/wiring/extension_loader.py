@@ -50,7 +50,7 @@ class Extension(NamedTuple):
     notes: tuple[ConfigWarning, ...] = ()
 
     def current_files(self) -> dict[Path, bytes | None]:
-        """Read its files again. None stands for one that cannot be read."""
+        """Read the extension's files again. The content of an unreadable file is None."""
         return {path: _content(path) for path in self.files}
 
 
@@ -63,7 +63,7 @@ def find_extensions(
 ) -> list[Extension]:
     """Return the extensions of *entries*, in their order.  Raises ExtensionLoadError with all errors.
 
-    Those of *running* whose entries are unchanged keep their names. If their files are unchanged, too, they are
+    Extensions in *running* whose entries are unchanged keep their names. If their files are unchanged, too, they are
     returned as they are. *classes* has the class of each entry for which a program has passed one, in place of a name.
     """
     kept: dict[int, Extension] = {}
@@ -92,7 +92,7 @@ def find_extensions(
 
 
 def are_same(some: Sequence[Extension], others: Sequence[Extension]) -> bool:
-    """Whether both are the same loaded entries. Comparing their options would run foreign code."""
+    """Whether both lists contain the same objects. Options are not compared, because that would run foreign code."""
     return list(map(id, some)) == list(map(id, others))
 
 

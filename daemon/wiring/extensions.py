@@ -44,7 +44,8 @@ class ExtensionActors:
         self._clients = clients
         self.directory = env.directory or Directory()
         self._numbers: dict[str, int] = {}
-        """By name. An extension keeps its number when its entry changes, so that requests in flight find it."""
+        """The number of each extension, by name. An extension keeps its number when its entry changes, so that requests
+        in flight find it."""
         self.supervisor: Address[SupervisorMessage | Configure] = wiring.spawn(
             ExtensionSupervisor,
             raft=refs.raft,

@@ -44,7 +44,8 @@ _UNUSUAL_COST_BYTES: Final = 128
 
 _WAIT_SHARE_MAX: Final = 0.05
 _PROBE_S_MIN: Final = 0.02
-"""Input is hurried if it waits in the socket for this share of its timeout, plus this time."""
+"""The listener reads faster (FairQueue.hurry) if input waits in the socket for longer than _WAIT_SHARE_MAX of its
+timeout plus _PROBE_S_MIN seconds."""
 _PROBE_PING: Final = b"how late"
 
 _LARGEST_HEAD: Final = frames.PAYLOAD_BYTES_DEFAULT << 8 | 0xFF
@@ -217,7 +218,10 @@ class Http2Connection(FrameHandler):
         return position, position >= piece_end and position < end
 
     def _measure_wait(self) -> None:
-        """Find out whether requests spend their deadlines in the socket: the answer to a ping waits there, too."""
+        """Send a ping to measure how long requests wait in the socket, and read faster if that is too long.
+
+        The client's acknowledgement waits in the socket as long as its requests do.
+        """
         waited_s = self.server.now() - self._probed_s
         if waited_s > self.timeout_s * _WAIT_SHARE_MAX + _PROBE_S_MIN:
             if self._is_probing:

@@ -29,7 +29,7 @@ USELESS_COST: Final = 1
 """Cost of a frame without effect: PRIORITY, CONTINUATION, unknown types, empty DATA, idle pings with TLS."""
 
 LATE_FRAMES_FREE: Final = 128
-"""So many DATA frames on a stream that we have ended cost nothing: a whole request may have been on its way."""
+"""Number of DATA frames that cost nothing on a stream that we have ended: a whole request may have been in flight."""
 
 STRIKES_MAX: Final = 2
 IDLE_PING_INTERVAL_S: Final = 2 * 3600.0

@@ -28,7 +28,8 @@ CONNECTION_WINDOW_BYTES: Final = 16 * 1024 * 1024
 """Receive window of all streams of a connection together."""
 
 BUFFERED_BYTES_MAX: Final = 256 << 20
-"""Size of a connection's undelivered requests beyond its reservations.  A stream that adds to it then is reset."""
+"""Maximum size of a connection's undelivered requests, apart from those with a reservation (uploads.py).  A stream that
+exceeds it is reset."""
 
 TIMEOUTS_MAX: Final = 4096
 """Most decoded `grpc-timeout` values that a listener caches."""
@@ -49,7 +50,7 @@ class FrameHandler(ConnectionLifecycle):
         self.timeout_s = 0.0
         """The timeout of the latest call that had one."""
         self.earlier_stream_id = 0
-        """The last stream from before the latest read."""
+        """Id of the last stream that was opened before the latest read."""
         self._timeouts = server.timeouts
         self._is_secure = transport.get_extra_info("ssl_object") is not None
         self._written_at_settings = 0

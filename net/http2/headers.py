@@ -58,7 +58,8 @@ class Decoded(NamedTuple):
     changed_table: bool
     """Whether the dynamic table has changed, and with it the meaning of blocks that refer to it."""
     resized_table: bool
-    """Whether the table has got a size.  That decides whether a cached block would now add fields to it."""
+    """Whether the block has set the size of the dynamic table.  The size decides whether cached blocks add fields to
+    the table."""
     relative: bool
     """Whether the block itself refers to the dynamic table."""
     timeout_at: int
@@ -200,7 +201,7 @@ class HeaderBlockCache(Generic[T]):
         self._around.clear()
 
     def remember(self, block: bytes, decoded: Decoded, meaning: T) -> None:
-        """Cache what a block means that did not change the table.  A `grpc-timeout` value is left out of the key."""
+        """Cache the *meaning* of a block that did not change the table.  The key omits a `grpc-timeout` value."""
         timeout_at = decoded.timeout_at
         self._any_relative |= decoded.relative
         if len(block) > REMEMBERED_BLOCK_BYTES_MAX or (timeout_at >= 0 and block[timeout_at] & 0x7F == 0x7F):

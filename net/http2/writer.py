@@ -35,9 +35,9 @@ reached."""
 CONGESTED_BYTES: Final = 64 << 20
 """Above this many queued bytes, the connection is congested, and services delay its large reads."""
 QUEUED_BYTES_MAX: Final = 256 << 20
-"""Above this many, all its further requests wait: other responses can be large, too."""
+"""Above this many queued bytes, all further requests of the connection wait, because any response can be large."""
 COUNTED_BYTES_MAX: Final = CONGESTED_BYTES // 4
-"""A response counts with at most this size, so that one client behind a proxy cannot hold up the others."""
+"""Most bytes of one response that count as queued, so that one client behind a proxy cannot hold up the others."""
 
 _TABLE_BYTES_DEFAULT: Final = 4096
 

@@ -1,7 +1,7 @@
-"""Passes the calls of one listener through their rates, and selects those to measure.
+"""Applies the rate limits to the calls of one listener, and selects the calls to measure.
 
-Calls come here only while `is_active`. A call is refused only after the longest delay, so that a client that tries
-again at once stays slow.
+Calls pass here only while `Admission.is_active` is true. A call is refused only after the longest delay, so that a
+client that retries at once stays slow.
 """
 
 from __future__ import annotations
@@ -37,15 +37,15 @@ LIMITED_METHODS: Final = frozenset(
         *("Lock", "Campaign", "Proclaim", "Leader", "Authenticate"),
     )
 )
-"""All others keep leases alive, free space, or repair and administer the cluster."""
+"""The methods that rates limit. All others keep leases alive, free space, or repair and administer the cluster."""
 WAITING_METHODS: Final = frozenset(("Lock", "Campaign"))
-"""Their time is that of other clients, and no load."""
+"""Methods that wait for other clients. Their duration does not count as load."""
 DELAYED_MAX: Final = 10_000
 DELAYED_BYTES_MAX: Final = 64 << 20
 LARGE_BYTES_MIN: Final = 16 << 10
 
 OVER_RATE: Final = Status(Code.RESOURCE_EXHAUSTED, TooManyRequests.text)
-"""As in the table of etcd's Go client. The gateway responds with 429."""
+"""Status of a call above its rate, as in the table of errors of etcd's Go client. The gateway responds with 429."""
 
 
 class Admission:
@@ -134,7 +134,7 @@ class Admission:
             self.meter.load.add(origin, 0, 0.0, 0, 0, processor_s)
 
     def delay(self, delay_s: float, size_bytes: int, then: Callable[[], None]) -> bool:
-        """Call *then* later, which holds *size_bytes*. Return False if too much waits already."""
+        """Call *then* after *delay_s*, for a request of *size_bytes*. Return False if too many calls or bytes wait."""
         if self._delayed_count >= DELAYED_MAX or self._delayed_bytes + size_bytes > DELAYED_BYTES_MAX:
             return False
         self._delayed_count += 1
@@ -158,7 +158,8 @@ class Entrance:
         self._is_range = name == "Range"
         self._light = admission.sampler()
         self._heavy = admission.sampler()
-        """Lists and large writes are sampled apart, because a few of them would be missed among many small ones."""
+        """A separate sampler for lists and large writes, because a few of them would be missed among many small
+        calls."""
 
     def enter(self, method: UnaryMethod, call: Call, payload: bytes) -> None:
         """Pass a call to *method*: now, later or never."""
@@ -201,7 +202,7 @@ class Entrance:
                 admission.events.note(rate.limit, REFUSED if is_refused else DELAYED, call, user)
             if is_admitted and not is_refused:
                 rate.spend(now_s, 1, len(payload))
-            elif is_admitted:  # only reported, so its response is not charged either
+            elif is_admitted:  # the limit only reports, so the response is not charged to it either
                 rates = [other for other in rates if other is not rate]
         if not is_admitted:
             self._refuse(call, payload, weight, user)

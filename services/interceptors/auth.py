@@ -37,7 +37,7 @@ def token_in(metadata: Mapping[str, Sequence[str]]) -> str | None:
 
 
 def certified_name(context: Context) -> str | None:
-    """Return the name in the client's certificate; None for calls by a gateway, whose certificate that would be."""
+    """Return the name in the client's certificate; None for a gateway's calls, which have the gateway's certificate."""
     name = context.common_name
     if name is None or "grpcgateway-accept" in context.metadata:
         return None

@@ -4,7 +4,8 @@ A learner serves only stale reads, its status and snapshots.  Clients that send 
 by a member that knows no leader, so that they try another one.  Behaviour: etcd's interceptors, except that these
 clients wait for an election that has just begun.
 
-Accepted calls go on to their admission, if that is active.  A wrapper of its own would cost every call some time.
+This interceptor also passes accepted calls to admission.py while that is active, because another wrapper would cost
+every call some time.
 """
 
 from __future__ import annotations

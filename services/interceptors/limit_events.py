@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 DELAYED: Final = "delayed"
 REFUSED: Final = "refused"
 LOG_INTERVAL_S: Final = 10.0
-"""At most one line for each limit and action in this time."""
+"""Minimum seconds between two lines of the log about the same limit and action."""
 
 
 class LimitEvents:

@@ -28,7 +28,7 @@ class LoadMeter:
         self.load = Load()
         self.in_flight: dict[MeteredCall, None] = {}
         self.replying: MeteredCall | None = None
-        """The measured call whose response is being sent. It pays for the job that formats this response."""
+        """The measured call whose response is being sent. The job that formats this response is charged to it."""
         self.open_reads: dict[Rate, dict[MeteredCall, Callable[[Rate], None]]] = {}
         """The reads that have sent nothing yet, by their rates of bytes, each with the function that refuses it."""
 
@@ -41,7 +41,7 @@ class LoadMeter:
             spent_s.append(self.thread_s() - began_s)
 
     def take(self) -> tuple[LoadRow, ...]:
-        """Return the load, including that of unfinished calls so far, and begin anew."""
+        """Return the load, including that of unfinished calls so far, and reset the counts."""
         for call in self.in_flight:
             call.account(0)
         load, self.load = self.load, Load()
@@ -64,7 +64,7 @@ class MeteredCall(CallWrapper):
         self._meter = meter
         self._rates = rates
         self.is_being_applied = False
-        """Whether it is a large write, whose time from now on is that of the processor."""
+        """Whether the call is a large write that is being applied. Its elapsed time then counts as processor time."""
 
     def measure(self, origin: Origin, weight: int, received_bytes: int) -> None:
         """Count this call *weight* times."""
@@ -128,7 +128,10 @@ class MeteredCall(CallWrapper):
 
 
 class StreamedCall:
-    """A stream with a single request. It is a Call for *enter*, a Stream for *method*, and the engine's handler."""
+    """Adapts a stream with a single request to the admission.
+
+    It acts as a Call for *enter*, as a Stream for *method*, and as the handler for the engine.
+    """
 
     def __init__(self, stream: Stream, method: StreamMethod, enter: Callable[[UnaryMethod, Call, bytes], None]) -> None:
         self._stream = stream

@@ -72,7 +72,7 @@ class RequestDurations:
     def answer_range(self, call: Call, request: Message, make: Callable[[], bytes]) -> None:
         """Answer *call* with the range that *make* returns, or with the EtcdError that it raises.
 
-        It is a read of one key or a count from the key index.  Only the first of these in a turn is measured.
+        The range is a read of one key, or a count from the key index.  Only the first of these in a turn is measured.
         """
         if self.sampled_s:
             if reply_with(call, make):

@@ -126,7 +126,7 @@ class KvService:
 
     def _get(self, call: Call, key: bytes, payload: bytes) -> None:
         times = self._reads.times
-        # The first of a group is measured, and logged if it is slow.
+        # The first read of a group is measured, and logged if it is slow.
         if self._node.auth.enabled or not times.sampled_s or self._is_congested(call):
             self._range(call, RangeRequest.FromString(payload))
         else:
@@ -195,7 +195,7 @@ class KvService:
 
 def _checked_txn(payload: bytes, ops_max: int) -> tuple[bytes, int, TxnRequest]:
     """Return a transaction for its entry, its cost, and its deletions of ranges.  Raises the errors of check_txn."""
-    request = TxnRequest.FromString(payload)  # again, because it takes many times its size while it waits
+    request = TxnRequest.FromString(payload)  # parsed again: a waiting object would take many times the size
     check_txn(request, ops_max)
     return reencode(request), txn_cost(request), TxnRequest(success=range_deletions(request))
 
