@@ -1,4 +1,4 @@
-"""The messages that an actor receives follow from the types that it declares."""
+"""The messages that an actor receives follow from its declared types, and its arguments from the settings."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+import structlog
 
 from actcd.actors.messages.common import Tick
 from actcd.actors.messages.metrics import Collect
@@ -14,8 +15,12 @@ from actcd.actors.peer_transport.actor import PeerTransportActor
 from actcd.actors.publisher import PublishActor
 from actcd.actors.runtime.worker import WorkerActor
 from actcd.actors.serve.actor import ServeActor
-from actcd.daemon.wiring.environment import Wiring, message_types
-from tests.fakes import FakeClock
+from actcd.config.load import load_file
+from actcd.daemon.process.system import THIS_MACHINE
+from actcd.daemon.wiring.cluster import spawn_cluster
+from actcd.daemon.wiring.environment import DiskEnv, Environment, Listeners, Wiring, message_types
+from actcd.daemon.wiring.storage import StorageActors
+from tests.fakes import FakeClock, FakeMailbox
 
 
 @pytest.mark.parametrize(
@@ -50,3 +55,43 @@ def test_a_restart_uses_other_request_ids_though_the_date_is_the_same() -> None:
     ]
     assert [len(life) for life in lives] == [2000, 2000]
     assert not lives[0] & lives[1]
+
+
+class RecordedWiring(Wiring):
+    """Keeps the arguments of each actor instead of starting it."""
+
+    def __init__(self, config):
+        raft = SimpleNamespace(log=SimpleNamespace(last_term=1), config=SimpleNamespace(election_ticks=8))
+        metadata = SimpleNamespace(node_id=5, cluster_id=6)
+        booted = SimpleNamespace(raft=raft, metadata=metadata, known=(), fs=None, snap_folder=None)
+        ticker, listeners = SimpleNamespace(after=None), Listeners((), ())
+        env = Environment(None, ticker, FakeClock(), listeners, DiskEnv(None), structlog.get_logger(), Random(1))
+        super().__init__(config, booted, env)
+        self.arguments = {}
+
+    def spawn(self, make, *_args, **kwargs):
+        self.arguments[make.__name__] = kwargs
+        return FakeMailbox()
+
+
+def test_timeouts_in_milliseconds_reach_the_actors_in_seconds(tmp_path):
+    path = tmp_path / "actcd.yaml"
+    path.write_text("heartbeat-interval: 250\nelection-timeout: 2000\n")
+    wiring = RecordedWiring(load_file(str(path), THIS_MACHINE).config)
+    spawn_cluster(wiring, StorageActors(*[FakeMailbox() for _ in StorageActors._fields]))
+    seconds = {
+        f"{actor}.{name}": value
+        for actor, arguments in wiring.arguments.items()
+        for name, value in arguments.items()
+        if name.endswith(("_s", "_s_max")) and not callable(value)
+    }
+    assert seconds == {
+        "RaftActor.tick_s": 0.25,
+        "RaftActor.held_s_max": 9,
+        "WatchActor.progress_interval_s": 600,
+        "LeaseActor.extend_s": 2,
+        "LeaseActor.pause_s": 1,
+        "PeerTransportActor.timeout_s": 9,
+        "MembershipActor.timeout_s": 9,
+        "MembershipActor.downgrade_check_s": 5,
+    }
