@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from actcd.core.clock import Clock
     from actcd.core.mvcc.backend import Backend, Batch
     from actcd.core.mvcc.staged_rows import Generation
+    from actcd.core.mvcc.write_txn import Emptied
     from actcd.core.steps import Steps
 
 GATHER_S: Final = 0.1
@@ -46,6 +47,10 @@ BATCH_BYTES: Final = 4 << 20
 
 UNWRITTEN_BYTES_MAX: Final = 192 << 20
 """Maximum memory for unwritten changes, which a bulk load fills in some seconds."""
+
+MARKS_PUBLISHED_MAX: Final = 250_000
+"""LevelDB keeps a mark for each deleted row until a merge removes it, and a scan takes 50 ms for this many marks.
+A deletion with more is merged before it is published, because such scans would hold up the loop."""
 
 
 class _Attempt(NamedTuple):
@@ -138,8 +143,11 @@ class StoreWriter:
         if (store.unsealed or self._syncs) and not self._is_busy and not self._is_overdue:
             self._syncing, self._syncs = self._syncs, []
             emptied, store.emptied = store.emptied, []
-            write = partial(_write, store.seal(), store.backend, emptied, sync=bool(self._syncing))
-            self.persist(self._worker, write, self._end_batch)
+            # After a sync, a snapshot may replace the store, so no merge may follow it.
+            merges_first = bool(self._syncing) or sum([each.rows_count for each in emptied]) > MARKS_PUBLISHED_MAX
+            before, after = (emptied, []) if merges_first else ([], emptied)
+            write = partial(_write, store.seal(), store.backend, before, sync=bool(self._syncing))
+            self.persist(self._worker, write, partial(self._end_batch, after))
 
     def persist(self, worker: Address[Work], write: Callable[[], None], then: Callable[[float], None]) -> None:
         """Call *write* on *worker* until the disk has space for it, and *then* with its duration. One at a time."""
@@ -158,7 +166,10 @@ class StoreWriter:
         job = partial(_attempt, self._applier.store.backend, write, self._clock.monotonic_s)
         self._replies.run_in_worker(worker, job, end)
 
-    def _end_batch(self, took_s: float) -> None:
+    def _end_batch(self, unmerged: list[Emptied], took_s: float) -> None:
+        if unmerged:  # on the writer's thread, so that a later sync also waits for it
+            merge = partial(_merge, self._applier.store.backend, unmerged)
+            self._replies.run_in_worker(self._worker, merge, lambda _: None)
         self._metrics.commit_times.observe(took_s)
         generations = self._applier.store.settle()
         if len(generations) > 1:
@@ -185,11 +196,15 @@ class StoreWriter:
         applier.lacks_space = lacks
 
 
-def _write(batch: Batch, backend: Backend, emptied: list[tuple[bytes, bytes]], *, sync: bool) -> None:
-    """Write a batch, and remove the marks of its deletions. A scan would take 0.2 s for each million of them."""
+def _write(batch: Batch, backend: Backend, emptied: list[Emptied], *, sync: bool) -> None:
     batch.write(sync=sync)
-    for start, stop in emptied:
-        finds_space(partial(backend.compact, start, stop))
+    _merge(backend, emptied)
+
+
+def _merge(backend: Backend, emptied: list[Emptied]) -> None:
+    """Remove the marks of deleted rows."""
+    for each in emptied:
+        finds_space(partial(backend.compact, each.start, each.stop))
 
 
 def _free(generations: list[Generation]) -> Steps[None]:

@@ -29,7 +29,7 @@ from actcd.core.mvcc.key_encoding import (
 from actcd.core.mvcc.upkeep.compaction import Compaction
 from actcd.core.mvcc.view import View
 from actcd.core.mvcc.write_buffer import WriteBuffer
-from actcd.core.mvcc.write_txn import WriteTxn
+from actcd.core.mvcc.write_txn import Emptied, WriteTxn
 from actcd.core.steps import next_keys
 
 if TYPE_CHECKING:
@@ -84,8 +84,8 @@ class Store:
         self.applied_term = applied_term
         self.frozen: View | None = None
         """The view that view() returns while the store itself is slow or impossible to read; None at other times."""
-        self.emptied: list[tuple[bytes, bytes]] = []
-        """Ranges of the backend in which staged changes delete very many rows. The writer may compact them."""
+        self.emptied: list[Emptied] = []
+        """The ranges that the staged changes empty. The writer may compact them."""
         self._sealed_index = applied_index
         self.staging.revision = self.revision
         self.staging.applied_index, self.staging.applied_term = applied_index, applied_term

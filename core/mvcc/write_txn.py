@@ -10,7 +10,7 @@ If its keys' lease is known, it does not even read their records.
 from __future__ import annotations
 
 from itertools import islice
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.core.mvcc.key_encoding import (
     CURRENT,
@@ -51,6 +51,14 @@ _KEPT_PER_DELETED_MAX: Final = 8
 """With more live keys between them, deleted ones hardly delay scans, and compacting their range would take long."""
 _PUT = EventType.PUT
 _DELETE = EventType.DELETE
+
+
+class Emptied(NamedTuple):
+    """A range of the backend in which a transaction has deleted very many rows."""
+
+    start: bytes
+    stop: bytes
+    rows_count: int
 
 
 class LargeDeletion(ManyEvents):
@@ -205,7 +213,7 @@ class WriteTxn:
             return make_tuple(RevisionEvents, (self._main, self._events))
         first, end = large.key_min, large.key_max + b"\x00"
         if self._divided_at and (keys is None or keys.count(first, end) <= _KEPT_PER_DELETED_MAX * self._count):
-            self._store.emptied.append((CURRENT + first, CURRENT + end))
+            self._store.emptied.append(Emptied(CURRENT + first, CURRENT + end, self._count))
         return RevisionEvents(self._main, large)
 
     def _live_rows(self, key: bytes, range_end: bytes) -> Iterable[tuple[bytes, bytes]]:

@@ -296,6 +296,7 @@ def test_a_snapshot_is_installed_after_the_entry_in_progress(machine, monkeypatc
 def test_a_very_large_deletion_is_written_before_it_is_published(machine, monkeypatch, earlier_write):
     """Reads would take long in its staged rows, and in LevelDB's marks of the deleted ones."""
     make_revisions_large(monkeypatch, events_count=1)
+    monkeypatch.setattr("actcd.actors.apply.store_writer.MARKS_PUBLISHED_MAX", 2)
     compacted = []
     monkeypatch.setattr(machine.backend, "compact", lambda *bounds: compacted.append(bounds))
     log = machine.log
@@ -316,6 +317,21 @@ def test_a_very_large_deletion_is_written_before_it_is_published(machine, monkey
     assert machine.of(Published)[-1].view.count(b"a", b"z") == 1
     keys = [event.key for told in machine.of(RevisionsApplied) for each in told.revisions for event in each.events]
     assert b"".join(keys) == b"abcabcd"
+
+
+def test_a_large_deletion_and_later_writes_do_not_wait_for_the_merge_of_its_marks(machine, monkeypatch):
+    make_revisions_large(monkeypatch, events_count=1)
+    compacted = []
+    monkeypatch.setattr(machine.backend, "compact", lambda *bounds: compacted.append(bounds))
+    log = machine.log
+    machine.apply(*[log.put(key) for key in (b"a", b"b", b"c")])
+    machine.apply(log.request(delete_range=DELETE_ALL)[0], log.put(b"d"))
+    [write] = machine.writer.take()
+    machine.tell(Reply(write.token, write.job()))
+    assert ([applied.index for applied in machine.of(Applied)], compacted) == ([3, 4, 5], [])
+    machine.write()
+    assert compacted == [(b"ca", b"cc\x00")]
+    assert Store.open(machine.backend).applied_index == 5
 
 
 @pytest.mark.parametrize(
@@ -822,6 +838,24 @@ def test_a_snapshot_is_saved_after_a_number_of_entries_and_a_sync() -> None:
     assert machine.discarded == [3], "the file of a received snapshot that is not needed is removed"
     machine.backend.crash()
     assert make_applier(machine.backend).store.applied_index >= 3
+
+
+def test_leases_that_a_snapshot_lacks_are_reported_as_revoked(machine):
+    """Otherwise LeaseActor would keep them, and renew them once this member is the leader."""
+    ahead = make_applier()
+    grants = [machine.log.request(lease_grant=LeaseGrantRequest(ID=lease, TTL=100))[0] for lease in (5, 6)]
+    ahead.apply([*grants, machine.log.request(lease_revoke=LeaseRevokeRequest(ID=5))[0]], Term(1))
+    ahead.store.flush()
+    machine.coming = contents(ahead.store.backend)
+    machine.apply(*grants)
+    observer = FakeMailbox()
+    machine.tell(ObserveLeases(observer))
+    observer.take()
+    machine.tell(InstallSnapshot(ahead.raft_snapshot(), machine.raft))
+    machine.work()
+    machine.work()
+    assert observer.last(Revoked).leases == [5]
+    assert observer.last(Granted).leases == [(6, 100)]
 
 
 def test_a_snapshot_replaces_the_rules_and_revokes_tokens(machine: Machine) -> None:
