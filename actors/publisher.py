@@ -3,7 +3,7 @@
 It proposes this member's name and client URLs until they are applied. The only founder of a cluster also sets the first
 cluster version. MembershipActor sets later ones, for which it requests the versions of all members.
 
-A member whose disk accepts no entries cannot be published. It is called stranded, and serves its earlier state.
+A member whose disk accepts no entries cannot be published. It serves its earlier state.
 """
 
 from __future__ import annotations
@@ -46,8 +46,8 @@ _LOST = (LeaderChanged, TimeoutDueToConnectionLost)
 class PublishActor(NodeActor[BootMessage]):
     """Proposes this member's name and client URLs to the cluster.
 
-    Owns: its pending requests. Tells: RaftActor, ApplyActor. Resolves *published* and *stranded* at most once. Fails
-    when: never by itself.
+    Owns: its pending requests. Tells: RaftActor, ApplyActor. Resolves *published* and *disk_full_at_start* at most
+    once. Fails when: never by itself.
     """
 
     def __init__(
@@ -65,7 +65,7 @@ class PublishActor(NodeActor[BootMessage]):
         apply: Address[ApplyMessage],
         raft: Address[RaftMessage],
         published: Future[None],
-        stranded: Future[None],
+        disk_full_at_start: Future[None],
         earlier_state: HasEarlierState,
         logger: structlog.stdlib.BoundLogger,
     ) -> None:
@@ -83,7 +83,7 @@ class PublishActor(NodeActor[BootMessage]):
         self._apply = apply
         self._raft = raft
         self._published = published
-        self._stranded = stranded
+        self._disk_full_at_start = disk_full_at_start
         self._earlier_state = earlier_state
         self._takes_entries = True
         self._logger = logger
@@ -102,13 +102,13 @@ class PublishActor(NodeActor[BootMessage]):
             case Tick():
                 if self._attempt is not None and message.now_s - self._attempted_s > self._retry_s:
                     self._publish()
-                if not (self._takes_entries or self._stranded.done()):
+                if not (self._takes_entries or self._disk_full_at_start.done()):
                     self._apply.tell(LocalQuery(0, self._earlier_state, self.actor_ref))
             case DiskSpaceUpdate():
                 self._takes_entries = message.takes_entries
             case Reply():
-                if message.outcome and not self._stranded.done():
-                    self._stranded.set_result(None)
+                if message.outcome and not self._disk_full_at_start.done():
+                    self._disk_full_at_start.set_result(None)
             case Completed():
                 self._proposals.note(message)
                 for request_id, _ in message.outcomes:

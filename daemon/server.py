@@ -159,7 +159,11 @@ class RunningMember:
             if serves is ListenerRole.METRICS and config.seats.members:
                 client.tell(StartServing(is_early=True))
         node = self._node
-        for any_of in ((node.published, node.stranded), (node.may_serve,), (node.secured, node.stranded)):
+        for any_of in (
+            (node.published, node.disk_full_at_start),
+            (node.may_serve,),
+            (node.secured, node.disk_full_at_start),
+        ):
             while not given_up() and not self._host.retired:
                 self._host.exit_if_crashed()
                 if done := wait(any_of, 0.1, FIRST_COMPLETED).done:

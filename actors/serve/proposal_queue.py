@@ -38,8 +38,8 @@ WAITING_CALLS_MAX = 50_000
 QUEUED_BYTES_MAX = 1 << 30
 """Maximum total size of the queued writes."""
 
-FAILED_CLAIMS_MAX: Final = 10_000
-"""Maximum number of failed claims of locks that are remembered. Most are never committed, and get no result."""
+FAILED_BIDS_MAX: Final = 10_000
+"""Maximum number of failed bids for locks that are remembered. Most are never committed, and get no result."""
 
 
 class ProposalQueue:
@@ -69,8 +69,8 @@ class ProposalQueue:
         """The writes in flight, in the order of their proposals. In etcd, this registry is `wait.Wait`."""
         self._batch: list[tuple[RequestId, bytes]] = []
         """The proposals of this turn, which are sent to raft together."""
-        self._failed_claims: dict[RequestId, Callable[[bytes | EtcdError], None]] = {}
-        """Claims of locks that have failed, oldest first. One that is applied after all has to be undone."""
+        self._failed_bids: dict[RequestId, Callable[[bytes | EtcdError], None]] = {}
+        """Bids for locks that have failed, oldest first. One that is applied after all has to be undone."""
         self._applied_s = 0.0
         """When a write of this listener was last applied."""
         self._is_pausing = False
@@ -166,8 +166,8 @@ class ProposalQueue:
         for request_id, outcome in outcomes:
             write = self._take(request_id)
             if write is None:
-                if request_id in self._failed_claims:
-                    self._failed_claims.pop(request_id)(outcome)
+                if request_id in self._failed_bids:
+                    self._failed_bids.pop(request_id)(outcome)
                 continue
             call = write.call
             if is_busy and write.changes_keys and call.done:
@@ -201,7 +201,7 @@ class ProposalQueue:
                 self._queued.add(write, is_paced=self._is_paced(write))
             else:
                 self._fail(write, error, now_s)
-                self._remember_claim(write)
+                self._remember_bid(write)
         self.flush()
 
     def defer(self, request_ids: Sequence[RequestId]) -> None:
@@ -235,7 +235,7 @@ class ProposalQueue:
                 self._time_out(write, now_s)
             if not is_delayed:
                 self._take(write.request_id)
-                self._remember_claim(write)
+                self._remember_bid(write)
         self.admission.overload.tick(now_s)
         if self._queued.count:
             for write in self._queued.take_all(lambda each: self._decide_again(each, now_s) is Decision.REJECT):
@@ -268,12 +268,12 @@ class ProposalQueue:
             self._fail(write, self._leadership.timeout_of(write.since_s), now_s)
             self._note_slow(write, now_s, 0)
 
-    def _remember_claim(self, write: PendingWrite) -> None:
+    def _remember_bid(self, write: PendingWrite) -> None:
         call = write.call
-        if isinstance(call, InnerCall) and call.is_claim:
-            self._failed_claims[write.request_id] = partial(supervision.run, write.owner, call.complete)
-            if len(self._failed_claims) > FAILED_CLAIMS_MAX:
-                del self._failed_claims[next(iter(self._failed_claims))]
+        if isinstance(call, InnerCall) and call.is_bid:
+            self._failed_bids[write.request_id] = partial(supervision.run, write.owner, call.complete)
+            if len(self._failed_bids) > FAILED_BIDS_MAX:
+                del self._failed_bids[next(iter(self._failed_bids))]
 
     def _note_slow(self, write: PendingWrite, now_s: float, answer_bytes: int) -> None:
         took_s = now_s - write.since_s

@@ -253,7 +253,7 @@ def spawn_maintenance(
     storage: StorageActors,
     cluster: ClusterActors,
     published: Future[None],
-    stranded: Future[None],
+    disk_full_at_start: Future[None],
     may_serve: Future[None],
     secured: Future[None],
 ) -> Address[ObserveDiskSpace]:
@@ -272,7 +272,7 @@ def spawn_maintenance(
         apply=storage.apply,
         raft=cluster.raft,
         published=published,
-        stranded=stranded,
+        disk_full_at_start=disk_full_at_start,
         earlier_state=HasEarlierState(wiring.member_id, booted.raft.log.last, bool(env.root_password_hash)),
         logger=env.log_of("boot"),
     )

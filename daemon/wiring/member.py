@@ -41,7 +41,7 @@ class MemberActors(NamedTuple):
     membership: Address[MembershipMessage]
     published: Future[None]
     """Resolved once this member's attributes are applied.  It can then serve clients, if `may_serve` permits it."""
-    stranded: Future[None]
+    disk_full_at_start: Future[None]
     """Resolved if its disk is too full for `published` and `secured`, and it may serve the state before its start."""
     may_serve: Future[None]
     """Resolved once its data was compared with the others'.  Raises CorruptionError if it differs."""
@@ -62,12 +62,12 @@ def assemble(
     storage = spawn_storage(wiring)
     cluster = spawn_cluster(wiring, storage)
     published: Future[None] = Future()
-    stranded: Future[None] = Future()
+    disk_full_at_start: Future[None] = Future()
     may_serve: Future[None] = Future()
-    for outcome in (published, stranded, may_serve):
+    for outcome in (published, disk_full_at_start, may_serve):
         outcome.set_running_or_notify_cancel()
     secured = spawn_initial_root(wiring, storage, cluster)
-    space = spawn_maintenance(wiring, storage, cluster, published, stranded, may_serve, secured)
+    space = spawn_maintenance(wiring, storage, cluster, published, disk_full_at_start, may_serve, secured)
 
     refused = RefusalGauge()
 
@@ -110,7 +110,7 @@ def assemble(
         cluster.peers,
         cluster.membership,
         published,
-        stranded,
+        disk_full_at_start,
         may_serve,
         secured,
         hosted,

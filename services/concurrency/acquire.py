@@ -1,4 +1,4 @@
-"""The wait for a lock or an election: a client claims a key below the name, and the oldest key wins.
+"""The wait for a lock or an election: a client writes a key below the name (its *bid*), and the oldest key wins.
 
 A call that fails releases its key, however late.  By then its client may have called again with the same lease, and so
 with the same key.  Therefore each call writes the key, and releases it only if that was the last write.
@@ -35,7 +35,7 @@ class Acquired(NamedTuple):
     """The key's creation, and the headers of the first and the last step."""
 
     create_revision: int
-    claimed: ResponseHeader
+    bid_header: ResponseHeader
     confirmed: ResponseHeader
 
 
@@ -59,15 +59,15 @@ def acquire(
             success=[RequestOp(request_put=put), oldest],
             failure=[RequestOp(request_range=own), oldest],
         )
-        return transact(request, is_claim=True)
+        return transact(request, is_bid=True)
 
     answer = yield from write(0, value)
-    claimed, existing = answer.header, 0
+    bid_header, existing = answer.header, 0
     while not answer.succeeded:
         found = answer.responses[0].response_range.kvs
         existing = found[0].create_revision if found else 0
         if existing in winners and _oldest(answer) == existing and value in {None, found[0].value}:
-            return Acquired(existing, claimed, answer.header)
+            return Acquired(existing, bid_header, answer.header)
         answer = yield from write(existing, value)
     header, written = answer.header, answer.header.revision
     created, first = existing or written, _oldest(answer)
@@ -87,9 +87,9 @@ def acquire(
             yield Release(key, written)
         raise
     winners.append(created)
-    return Acquired(created, claimed, header)
+    return Acquired(created, bid_header, header)
 
 
-def _oldest(claim: TxnResponse) -> int:
+def _oldest(bid: TxnResponse) -> int:
     """Return the create revision of the oldest key below the name."""
-    return claim.responses[1].response_range.kvs[0].create_revision
+    return bid.responses[1].response_range.kvs[0].create_revision

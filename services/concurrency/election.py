@@ -63,7 +63,7 @@ def campaign(
     key = session_key(request.name, lease)
     won = yield from acquire(request.name, lease, request.value, winners, NOT_LEADER)
     leader = LeaderKey(name=request.name, key=key, rev=won.create_revision, lease=lease)
-    return CampaignResponse(header=won.claimed, leader=leader)
+    return CampaignResponse(header=won.bid_header, leader=leader)
 
 
 def proclaim(request: ProclaimRequest) -> Generator[Step, Message | None, ProclaimResponse]:

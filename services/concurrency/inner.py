@@ -57,12 +57,12 @@ class InnerCall(InnerContext):
         answered: Callable[[bytes], None],
         refused: Callable[[Status], None],
         *,
-        is_claim: bool = False,
+        is_bid: bool = False,
     ) -> None:
-        """If it *is_claim* of a lock, *answered* is called whenever it takes effect, even after it has ended."""
+        """If it *is_bid* for a lock, *answered* is called whenever it takes effect, even after it has ended."""
         super().__init__(caller, method)
         self.done = False
-        self.is_claim = is_claim
+        self.is_bid = is_bid
         self._answered = answered
         self._refused = refused
 
@@ -70,14 +70,14 @@ class InnerCall(InnerContext):
         """Continue with the outcome of a proposal."""
         if isinstance(outcome, bytes):
             self.reply(outcome)
-        elif self.is_claim and isinstance(outcome, NoSpace) and outcome.response:
+        elif self.is_bid and isinstance(outcome, NoSpace) and outcome.response:
             self.reply(outcome.response)
         else:
             self.fail(status_of(outcome))
 
     def reply(self, message: bytes) -> None:
         """Continue with the response."""
-        if not self.done or self.is_claim:
+        if not self.done or self.is_bid:
             self.done = self.caller.is_admitted = True
             self._answered(message)
 

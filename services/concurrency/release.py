@@ -22,7 +22,7 @@ PAUSE_S_MAX: Final = 3.0
 
 
 def release(node: EtcdServer, routes: Routes, caller: Caller, step: Release, pause_s: float = PAUSE_S_MIN) -> None:
-    """Repeat the deletion until it succeeds, the key ends with its lease, or a later call claims it."""
+    """Repeat the deletion until it succeeds, the key ends with its lease, or a later call writes it."""
 
     def refused(status: Status) -> None:
         if status.message != Stopped.text:

@@ -150,12 +150,12 @@ class StepRunner:
         self._take(None)
 
     def abandon(self) -> None:
-        """Handle the client's cancellation.  The steps clean up; during a claim, only if that takes effect."""
+        """Handle the client's cancellation.  The steps clean up; during a bid, only if that takes effect."""
         self._gone = True
         if self._call is not None:
             self._call.done = True
         step = self._waiting
-        if isinstance(step, Next | Send) or (isinstance(step, UnaryCall) and not step.is_claim):
+        if isinstance(step, Next | Send) or (isinstance(step, UnaryCall) and not step.is_bid):
             self._take(None)
 
     def resume(self) -> None:
@@ -238,7 +238,7 @@ class StepRunner:
             self._take(step.answer.FromString(message))
 
         def refused(status: Status) -> None:
-            if step.is_claim:
+            if step.is_bid:
                 self._gone = True
                 self._failed(unmapped(status))
             elif step.method == RANGE and self._caller.is_admitted and status.message in PASSING_ERRORS:
@@ -247,7 +247,7 @@ class StepRunner:
                 self._take(unmapped(status))
 
         if not self._gone:
-            self._call = InnerCall(self._caller, step.method, answered, refused, is_claim=step.is_claim)
+            self._call = InnerCall(self._caller, step.method, answered, refused, is_bid=step.is_bid)
             self._routes.unary[step.method](self._call, step.request.SerializeToString())
 
     def _watched(self) -> None:

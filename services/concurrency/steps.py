@@ -44,7 +44,7 @@ class UnaryCall(NamedTuple):
     method: str
     request: Message
     answer: type[Message]
-    is_claim: bool = False
+    is_bid: bool = False
     """Whether it writes a key that has to be released.  Then a failure ends the call without an exception in the steps.
     If the write takes effect after all, they get its response, and then CallCancelled."""
 
@@ -113,9 +113,9 @@ def fail(text: str) -> StepFailed:
     return StepFailed(Status(Code.UNKNOWN, text))
 
 
-def ask(method: str, request: Message, kind: type[M], *, is_claim: bool = False) -> Generator[Step, Message | None, M]:
+def ask(method: str, request: Message, kind: type[M], *, is_bid: bool = False) -> Generator[Step, Message | None, M]:
     """Make a unary call."""
-    answer = yield UnaryCall(method, request, kind, is_claim)
+    answer = yield UnaryCall(method, request, kind, is_bid)
     assert isinstance(answer, kind), answer
     return answer
 
@@ -124,8 +124,8 @@ def read(request: RangeRequest) -> Generator[Step, Message | None, RangeResponse
     return ask(RANGE, request, RangeResponse)
 
 
-def transact(request: TxnRequest, *, is_claim: bool = False) -> Generator[Step, Message | None, TxnResponse]:
-    return ask(TXN, request, TxnResponse, is_claim=is_claim)
+def transact(request: TxnRequest, *, is_bid: bool = False) -> Generator[Step, Message | None, TxnResponse]:
+    return ask(TXN, request, TxnResponse, is_bid=is_bid)
 
 
 def delete(key: bytes) -> Generator[Step, Message | None, DeleteRangeResponse]:

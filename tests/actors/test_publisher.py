@@ -35,7 +35,7 @@ class Boot:
         self.dispatcher = TestDispatcher()
         self.raft = FakeMailbox()
         self.published: Future[None] = Future()
-        self.stranded: Future[None] = Future()
+        self.disk_full_at_start: Future[None] = Future()
         self.apply = FakeMailbox()
         self.actor = self.dispatcher.spawn(
             PublishActor,
@@ -50,7 +50,7 @@ class Boot:
             apply=self.apply,
             raft=self.raft,
             published=self.published,
-            stranded=self.stranded,
+            disk_full_at_start=self.disk_full_at_start,
             earlier_state=HasEarlierState(MEMBER, 3, needs_auth=False),
             logger=self.dispatcher.logger,
         )
@@ -153,14 +153,14 @@ def test_a_lost_version_is_proposed_again() -> None:
     assert sum(request.HasField("cluster_version_set") for _, request in boot.proposed()) == 2
 
 
-def test_a_member_is_stranded_only_without_space_and_with_its_earlier_state():
+def test_a_full_disk_at_the_start_is_reported_only_with_the_earlier_state():
     boot = Boot()
     boot.tell(DiskSpaceUpdate(0, 1), Tick(0.0))
     assert boot.apply.of(LocalQuery) == []
     boot.tell(DiskSpaceUpdate(0, 0), Tick(0.1), Reply(0, False))
-    assert (len(boot.apply.of(LocalQuery)), boot.stranded.done()) == (1, False)
+    assert (len(boot.apply.of(LocalQuery)), boot.disk_full_at_start.done()) == (1, False)
     boot.tell(Reply(0, True), Reply(0, True), Tick(0.2))
-    assert (len(boot.apply.of(LocalQuery)), boot.stranded.done(), boot.published.done()) == (1, True, False)
+    assert (len(boot.apply.of(LocalQuery)), boot.disk_full_at_start.done(), boot.published.done()) == (1, True, False)
 
 
 def test_the_earlier_state_needs_a_publication_the_whole_log_and_authentication():

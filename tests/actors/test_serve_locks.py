@@ -16,7 +16,7 @@ from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from tests.actors.test_auth import Guarded, rules
 from tests.actors.test_serve import TIMEOUT_S, Listener, role
 from tests.fakes import FakeCall
-from tests.unit.services.test_steps import claimed
+from tests.unit.services.test_steps import bid_response
 
 
 @pytest.fixture
@@ -41,30 +41,30 @@ def deleted(listener):
 @pytest.mark.parametrize("trouble", [LagUpdate(Standing.FAR_BEHIND), DiskSpaceUpdate(0, 0)], ids=["behind", "full"])
 def test_a_member_that_refuses_new_calls_still_cleans_up(listener, trouble):
     call = lock(listener)
-    listener.tell(trouble, Completed([(listener.ids()[0], claimed(5, first=3).SerializeToString())]))
+    listener.tell(trouble, Completed([(listener.ids()[0], bid_response(5, first=3).SerializeToString())]))
     assert (call.done, lock(listener).done) == (False, True)
     listener.turn(call.leave)
     assert deleted(listener) == (b"l/7", 5)
 
 
-def test_a_claim_that_is_applied_after_its_timeout_is_released(listener):
+def test_a_bid_that_is_applied_after_its_timeout_is_released(listener):
     call = lock(listener)
     listener.pass_time(TIMEOUT_S + 1)
     assert "timed out" in call.status.message
-    listener.tell(Completed([(listener.ids()[0], claimed(5, first=5).SerializeToString())]))
+    listener.tell(Completed([(listener.ids()[0], bid_response(5, first=5).SerializeToString())]))
     assert deleted(listener) == (b"l/7", 5)
 
 
-def test_a_claim_whose_client_leaves_without_a_leader_is_never_proposed(listener):
+def test_a_bid_whose_client_leaves_without_a_leader_is_never_proposed(listener):
     listener.tell(role(leader=0))
     listener.turn(lock(listener).leave)
     listener.tell(role(leader=7, term=3))
     assert not listener.ids()
 
 
-def test_a_claim_that_fills_the_quota_gets_its_lock(listener):
+def test_a_bid_that_fills_the_quota_gets_its_lock(listener):
     call = lock(listener)
-    listener.tell(Completed([(listener.ids()[0], NoSpace(claimed(5, first=5).SerializeToString()))]))
+    listener.tell(Completed([(listener.ids()[0], NoSpace(bid_response(5, first=5).SerializeToString()))]))
     assert LockResponse.FromString(call.answer).key == b"l/7"
 
 
@@ -72,7 +72,7 @@ def test_the_clean_up_is_made_for_the_user_whose_token_has_ended():
     listener = Guarded()
     with closing(listener.loop):
         call = lock(listener, token=[Guarded.TOKEN])
-        listener.tell(Completed([(listener.ids()[0], claimed(5, first=3).SerializeToString())]))
+        listener.tell(Completed([(listener.ids()[0], bid_response(5, first=3).SerializeToString())]))
         listener.tell(AuthUpdate(rules(6), [TokensDropped(None)]))
         listener.turn(call.leave)
         assert (deleted(listener), listener.headers()[-1]) == ((b"l/7", 5), ("joe", 6))

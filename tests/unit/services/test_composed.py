@@ -14,10 +14,10 @@ from actcd.services.errors import status_of
 from actcd.services.routes import client_routes
 from tests.fake_node import FakeNode
 from tests.fakes import FakeCall, FakeStream
-from tests.unit.services.test_steps import claimed
+from tests.unit.services.test_steps import bid_response
 
 CAMPAIGN = CampaignRequest(name=b"e", lease=7, value=b"v").SerializeToString()
-WON = claimed(9, first=2).SerializeToString()
+WON = bid_response(9, first=2).SerializeToString()
 
 
 def campaign(node: FakeNode) -> FakeCall:

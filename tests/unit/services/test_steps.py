@@ -54,8 +54,8 @@ def won(revision: int) -> TxnResponse:
     return TxnResponse(header=header(revision), succeeded=True)
 
 
-def claimed(revision: int, first: int) -> TxnResponse:
-    """Return the response to a claim that has written its key.  The oldest key is from the revision *first*."""
+def bid_response(revision: int, first: int) -> TxnResponse:
+    """Return the response to a bid that has written its key.  The oldest key is from the revision *first*."""
     oldest = ResponseOp(response_range=RangeResponse(kvs=[KeyValue(create_revision=first)]))
     return TxnResponse(header=header(revision), succeeded=True, responses=[ResponseOp(), oldest])
 
@@ -63,7 +63,7 @@ def claimed(revision: int, first: int) -> TxnResponse:
 def present(revision: int, value: bytes = b"v", first: int = 0) -> TxnResponse:
     """Return the response to a transaction whose key already existed.  Without *first*, it is the oldest."""
     kvs = [KeyValue(key=b"e/7", create_revision=revision, value=value)]
-    oldest = claimed(9, first or revision).responses[1]
+    oldest = bid_response(9, first or revision).responses[1]
     return TxnResponse(header=header(9), responses=[ResponseOp(response_range=RangeResponse(kvs=kvs)), oldest])
 
 
@@ -104,7 +104,7 @@ REFUSED = StepFailed(Status(Code.UNKNOWN, "etcdserver: permission denied"))
 
 def test_a_single_candidate_leads_immediately() -> None:
     """The key is named after the lease and put if it is missing. The header is that of the put."""
-    steps, answer = drive(election.campaign(CAMPAIGN, []), None, claimed(5, 5), None)
+    steps, answer = drive(election.campaign(CAMPAIGN, []), None, bid_response(5, 5), None)
     renewal, put = steps[0], asked(steps[1])
     assert isinstance(renewal, Start)
     assert (renewal.method, str(renewal.request)) == ("/etcdserverpb.Lease/LeaseKeepAlive", "ID: 7\n")
@@ -119,7 +119,7 @@ def test_a_single_candidate_leads_immediately() -> None:
 def test_a_candidate_without_a_lease_gets_one_of_a_minute() -> None:
     """The server does not renew it. That is up to the client."""
     request = CampaignRequest(name=b"e", value=b"v")
-    steps, answer = drive(election.campaign(request, []), LeaseGrantResponse(ID=0xAB), claimed(5, 5), None)
+    steps, answer = drive(election.campaign(request, []), LeaseGrantResponse(ID=0xAB), bid_response(5, 5), None)
     method, grant = asked(steps[0])
     assert (method, grant.TTL) == ("/etcdserverpb.Lease/LeaseGrant", 60)
     assert (answer.leader.key, answer.leader.lease) == (b"e/ab", 0xAB)
@@ -130,7 +130,7 @@ def test_a_candidate_waits_for_the_one_before_it() -> None:
     steps, answer = drive(
         election.campaign(CAMPAIGN, []),
         None,
-        claimed(5, 3),
+        bid_response(5, 3),
         found(b"e/1", revision=6),
         None,
         WatchResponse(created=True),
@@ -149,13 +149,13 @@ def test_a_candidate_waits_for_the_one_before_it() -> None:
     assert answer.leader.rev == 5
 
 
-WAITS = (None, claimed(5, 3), found(b"e/1"), None, GONE, None, found(), found(b"e/7", revision=12))
+WAITS = (None, bid_response(5, 3), found(b"e/1"), None, GONE, None, found(), found(b"e/7", revision=12))
 """The outcomes for a client that waits for one other."""
 
 
 @pytest.mark.parametrize("why", [CallCancelled(), REFUSED], ids=["abandoned", "failed"])
-def test_a_call_that_ends_at_any_step_after_its_claim_releases_its_key(why: Exception) -> None:
-    for outcomes in [(None, claimed(5, 5)), *[WAITS[:count] for count in range(2, len(WAITS) + 1)]]:
+def test_a_call_that_ends_at_any_step_after_its_bid_releases_its_key(why: Exception) -> None:
+    for outcomes in [(None, bid_response(5, 5)), *[WAITS[:count] for count in range(2, len(WAITS) + 1)]]:
         for call, key in ((election.campaign(CAMPAIGN, []), b"e/7"), (lock.lock(LOCK, []), b"l/7")):
             steps, end = drive(call, *outcomes, why, None)
             assert steps[-1] == Release(key, 5)
@@ -165,30 +165,31 @@ def test_a_call_that_ends_at_any_step_after_its_claim_releases_its_key(why: Exce
 def test_a_returning_candidate_keeps_its_place_and_writes_its_key() -> None:
     """The write sets the value, and voids the release of an earlier call that has failed."""
     for winners, value in (([], b"v"), ([3], b"old")):
-        steps, answer = drive(election.campaign(CAMPAIGN, winners), None, present(3, value), claimed(10, 3), None)
+        steps, answer = drive(election.campaign(CAMPAIGN, winners), None, present(3, value), bid_response(10, 3), None)
         _, txn = asked(steps[2])
         assert (txn.compare[0].create_revision, txn.success[0].request_put.value, answer.leader.rev) == (3, b"v", 3)
 
 
 def test_a_cancelled_call_of_the_holder_keeps_the_lock() -> None:
-    steps, end = drive(lock.lock(LOCK, []), None, present(3), claimed(10, 3), CallCancelled())
+    steps, end = drive(lock.lock(LOCK, []), None, present(3), bid_response(10, 3), CallCancelled())
     assert (type(steps[-1]), end) == (CheckCancelled, CallCancelled)
 
 
 def test_a_key_that_is_released_before_it_is_written_again_is_created_anew() -> None:
     missing = TxnResponse(responses=[ResponseOp()])
-    assert drive(election.campaign(CAMPAIGN, []), None, present(3), missing, claimed(11, 11), None)[1].leader.rev == 11
+    _, answer = drive(election.campaign(CAMPAIGN, []), None, present(3), missing, bid_response(11, 11), None)
+    assert answer.leader.rev == 11
 
 
 def test_a_key_that_another_call_has_written_during_the_wait_is_written_again() -> None:
-    waits = (None, claimed(4, 3), *WAITS[2:])
+    waits = (None, bid_response(4, 3), *WAITS[2:])
     steps, answer = drive(lock.lock(LOCK, []), *waits, won(13), None)
     assert (asked(steps[-2])[1].compare[0].create_revision, answer.key) == (4, b"l/7")
     assert drive(lock.lock(LOCK, []), *waits, TxnResponse(), None)[1].message == "mutex: session is expired"
 
 
 def test_a_waiting_campaign_keeps_the_value_of_a_later_one() -> None:
-    steps, _ = drive(election.campaign(CAMPAIGN, []), None, claimed(4, 3), *WAITS[2:])
+    steps, _ = drive(election.campaign(CAMPAIGN, []), None, bid_response(4, 3), *WAITS[2:])
     put = asked(steps[-1])[1].success[0].request_put
     assert (put.value, put.ignore_value) == (b"", True)
 
@@ -200,7 +201,7 @@ def test_a_repeated_lock_keeps_the_value_that_its_holder_has_put() -> None:
 
 
 def test_a_key_that_was_created_together_with_the_winner_of_another_lock_waits() -> None:
-    steps, answer = drive(lock.lock(LOCK, [5]), None, present(5, b"", first=3), claimed(10, 3), found(b"l/1"))
+    steps, answer = drive(lock.lock(LOCK, [5]), None, present(5, b"", first=3), bid_response(10, 3), found(b"l/1"))
     assert (type(steps[-1]), answer) == (Watch, None)
 
 
@@ -286,7 +287,7 @@ LOCK = LockRequest(name=b"l", lease=7)
 
 def test_a_free_lock_is_taken_immediately() -> None:
     """It takes one transaction, even if the caller already holds the lock."""
-    steps, answer = drive(lock.lock(LOCK, []), None, claimed(5, 5), None)
+    steps, answer = drive(lock.lock(LOCK, []), None, bid_response(5, 5), None)
     assert (answer.key, answer.header.revision) == (b"l/7", 5)
     assert len(steps) == 3
     steps, answer = drive(lock.lock(LOCK, [5]), None, present(5, b""))
