@@ -241,7 +241,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         self._report_to_supervisor()
 
     def _report_to_supervisor(self) -> None:
-        # The members arrive after the first view and the rules of auth, so this listener can serve calls then.
+        # The members arrive after the first view and the rules of auth. With voters, this listener can serve calls.
         if self._extensions is not None and self._routing.additions.is_inside and self._leadership.voters:
             self._extensions.report(is_learner=self.status.is_learner, has_auth=self.auth.enabled)
 

@@ -45,7 +45,7 @@ class _Waiting:
 
 
 class Authenticator:
-    """Belongs to the listener's thread. *now_s* returns monotonic seconds."""
+    """The rules of auth and the tokens. Belongs to the listener's thread. *now_s* returns monotonic seconds."""
 
     def __init__(
         self,
@@ -58,7 +58,7 @@ class Authenticator:
         client_cert_auth: bool,
     ) -> None:
         self.rules = NO_RULES
-        """As of the entries that this member has applied."""
+        """The rules of auth, as of the entries that this member has applied."""
         self.tokens = tokens
         self._apply = apply
         self._reads = reads
@@ -67,7 +67,7 @@ class Authenticator:
         self._client_cert_auth = client_cert_auth
         self._applied_index = 0
         self._waiting: dict[_Waiting, None] = {}
-        """In the order of their arrival."""
+        """The calls that wait for their token's entry, in the order of their arrival."""
         self._tick_due_s = 0.0
 
     def identify(self, context: Context, then: Callable[[AuthInfo], None], refuse: Callable[[EtcdError], None]) -> None:

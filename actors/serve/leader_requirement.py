@@ -54,7 +54,7 @@ class LeaderRequirement:
             self._end_streams(EVENT_METHODS, NoLeader())
 
     def end_delayed_watches(self) -> None:
-        """End the watches of a member that is behind. Renewals stay, because they only pass through it."""
+        """End the watches of a member that is behind. Streams of renewals stay open, because it only forwards them."""
         self._end_streams(EVENT_METHODS, MemberBehind())
 
     def _end_streams(self, methods: frozenset[str], error: EtcdError) -> None:

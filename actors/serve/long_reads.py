@@ -1,7 +1,8 @@
 """Reads that outlast their first slice. A limited number of them run, and the others wait before they begin.
 
 A running read has a pinned view, and gathers its response. A waiting one has neither, so thousands can wait. Every read
-is tried at once, and a short one never waits. Scans have places of their own, so a page does not wait for them.
+is tried at once, and a short one never waits. Scans (reads of many steps) and pages (reads of few steps) have separate
+limits, so a page does not wait for scans.
 
 A connection is congested while it has many unsent responses. Its reads then wait, unless their responses are small.
 """
@@ -26,23 +27,23 @@ if TYPE_CHECKING:
     from actcd.services.server import LongCall, ReplyTarget
 
 RUNNING_MAX: Final = 64
-"""Half of these places are for scans."""
+"""Maximum number of running reads of a listener: half of them scans, and half pages."""
 WAITING_MAX = 50_000
-"""For one connection."""
+"""Maximum number of one connection's waiting scans, and of its waiting pages. Further ones are rejected."""
 
 PAGE_STEPS_MAX: Final = 32
-"""A read with more steps is a scan. If it finds no place then, it begins again later."""
+"""A read becomes a scan after this many steps. If too many scans run then, it waits, and later starts over."""
 
 SMALL_RESPONSE_BYTES_MAX: Final = 16 << 10
 
 
 class LongReads:
-    """Belongs to a listener's thread. *newest* returns its latest view."""
+    """Runs the long reads of a listener, and belongs to its thread. *newest* returns the latest view."""
 
     def __init__(self, scheduler: Scheduler, newest: Callable[[], View]) -> None:
         self.newest = newest
         self.congested: set[str] = set()
-        """Addresses of clients."""
+        """The addresses of the clients whose connections are congested."""
         self.pages = _Places(self, "")
         self.scans = _Places(self, " scans")
         self._scheduler = scheduler
@@ -65,7 +66,10 @@ class LongReads:
 
 
 class _Places:
-    """The running and waiting reads of one kind. With *suffix*, a client's address names its share in the scheduler."""
+    """The running and waiting reads of one kind: scans or pages.
+
+    *suffix* is appended to a client's address, so that each kind has its own share in the scheduler.
+    """
 
     def __init__(self, reads: LongReads, suffix: str) -> None:
         self.suffix = suffix
@@ -73,10 +77,10 @@ class _Places:
         """The client's address for each running read."""
         self._reads = reads
         self._waiting: dict[str, deque[_Read]] = {}
-        """By the client's address. Clients take turns."""
+        """The waiting reads, by their client's address. Clients are served round-robin."""
 
     def take(self, job: _Read) -> bool:
-        """Count *job* as running. If too many are, let it wait for a new beginning, and return False."""
+        """Count *job* as running. If too many run, queue it to start over later, and return False."""
         peer = job.call.peer
         if self._has_room(peer):
             self._place(job, peer)
@@ -124,7 +128,7 @@ class _Read:
         self.read = read
         self.done = False
         self.places: _Places | None = None
-        """Where it counts as running, under the client's `address`."""
+        """The kind of reads among which it counts as running, under the client's `address`; None before that."""
         self.address = ""
         self._steps_count = 0
         self._reads = reads
@@ -139,7 +143,7 @@ class _Read:
         reader, steps = view.reader, self.read(view)
         openings_count = reader.openings_count
         while not self.call.done:
-            if reader.openings_count != openings_count:  # that has ended the scans from before the view was pinned
+            if reader.openings_count != openings_count:  # reopening the store has ended the scans of unpinned views
                 openings_count, steps = reader.openings_count, self.read(view)
             try:
                 next(steps)
@@ -163,7 +167,7 @@ class _Read:
         reads = self._reads
         is_large = isinstance(outcome, bytes) and len(outcome) > SMALL_RESPONSE_BYTES_MAX
         if is_large and self.places is None and reads.congested and self.call.peer in reads.congested:
-            reads.pages.take(self)  # it waits, without its response
+            reads.pages.take(self)  # drop the response, and repeat the read when the congestion ends
             return
         supervision.run(self.owner, answer, self.call, outcome)
         self._leave()

@@ -42,11 +42,11 @@ class Workers(NamedTuple):
     """Threads for jobs that would block the listener's thread."""
 
     formatter: Address[Work]
-    """For libraries that cannot work in steps: large JSON, and the page of metrics."""
+    """Formats large JSON messages and the page of metrics, whose libraries cannot work in steps."""
     exporter: Address[Work]
     profiler: Address[Work]
     hashers: Sequence[Address[Work]]
-    """For passwords."""
+    """Hash and verify passwords."""
 
 
 class ServerOptions(NamedTuple):

@@ -1,8 +1,9 @@
 """Checks one listener's writes against the limits of prefixes, before they are proposed.
 
-Apply never checks them, because members with other limits, and etcds, must get the same results. The space of a write
-is reserved until UsageActor has counted it, so that concurrent writes at this listener cannot take the same space.
-A write waits if only reservations are in its way, because their writes may fail, or if its prefix is being recounted.
+ApplyActor never checks the limits, because members with other limits, and members that run etcd, must get the same
+results. The space of a write is reserved until UsageActor has counted it, so that concurrent writes at this listener
+cannot take the same space. A write waits if only reservations are in its way, because their writes may fail, or if its
+prefix is being recounted.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ WAIT_S_MAX: Final = 2.0
 
 
 class PrefixLimits:
-    """Belongs to the listener's thread."""
+    """The limits, the space in use and the reservations. Belongs to the listener's thread."""
 
     def __init__(self, admission: Admission) -> None:
         self.is_active = self.is_store_nearly_full = False
@@ -95,7 +96,7 @@ class PrefixLimits:
         try:
             growth = self._growth(tag, body, view, rules, identity)
         except EtcdError:
-            return True  # apply denies it; until then it must not hold the space of others
+            return True  # it is denied when applied, and must not reserve others' space until then
         self._release(view.revision)
         for prefix, space in growth.items():
             used, is_nearly_full = self._used[prefix], self.is_store_nearly_full
@@ -132,7 +133,7 @@ class PrefixLimits:
             fail()
 
     def _growth(self, tag: bytes, body: bytes, view: View, rules: AuthRules, identity: AuthInfo) -> dict[bytes, Space]:
-        """Return what a request adds, by prefix. Raises an EtcdError if the user lacks a permission."""
+        """Return the space that a request adds, by prefix. Raises an EtcdError if the user lacks a permission."""
         if tag == tags.ENTRY_PUT:
             put = PutRequest.FromString(body)
             rules.check_key(identity, put.key, b"", WRITE)

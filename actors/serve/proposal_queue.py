@@ -43,7 +43,7 @@ FAILED_BIDS_MAX: Final = 10_000
 
 
 class ProposalQueue:
-    """Belongs to the listener's thread. All times are monotonic seconds."""
+    """The queued and the proposed writes. Belongs to the listener's thread. All times are monotonic seconds."""
 
     def __init__(
         self,
@@ -79,7 +79,7 @@ class ProposalQueue:
     # -- admission ---------------------------------------------------------------------------------------------------
 
     def has_room(self, *, has_priority: bool) -> bool:
-        """Return whether another write can wait. One that *has_priority* finds twice as many places."""
+        """Return whether another write can wait. For one that *has_priority*, the limit of calls is doubled."""
         count_max = 2 * WAITING_CALLS_MAX if has_priority else WAITING_CALLS_MAX
         return len(self._proposed) + self._queued.count < count_max and self._queued.size_bytes < QUEUED_BYTES_MAX
 
@@ -96,12 +96,12 @@ class ProposalQueue:
         self._raft.tell(Propose([(write.request_id, write.data)], self._proposer, term))
 
     def follow_leader(self) -> None:
-        """Notice that the leader has changed. The queued writes are first at a new one."""
+        """Handle a change of leader. A new leader gets the queued writes before later ones."""
         self.admission.has_leader = self._leadership.leader != 0
         self.flush()
 
     def follow_store(self, unwritten_bytes: int, own_share: float) -> None:
-        """Notice the figures that come with a new view."""
+        """Pass the figures of a new view (the message Published) to the admission."""
         self.admission.unwritten_bytes = unwritten_bytes
         self.admission.overload.is_cause = 2 * own_share * len(self._leadership.voters) >= 1.0
 

@@ -1,8 +1,8 @@
 """The writes of one listener that wait before they are proposed.
 
-They leave in their order of arrival, except those that an overload paces. Their connections take turns, so that a light
-client does not wait for a heavy one, and the newest write is first, because it has the most time left. As in etcd,
-concurrent calls have no order.
+They leave in their order of arrival, except those that an overload paces. Paced writes leave round-robin by connection,
+so that a light client does not wait for a heavy one. Within a connection the newest is first, because it has the most
+time left. As in etcd, concurrent calls have no order.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ class QueuedWrites:
         self.count = 0
         self.size_bytes = 0
         self._lanes: OrderedDict[str | None, deque[PendingWrite]] = OrderedDict()
-        """Paced writes by their client's address, and the others under None. The last lane has the turn."""
+        """Paced writes by their client's address, and the others under None. The last lane is served next."""
 
     def add(self, write: PendingWrite, *, is_paced: bool) -> None:
         self._lanes.setdefault(write.call.peer if is_paced else None, deque()).append(write)
@@ -29,7 +29,7 @@ class QueuedWrites:
         self.size_bytes += len(write.data)
 
     def take_next(self, may_leave: Callable[[PendingWrite], bool]) -> PendingWrite | None:
-        """Remove and return the write that has the turn or, if that must wait, the oldest one that is not paced."""
+        """Remove and return the write that is next or, if that must wait, the oldest one that is not paced."""
         for lane in (next(reversed(self._lanes), None), None):
             writes = self._lanes.get(lane)
             if writes and may_leave(writes[0 if lane is None else -1]):

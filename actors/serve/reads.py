@@ -40,7 +40,7 @@ WAITING_READS_MAX: Final = 50_000
 
 JOBS_WAITING_MAX: Final = 1000
 LARGE_JOB_BYTES: Final = 1 << 20
-"""This many large jobs of a listener may wait for another thread. Smaller ones count by their size."""
+"""At most JOBS_WAITING_MAX jobs of LARGE_JOB_BYTES or more may wait for a worker. Smaller ones count by their size."""
 
 
 class ServerReads:
@@ -60,7 +60,7 @@ class ServerReads:
     ) -> None:
         """*schedule_flush* calls `begin_round` at the end of this turn of the loop, and returns the turn's time."""
         self.view: View
-        """Set before the first client connects."""
+        """The latest view. It is set before the first client connects."""
         self.times = RequestDurations(now_s, self._note_read)
         self._queue: ReadIndexQueue[Read] = ReadIndexQueue(raft, listener)
         self._long = LongReads(scheduler, lambda: self.view)

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
 
 class ListenerUsage:
-    """Belongs to the listener's thread. Without *has_rates*, its clients are never delayed."""
+    """Belongs to the listener's thread. Without *has_rates*, the listener's clients are never delayed."""
 
     def __init__(
         self,

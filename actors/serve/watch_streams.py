@@ -36,7 +36,7 @@ SHARED_BYTES_MIN: Final = 4096
 STREAM_BYTES_MIN, if their stream has no unsent bytes."""
 
 COPIED_BYTES_MAX: Final = 4 << 20
-"""Size of the messages that are built at once. A job builds the others."""
+"""Maximum size of the messages that are built without a pause. A job of the scheduler builds the rest."""
 
 BLOCKED_REQUESTS_MAX: Final = 1000
 """A blocked stream is no longer read after this many requests, because their responses accumulate. Cancellations do not
@@ -80,7 +80,7 @@ class WatchStreams:
         self._outlets: dict[StreamId, _Outlet] = {}
         self._scheduler = scheduler
         self.sent_bytes: dict[StreamId, int] | None = None
-        """Counted only while the load is measured."""
+        """The bytes sent on each stream; None unless the load is being measured."""
 
     def open(self, stream: Stream) -> StreamId:
         """Register a stream, and return its number, which is unique among all listeners of the member."""

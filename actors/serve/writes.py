@@ -43,7 +43,8 @@ if TYPE_CHECKING:
     from actcd.proto.rpc_pb2 import DeleteRangeRequest, TxnRequest
 
 ACCEPTED_DELETION_BYTES: Final = 256 << 10
-"""The last part of the reserve has room for this, so that clients can always free space in steps."""
+"""Deletions up to this cost are accepted even on a full disk, so that clients can always free space in steps. The last
+part of the reserve has room for them."""
 
 
 class ServerWrites:

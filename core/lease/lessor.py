@@ -218,7 +218,7 @@ class Lessor:
             if lease is None or lease.queued_s != queued_s:
                 continue
             lease.queued_s = inf
-            if lease.expiry_s > queued_s:  # renewed since then; it may have expired again, but has to wait for its turn
+            if lease.expiry_s > queued_s:  # renewed since then; it may have expired again, but is queued again
                 self._queue(lease_id, lease)
             else:
                 due.append(lease_id)
