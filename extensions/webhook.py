@@ -22,6 +22,8 @@ from actcd.core.printable import shortened
 from actcd.extension import Changes, ExtensionActor, RetryLater, read_option_file
 from actcd.extensions.webhook_connection import ReceiverConnection
 from actcd.extensions.webhook_messages import CHANGED, RELOADED, Limits, Message, Subject, digest, message, messages
+from actcd.extensions.webhook_times import RevisionTimes
+from actcd.proto.rpc_pb2 import RangeRequest
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -87,13 +89,15 @@ class WebhookOptions:
 class WebhookActor(ExtensionActor):
     """Sends the messages of each revision, and repeats each until the receiver accepts it.
 
-    Owns: its cursor in the store, and a connection. Tells: the receiver. Fails when: a proxy's address is invalid.
+    Owns: its cursor in the store, a connection, and the times of undelivered revisions. Tells: the receiver. Fails
+    when: a proxy's address is invalid.
     """
 
     Options = WebhookOptions
     leader_only = True
 
     def setup(self) -> None:
+        self._times = RevisionTimes(self._newest_revision, lambda: self._follower.revision)
         options = self._options = self.node.options
         self._secrets = options.first_secrets
         self._unsent: tuple[Subject, Message, Iterator[Message]] | None = None
@@ -109,9 +113,14 @@ class WebhookActor(ExtensionActor):
         lag.set_function(self._follower.lag_revisions)
         self._skipped = Counter("actcd_webhook_skipped_changes", "Changes that were left out.", registry=registry)
         self._failing = Gauge("actcd_webhook_failing", "1 while the last request has failed.", registry=registry)
+        self._times.start()
 
     def teardown(self) -> None:
+        self._times.close()
         self._connection.close()
+
+    def _newest_revision(self) -> int:
+        return int(self.client.call("Range", RangeRequest(key=b"\0", serializable=True)).header.revision)
 
     @cached_property
     def _connection(self) -> ReceiverConnection:
@@ -121,6 +130,7 @@ class WebhookActor(ExtensionActor):
         kind = RELOADED if changes.is_reload else CHANGED
         subject = Subject(kind, self._options.prefix, changes.revision, self._follower.history_id)
         unsent, self._unsent = self._unsent, None
+        made = self._times.time_of(changes.revision)
         current: Message | None
         if unsent is not None and unsent[0] == subject:
             _, current, rest = unsent
@@ -129,7 +139,7 @@ class WebhookActor(ExtensionActor):
             current = next(rest)
         while current is not None:
             try:
-                self._send(current)
+                self._send(current, made)
             except OSError:
                 self._unsent = subject, current, rest
                 self._failures.inc()
@@ -147,14 +157,14 @@ class WebhookActor(ExtensionActor):
             subject, events, Limits(options.max_request_bytes, options.skip_oversized, options.skip_revisions)
         )
 
-    def _send(self, sent: Message) -> None:
-        """Post a message. Raises OSError if it has to be repeated."""
+    def _send(self, sent: Message, made: datetime) -> None:
+        """Post a message about a revision that was *made* at that time. Raises OSError if it has to be repeated."""
         if self.node.stopping.is_set():
             raise InterruptedError("the webhook stops")
         with suppress(ValueError):  # the member reports a wrong file, and the last secrets stay
             self._secrets = self._options.secrets()
         now = datetime.now(UTC)  # the receiver compares it with its own clock, also in tests that skip time
-        body = sent.body(now.isoformat())
+        body = sent.body(made.isoformat())
         try:
             status, wait_s = self._connection.post(
                 body, signed_headers(self._secrets, sent.id, int(now.timestamp()), body)

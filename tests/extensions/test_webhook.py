@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 
 from actcd.actors.extensions.cursors import Cursor, Origin
 from actcd.client import Event
+from actcd.extensions import webhook_times
 from actcd.extensions.webhook_connection import retry_after_s
 from actcd.extensions.webhook_messages import CHANGED, RELOADED, Limits, Subject, messages
 
@@ -65,3 +66,13 @@ def test_the_last_release_and_this_one_read_each_others_cursors():
     value = Cursor(10, 77, 5).encode()
     assert (value.isdigit(), int(value[:20])) == (True, 10)
     assert Origin(77).cursor_in(b"10", 11) == Cursor(10, 0, 0)
+
+
+def test_the_time_of_the_oldest_undelivered_revision_stays_while_samples_are_dropped(monkeypatch):
+    monkeypatch.setattr(webhook_times, "SAMPLES_MAX", 4)
+    times = webhook_times.RevisionTimes(iter(range(8, 100)).__next__, lambda: 6)
+    first = times.time_of(7)
+    for _ in range(20):
+        times.sample()
+    sampled = datetime.now(UTC)
+    assert first == times.time_of(7) <= times.time_of(20) <= sampled <= times.time_of(99)

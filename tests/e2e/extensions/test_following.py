@@ -1,5 +1,7 @@
 """Following a prefix, as the receiver of the webhook sees it."""
 
+from datetime import UTC, datetime
+
 import pytest
 
 from actcd.client import Delete, Put
@@ -46,6 +48,19 @@ def test_changes_wait_in_order_through_an_outage_and_a_kill(node, receiver):
     ]
     assert {each["id"] for each in receiver.refused} == {receiver.accepted[0]["id"]}
     wait_for(lambda: has_lag(node, 0), WAIT_S, "the lag is gone")
+
+
+def test_the_timestamp_is_that_of_the_change_in_each_attempt_also_behind_an_outage(node, receiver):
+    receiver.status = lambda: 503
+    began = datetime.now(UTC)
+    node.client.put("/w/first", "")
+    last = node.client.put("/w/behind", "")
+    wait_for(lambda: len(receiver.refused) >= 5, WAIT_S, "the outage has lasted for some seconds")
+    ended, receiver.status = datetime.now(UTC), lambda: 200
+    delivered(receiver, last)
+    first, behind = (each["timestamp"] for each in receiver.accepted)
+    assert {each["timestamp"] for each in receiver.refused} == {first}
+    assert began <= datetime.fromisoformat(first) <= datetime.fromisoformat(behind) < ended
 
 
 def test_a_compaction_of_undelivered_changes_causes_a_reload(node, receiver):
