@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actcd.archive.format.catalog import BASE, CHANGES, Entry, Timeline
+from actcd.archive.format.catalog import AUTH, BASE, CHANGES, Entry, Timeline
 from actcd.archive.timelines.retention import DAY_MS, HOUR_MS, Policy, expendable
 
 NOW_MS = 1_798_000_000_000 // DAY_MS * DAY_MS
@@ -58,3 +58,11 @@ def test_the_last_days_can_be_restored_entirely(hours, base_every, idle_hours, p
 def test_nothing_is_removed_without_a_limit():
     entries = archive(1000)
     assert kept(entries, policy=Policy(detail=0)) == entries
+
+
+def test_users_that_changed_after_the_oldest_needed_base_at_its_revision_are_kept():
+    """A change of users makes no revision, so only that segment has it."""
+    old_ms = NOW_MS - 3 * DAY_MS
+    earlier = Entry(4, 4, old_ms - 1, 1, AUTH)
+    base, later = Entry(5, 5, old_ms, 1, BASE), Entry(5, 5, old_ms + 1, 1, AUTH)
+    assert kept([earlier, base, later]) == [base, later]
