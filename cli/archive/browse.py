@@ -21,8 +21,8 @@ from actcd.cli.archive.common import (
     place,
     reported,
     time_in,
-    warn,
 )
+from actcd.cli.archive.points import noted_point
 from actcd.cli.archive.showing import (
     change_fields,
     change_line,
@@ -105,8 +105,7 @@ def _get(given: Invocation) -> None:
         raise CommandError("print-value-only is only for `--write-out=simple`", EXIT_BAD_ARGUMENTS)
     with reported():
         archive = opened(url, given)
-        point = archive.point(moment(given))
-        warn(point)
+        point = noted_point(archive, moment(given))
         if given[_PREFIX]:
             items = archive.range(key, at=point)
         else:
@@ -145,9 +144,7 @@ def _diff(given: Invocation) -> None:
     url, _ = place(given)
     with reported():
         archive = opened(url, given)
-        first, last = (archive.point(_moment(given[option])) for option in (_FROM, _TO))
-        warn(first)
-        warn(last)
+        first, last = (noted_point(archive, _moment(given[option])) for option in (_FROM, _TO))
         found = archive.diff(first, last, given[_BELOW])
     if given[_TEXT_OR_JSON] == "json":
         put_json([{"before": item_fields(each.before), "after": item_fields(each.after)} for each in found])

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import signal
 import sys
-import time
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final
@@ -17,7 +16,6 @@ from actcd.archive.format.encryption import IDENTITY_VARIABLE
 from actcd.archive.moments import read_moment, show_moment
 from actcd.archive.reading.archive import Archive, date_of
 from actcd.archive.timelines.retention import Policy
-from actcd.archive.timelines.writer_lock import STALE_S
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, EXIT_INTERRUPTED, CommandError
 from actcd.cli.tools.commands import Option, Word, number_option, switch
 from actcd.config.errors import BadValue
@@ -104,51 +102,6 @@ def time_in(text: str) -> datetime:
     return date_of(time_ms)
 
 
-def chosen_point(archive: Archive, given: Invocation, replaced_revision: int = 0) -> Point:
-    """Return the state that --at, --revision or --before-delete select, and print notes about it.
-
-    If it is to replace a store at a later *replaced_revision*, the archive must know the state at the requested time.
-    """
-    key = given[BEFORE_DELETE]
-    if key and (given[AT] or given[REVISION]):
-        raise CommandError("--before-delete excludes --at and --revision", EXIT_BAD_ARGUMENTS)
-    if key:
-        deleted = next((change.revision for change in archive.history_before(key) if change.is_delete), 0)
-        if not deleted:
-            others = other_timelines(archive)
-            raise CommandError(f"the archive contains no deletion of {key!r}{others and f': {others}'}")
-        point = archive.point(deleted - 1)
-    else:
-        point = _reached_point(archive, given, replaced_revision)
-    warn(point)
-    return point
-
-
-def _reached_point(archive: Archive, given: Invocation, replaced_revision: int) -> Point:
-    at = moment(given)
-    while (point := archive.point(at)).revision < replaced_revision and (point.complete_ms or point.unsure_until):
-        if time.time() > point.complete_ms / 1000 + STALE_S:  # otherwise its writer may be about to get there
-            raise CommandError(_not_reached(point, given, replaced_revision))
-        time.sleep(1.0)
-        archive.listing.refresh()
-    return point
-
-
-def _not_reached(point: Point, given: Invocation, replaced_revision: int) -> str:
-    cause = (
-        f"the archive does not reach that moment: timeline {point.timeline} ends at {show_moment(point.complete_ms)} "
-        f"with revision {point.revision}, and the seats have revision {replaced_revision}"
-        if point.complete_ms
-        else f"the archive was interrupted at that moment, so the state then was one of the revisions {point.revision} "
-        f"to {point.unsure_until}. `actcd archive history` and `diff` show their changes"
-    )
-    command = given.command_line(f"--timeline={point.timeline}", f"--revision={point.revision}", without=(AT, TIMELINE))
-    return (
-        f"{cause}. Nothing was changed. To restore the last state that was archived before that moment, without any "
-        f"later write, run:\n  {command}"
-    )
-
-
 def other_timelines(archive: Archive) -> str:
     """Return a note on the timelines that the history of a key leaves out; empty if there are none."""
     read = archive.newest().number
@@ -177,25 +130,6 @@ def described(point: Point) -> str:
     """Return a state as messages name it."""
     made = f" of {show_moment(point.time_ms)}" if point.time_ms else ""
     return f"revision {point.revision}{made} in timeline {point.timeline}"
-
-
-def warn(point: Point) -> None:
-    """Print a note if it is not certain that a time belongs to this revision."""
-    if point.complete_ms:
-        sys.stderr.write(
-            f"note: timeline {point.timeline} is known to be complete only until {show_moment(point.complete_ms)}. "
-            "This is its last state: the cluster may have had later changes\n"
-        )
-    if point.clock_jump_ms:
-        sys.stderr.write(
-            f"note: the writer's clock jumped by {point.clock_jump_ms / 1000:+.0f} s after revision {point.revision}, "
-            "so times around it are inexact: prefer --revision\n"
-        )
-    if point.unsure_until:
-        sys.stderr.write(
-            f"note: the archive was interrupted at that time: revisions {point.revision + 1} to {point.unsure_until} "
-            "may have been made before, too\n"
-        )
 
 
 @contextmanager

@@ -18,13 +18,13 @@ from actcd.cli.archive.common import (
     REVISION,
     TIMELINE,
     URL,
-    chosen_point,
     described,
     filled_option,
     opened,
     place,
     reported,
 )
+from actcd.cli.archive.points import chosen_point
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
 from actcd.cli.data.restore import RestoreError, check, restore
 from actcd.cli.tools.commands import Command, switch
@@ -99,10 +99,10 @@ def _to_directory(given: Invocation, url: str, progress: Progress) -> None:
 
 
 def chosen_state(
-    archive: Archive, given: Invocation, folder: Path, progress: Progress, replaced_revision: int = 0
+    archive: Archive, given: Invocation, folder: Path, progress: Progress, cluster_revision: int = 0
 ) -> Plan:
     """Find and read the state that the flags select, with temporary files in *folder*. Print notes about it."""
-    point = chosen_point(archive, given, replaced_revision)
+    point = chosen_point(archive, given, cluster_revision)
     if len(archive.listing.lines) > 1:
         sys.stderr.writelines(f"note: {line}\n" for line in archive.listing.lines)
     plan = prepare(archive, point, folder, progress, accepts_old_users=given[OLD_USERS])

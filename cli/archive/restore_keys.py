@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+import sys
 from typing import TYPE_CHECKING
 
 from actcd.archive.reading.undelete import batches, plan, transaction
@@ -14,19 +16,21 @@ from actcd.cli.archive.common import (
     TIMELINE,
     URL,
     YES,
-    chosen_point,
     described,
     opened,
     place,
     reported,
 )
+from actcd.cli.archive.points import chosen_point, is_foreign, owner_of
 from actcd.cli.archive.showing import key_text, value_text
 from actcd.cli.client.connection import LEASE_LEASES, RANGE, TXN
-from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
+from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CallError, CommandError
 from actcd.cli.client.options import GLOBAL, client_of
 from actcd.cli.tools.commands import Command, switch, text_option
 from actcd.cli.tools.output import put_line
+from actcd.client.errors import EtcdError
 from actcd.client.items import encode, item_of, prefix_end
+from actcd.core.printable import printable
 from actcd.proto.rpc_pb2 import LeaseLeasesRequest, RangeRequest
 
 if TYPE_CHECKING:
@@ -39,6 +43,8 @@ if TYPE_CHECKING:
     from actcd.client.items import Item
 
 _KEYS_PER_READ = 1000
+_GUARD_REFUSAL = re.compile(r"\S+ refuses ")
+"""The start of the error for a write that a guard refuses. Its code is the guard's choice."""
 _PREFIX = text_option("prefix", "Write back the keys that begin with this text", "", "KEY", is_needed=True)
 _OVERWRITE = switch("overwrite", "Also replace keys that have another value now")
 _OTHER_CLUSTER = switch("other-cluster", "Accept an archive of another cluster")
@@ -54,8 +60,13 @@ def _restore_keys(given: Invocation) -> None:
         )
     with reported(), client_of(given) as client:
         archive = opened(url, given)
-        leases = _leases(client, archive, allows_other=given[_OTHER_CLUSTER])
-        point = chosen_point(archive, given)
+        header = client.call(LEASE_LEASES, LeaseLeasesRequest()).header
+        if not given[_OTHER_CLUSTER]:
+            _check_owner(archive, header.cluster_id)
+        point = chosen_point(
+            archive, given, 0 if is_foreign(owner_of(archive), [header.cluster_id]) else header.revision
+        )
+        leases = {0, *(lease.ID for lease in client.call(LEASE_LEASES, LeaseLeasesRequest()).leases)}
         archived = archive.range(given[_PREFIX], point)
         if given[_DETACH]:
             archived = [item if item.lease in leases else item._replace(lease=0) for item in archived]
@@ -65,23 +76,18 @@ def _restore_keys(given: Invocation) -> None:
         if not found.writes:
             put_line("there is nothing to write")
         elif given[YES]:
-            changed = [write for batch in batches(found.writes) for write in _write(client, batch)]
-            put_line(f"wrote {len(found.writes) - len(changed)} keys")
-            for write in changed:
-                put_line(f"left alone, because it was changed meanwhile: {key_text(write.archived.key)}")
+            _write_all(client, found.writes)
         else:
             put_line(f"nothing was written: add --yes to write {len(found.writes)} keys")
 
 
-def _leases(client: CommandClient, archive: Archive, *, allows_other: bool) -> set[int]:
-    """Return the ids of all present leases, and 0. Raises CommandError if the archive is that of another cluster."""
-    answer = client.call(LEASE_LEASES, LeaseLeasesRequest())
-    if not allows_other and (source := read_identity(archive.objects).cluster_id) != f"{answer.header.cluster_id:x}":
+def _check_owner(archive: Archive, cluster_id: int) -> None:
+    """Raise CommandError if the archive is that of another cluster."""
+    if (owner_id := read_identity(archive.objects).owner_id) != cluster_id:
         raise CommandError(
-            f"{archive.objects.url} is the archive of cluster {source}, and this is cluster "
-            f"{answer.header.cluster_id:x}. If that is intended, as after a restore, add --other-cluster"
+            f"{archive.objects.url} is the archive of cluster {owner_id:x}, and this is cluster {cluster_id:x}. If "
+            "that is intended, as after a restore, add --other-cluster"
         )
-    return {0, *(lease.ID for lease in answer.leases)}
 
 
 def _present(client: CommandClient, prefix: bytes) -> Iterator[Item]:
@@ -113,20 +119,42 @@ def _show(found: Plan) -> None:
         put_line(f"{len(found.expired)} keys of ended leases are left out: --without-lease writes them")
 
 
-def _write(client: CommandClient, batch: Sequence[Write]) -> list[Write]:
-    """Write *batch*, and return the keys that were changed since the plan was made."""
-    if client.call(TXN, transaction(batch)).succeeded:
-        return []
+def _write_all(client: CommandClient, writes: Sequence[Write]) -> None:
+    """Write all keys that can be written, and list the others. Raises CommandError if a guard has refused any."""
+    left = [each for batch in batches(writes) for each in _write(client, batch)]
+    put_line(f"wrote {len(writes) - len(left)} keys")
+    for key, refusal in left:
+        if refusal:
+            put_line(f"left out {key_text(key)}: {printable(refusal)}")
+        else:
+            put_line(f"left alone, because it was changed meanwhile: {key_text(key)}")
+    if count := sum(bool(refusal) for _, refusal in left):
+        sys.stdout.flush()
+        raise CommandError(
+            f"{count} keys were refused. Put valid values yourself, or set report-only for the guard and repeat this"
+        )
+
+
+def _write(client: CommandClient, batch: Sequence[Write]) -> list[tuple[str, str]]:
+    """Write *batch*. Return each key that is left, with a guard's refusal, or with "" if it was changed meanwhile."""
+    refusal = ""
+    try:
+        if client.call(TXN, transaction(batch)).succeeded:
+            return []
+    except CallError as error:
+        refusal = error.__cause__.server_text if isinstance(error.__cause__, EtcdError) else ""
+        if not _GUARD_REFUSAL.match(refusal):
+            raise
     if len(batch) == 1:
-        return [*batch]
-    return [write for each in batch for write in _write(client, [each])]
+        return [(batch[0].archived.key, refusal)]
+    return [left for each in batch for left in _write(client, [each])]
 
 
 RESTORE_KEYS = Command(
     "restore-keys",
     "Write keys back into a running cluster, as they were at an archived moment.\n\nWithout --yes, it only shows what "
     "it would write. It deletes nothing, and leaves keys alone that have another value now, or are changed while it "
-    "runs.",
+    "runs. If a schema or another guard refuses keys, it writes the others, lists those, and fails.",
     _restore_keys,
     (URL,),
     (_PREFIX, AT, REVISION, BEFORE_DELETE, _OVERWRITE, _DETACH, _OTHER_CLUSTER, YES, TIMELINE, IDENTITY),

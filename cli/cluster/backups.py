@@ -8,8 +8,10 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from actcd.archive.buckets.places import read_place
 from actcd.archive.format import catalog
+from actcd.archive.moments import show_moment
 from actcd.archive.writing.takeover import predecessor_in
 from actcd.cli.archive.common import AT, BEFORE_DELETE, IDENTITY, REVISION, TIMELINE, checked_url, described, opened
+from actcd.cli.archive.points import is_foreign, owner_of
 from actcd.cli.archive.restore import OLD_USERS, chosen_state, save_state
 from actcd.cli.data.recover import save_stopped, shortcomings
 from actcd.cli.tools.commands import BadArguments, switch
@@ -33,6 +35,7 @@ BACKUP_FLAGS: Final = (*_ARCHIVE_FLAGS, _SKIP_HASH)
 class Backup(NamedTuple):
     snapshot: Path
     description: str
+    """The source, its cluster and the moment, as far as the backup records them."""
     is_checked: bool
     """Whether the snapshot's hash needs no check."""
     cluster: Predecessor | None = None
@@ -53,6 +56,14 @@ def read_backup(given: Invocation, config: Config, seated: Predecessor, folder: 
             warnings.append("The archive's cluster counts as lost, so this one may continue its archive.")
         return found
 
+    def warn_if_foreign(what: str, owner_id: int, own: Predecessor | None) -> None:
+        own_ids = cluster_ids or (own.cluster_ids if own else ())
+        if is_foreign(owner_id, own_ids):
+            warnings.append(
+                f"WARNING: this is {what} of another cluster, {owner_id:x}. These seats belong to the cluster "
+                f"{own_ids[0]:x}. Continue only if they are to get that cluster's data."
+            )
+
     def configured() -> Predecessor | None:
         extensions = []
         for entry in config.own.extensions:
@@ -67,22 +78,37 @@ def read_backup(given: Invocation, config: Config, seated: Predecessor, folder: 
         raise BadArguments(f"--{flags[0]} needs an archive, and {source} has only one state")
     if is_data_dir:
         data = SeatFolder(path, config.member.wal_dir if path.samefile(config.member.data_dir) else "")
-        warnings += shortcomings(save_stopped(data, snapshot, config), data)
-        cluster = unless_running(configured())
-        return Backup(snapshot, f"the data in {source}", is_checked=True, cluster=cluster, warnings=tuple(warnings))
+        warnings += shortcomings(saved := save_stopped(data, snapshot, config), data)
+        cluster = unless_running(own := configured())
+        warn_if_foreign("the data", saved.cluster_id, own)
+        text = f"the data in {path.absolute()} (cluster {saved.cluster_id:x}, {_last_written(*data.wal.glob('*.wal'))})"
+        return Backup(snapshot, text, is_checked=True, cluster=cluster, warnings=tuple(warnings))
     if path.is_file():
-        return Backup(path, f"the snapshot {source}", given[_SKIP_HASH], unless_running(configured()), tuple(warnings))
+        text = f"the snapshot {path.absolute()} (cluster not recorded, {_last_written(path)})"
+        return Backup(path, text, given[_SKIP_HASH], unless_running(configured()), tuple(warnings))
     url = checked_url(source)
     if local := read_place(url).folder:
         check_archive_folder(Path(local))
     archive = opened(url, given)
+    owner_id = owner_of(archive)
     with Progress() as progress:
-        plan = chosen_state(archive, given, folder, progress, seated.revision)
+        plan = chosen_state(
+            archive, given, folder, progress, 0 if is_foreign(owner_id, cluster_ids) else seated.revision
+        )
         save_state(plan, snapshot, progress)
-    cluster = unless_running(configured() or predecessor_in(archive.objects, cluster_ids))
+    cluster = unless_running((own := configured()) or predecessor_in(archive.objects, cluster_ids))
     if cluster is None:
         warnings.append("The archive's cluster runs elsewhere. This one becomes a copy, which the archive refuses.")
-    return Backup(snapshot, described(plan.point), is_checked=True, cluster=cluster, warnings=tuple(warnings))
+    origin = archive.listing.line(plan.point.timeline).origin
+    source_id = (origin and origin.cluster_id) or owner_id  # a restore or an adoption changes the id
+    warn_if_foreign("the archive", source_id, own)
+    known = f"{source_id:x}" if source_id else "not recorded"
+    text = f"the archive {archive.objects.url} (cluster {known}, {described(plan.point)})"
+    return Backup(snapshot, text, is_checked=True, cluster=cluster, warnings=tuple(warnings))
+
+
+def _last_written(*files: Path) -> str:
+    return f"last written {show_moment(int(max(each.stat().st_mtime for each in files) * 1000))}"
 
 
 def check_archive_folder(path: Path) -> None:

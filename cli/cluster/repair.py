@@ -119,6 +119,10 @@ def _restore(given: Invocation) -> None:
             replaced = predecessor_on(survey, backup.cluster, own_ids).cluster_ids
             former_id = next(iter(replaced), 0)
             cluster_id = draw_ids(new, _ancestor_id(backup, former_id))
+            new.keep_source(
+                f"{printable(backup.description)}: {restored.key_count} keys at revision {restored.snapshot_revision}, "
+                f"restored as the cluster {cluster_id:x}"
+            )
             with _held(folder):
                 check_held(name, ask_cluster(config)[0], survey)
                 if aside := folder.next_aside(time.time()) if folder.has_data else None:

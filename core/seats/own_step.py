@@ -21,6 +21,8 @@ if TYPE_CHECKING:
     from actcd.core.types import MemberId
 
 NEVER_FOUNDS: Final = "all seats are empty, and found-cluster is never. Restore a backup with `actcd cluster restore`"
+REPLACED: Final = "a restore has replaced its cluster"
+"""The note of a superseded seat that joins the restored cluster by itself."""
 
 
 class Wait(NamedTuple):
@@ -41,6 +43,8 @@ class Begin(NamedTuple):
     """Ids of the clusters that a restore has replaced. Each member keeps them, to stop late members of those."""
     keeps_history: bool = False
     """As the cluster reports it."""
+    source: str = ""
+    """The backup that the cluster was restored from, for the log."""
 
 
 class Start(NamedTuple):
@@ -92,7 +96,7 @@ def own_step(own: Report, survey: Survey, earlier: Survey | None, policy: Policy
             )
         case State.SUPERSEDED if _are_others_empty(own, survey) and survey.leader() is None:
             return Become(State.MEMBER)
-        case State.SUPERSEDED if any(own.cluster_id in report.replaced for report in survey.heard):
+        case State.SUPERSEDED | State.DAMAGED | State.REMOVED if _awaits_restored(own, survey):
             return Wait("a leader of the restored cluster that lists it")
         case State.SUPERSEDED:
             return Wait(f"a person: {own.note}. `actcd cluster rejoin` on {own.name} lets it join that one")
@@ -170,6 +174,8 @@ def _keeps_restored_ids(answer: Report | NoReport, own: Report) -> bool:
 
 
 def _yield_to_successor(own: Report, survey: Survey) -> Become | None:
+    if any(own.cluster_id in report.replaced for report in survey.heard):
+        return Become(State.SUPERSEDED, REPLACED)
     for report in survey.heard:
         if report.succeeds(own.cluster_id):
             return Become(State.SUPERSEDED, f"its cluster was given up, and {report.name} has recovered a new one")
@@ -189,8 +195,16 @@ def _yield_to_double(own: Report, survey: Survey) -> Become | None:
 def _make_way(own: Report, survey: Survey) -> MoveAside | None:
     for report in survey.reports:
         if report.is_leader and own.cluster_id in report.replaced and own.name in dict(report.listed):
-            return MoveAside(f"a restore has replaced its cluster by {report.cluster_id:x}")
+            return MoveAside(f"{REPLACED} by {report.cluster_id:x}")
     return None
+
+
+def _awaits_restored(own: Report, survey: Survey) -> bool:
+    """Return whether a restore has replaced *own*'s cluster. The restored seat is silent while its member starts."""
+    if any(own.cluster_id in report.replaced for report in survey.heard):
+        return True
+    leaders = [report for report in survey.reports if report.is_leader and report.cluster_id != own.cluster_id]
+    return own.note == REPLACED and not leaders
 
 
 def _join(own: Report, survey: Survey) -> Begin | None:
@@ -205,6 +219,7 @@ def _join(own: Report, survey: Survey) -> Begin | None:
                 report.former_cluster_id,
                 report.replaced,
                 report.keeps_history,
+                report.source,
             )
     return None
 

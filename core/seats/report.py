@@ -107,6 +107,8 @@ class Report(NamedTuple):
     keeps_history: bool = False
     """Of a member: whether its cluster began without automatic compaction, as the deployments of 0.1.0 did."""
     failing_extensions: tuple[FailingExtension, ...] = ()
+    source: str = ""
+    """The backup from which `actcd cluster restore` has made its cluster. Members that join log and keep it."""
 
     @property
     def is_leader(self) -> bool:
@@ -196,6 +198,7 @@ def _decode(fields: dict[str, Any]) -> Report:
         keeps_history=_of(bool, fields.get("keeps_history", "version" not in fields)),
         is_copy=_of(bool, fields.get("is_copy", False)),
         vote=_of(str, fields.get("vote", min(fields["listed"], default=""))),  # 0.2.0 waits for the first seat
+        source=_of(str, fields.get("source", "")),
         free_bytes=_number(fields.get("free_bytes", 0)),
         store_bytes=_number(fields.get("store_bytes", 0)),
         archives=tuple(

@@ -99,6 +99,9 @@ def _split(survey: Survey) -> str:
     leaders = {report.cluster_id: report.name for report in survey.reports if report.is_leader}
     if len(leaders) < 2:
         return ""
+    replaced = {cluster_id for report in survey.reports for cluster_id in report.replaced}
+    if len(leaders.keys() - replaced) == 1:
+        return f"{leaders[min(leaders.keys() & replaced)]} to stop leading the cluster that a restore has replaced"
     clusters = " and ".join(f"{name} leads {cluster_id:x}" for cluster_id, name in sorted(leaders.items()))
     return (
         f"a person, because the seats serve different clusters: {clusters}. Stop the members whose data is not "

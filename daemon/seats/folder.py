@@ -4,6 +4,7 @@
     member/superseded why it must not serve beside another cluster
     member/seat       its entry of the list, with which it starts while its removal from the list is under way
     member/cluster, former, replaced, restored: ids of clusters; see Ids
+    member/source     the backup from which `actcd cluster restore` has made its cluster
     member/hold       locked by a command that needs the member to stop
     member/staging    locked by the process that uses recovering/
     recovering/       temporary files of a recovery or a restore
@@ -57,7 +58,8 @@ class Ids(Enum):
     """The cluster that the data belongs to, for the report of a seat that cannot start."""
 
 
-_NOTES: Final = tuple(each.value for each in (*KEPT_STATES, *Ids))
+_SOURCE: Final = "source"
+_NOTES: Final = (*(each.value for each in (*KEPT_STATES, *Ids)), _SOURCE)
 """The files that describe the data, and move with it."""
 
 
@@ -111,6 +113,18 @@ class SeatFolder:
     def forget(self, kind: Ids) -> None:
         if self.ids(kind):
             _write(self.member / kind.value, "")
+
+    @property
+    def source(self) -> str:
+        """The description of the backup that the cluster was restored from; empty without one."""
+        try:
+            return (self.member / _SOURCE).read_text("utf-8", "replace").strip()
+        except OSError:
+            return ""
+
+    def keep_source(self, text: str) -> None:
+        if text != self.source:
+            _write(self.member / _SOURCE, text)
 
     def keep_seat(self, seat: Seat) -> None:
         path = self.member / "seat"

@@ -37,6 +37,7 @@ class Founder(NamedTuple):
         """Return how an empty seat begins; None if it has got restored data. Raises BootstrapError if it must not."""
         self.folder.keep(Ids.FORMER, begin.former_cluster_id)
         self.folder.keep(Ids.REPLACED, *begin.replaced)
+        self.folder.keep_source(begin.source)
         self.folder.forget(Ids.RESTORED)
         first = min(begin.members, key=lambda member: member.name)
         if not begin.is_founder or first.id != begin.id:

@@ -156,6 +156,7 @@ class SeatProcess:
             if folder.recovered.exists():
                 own, aside = None, folder.install_recovered(SYSTEM_CLOCK.wall_s())
                 self._logger.info("installed the recovered data", earlier_data=str(aside or ""))
+                self._log_source(folder.source)
             own = own or self._look()
             with self._lobby(own) as step:  # which answers probes during a restore or a move
                 following = self._take(step, own)
@@ -183,11 +184,16 @@ class SeatProcess:
                     return self._damaged(error)
                 return step
             case Begin():
+                self._log_source(step.source)
                 try:
                     return founder.prepare(step)
                 except (BootstrapError, Busy) as refused:
                     return self._report(State.EMPTY, str(refused))
         return None
+
+    def _log_source(self, source: str) -> None:
+        if source:
+            self._logger.info("this member's cluster was restored from a backup", source=source)
 
     def _look(self) -> Report:
         """Return the report that follows from the data directory."""
@@ -210,6 +216,7 @@ class SeatProcess:
             cluster_id=folder.id(Ids.CLUSTER),
             former_cluster_id=folder.id(Ids.FORMER),
             replaced=folder.ids(Ids.REPLACED),
+            source=folder.source,
         )
 
     def _env(self, own: Report, stay: _Stay, begin: Begin | None = None) -> SeatEnv:

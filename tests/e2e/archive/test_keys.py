@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from typing import TYPE_CHECKING
 
 import pytest
@@ -9,6 +10,8 @@ import pytest
 from actcd import Client
 from actcd.archive.buckets.objects import Folder
 from actcd.cli.client import program
+from actcd.proto.rpc_pb2 import LeaseGrantRequest, StatusRequest
+from actcd.testing import Node
 from tests.archives import Source
 
 if TYPE_CHECKING:
@@ -24,8 +27,6 @@ def test_keys_are_written_back(
     server: Server, client: Stubs, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """Deleted keys come back. Newer values stay without --overwrite, and keys of ended leases are left out."""
-    from actcd.proto.rpc_pb2 import LeaseGrantRequest, StatusRequest
-
     cluster_id = client.maintenance.Status(StatusRequest()).header.cluster_id
     source = Source(Folder(tmp_path), cluster_id=cluster_id)
     source.write(*((b"/app/%03d" % number, b"old") for number in range(150)))
@@ -88,3 +89,38 @@ def test_an_archive_of_another_cluster_is_refused(
         source.save()
         assert program.run(verify, {}) == 1
         assert f"{message} revision {last}" in capsys.readouterr().err
+
+
+def archive_of(node, folder):
+    return Source(Folder(folder), cluster_id=node.client.call("Status", StatusRequest()).header.cluster_id)
+
+
+@pytest.mark.parametrize("moment", ["--before-delete=/k", "--at=now"])
+def test_a_moment_that_the_archive_may_lack_is_refused_with_a_command_that_works(tmp_path, capsys, moment):
+    with Node() as node:
+        source = archive_of(node, tmp_path)
+        source.write((b"/k", b"older"))
+        source.write(deletes=[b"/k"])
+        source.save()
+        for value in ("older", "newer"):
+            node.client.put("/k", value)
+            node.client.delete("/k")
+        command = ["archive", "restore-keys", str(tmp_path), f"--endpoints={node.endpoint}", "--prefix=/", "--yes"]
+        assert program.run([*command, moment], {}) == 1
+        refusal = capsys.readouterr().err
+        assert ("Nothing was changed" in refusal, node.dump()) == (True, {})
+        assert program.run(shlex.split(refusal.splitlines()[-1])[1:], {}) == 0
+        assert node.dump() == ({} if moment == "--at=now" else {"/k": "older"})
+
+
+def test_a_value_that_a_schema_refuses_is_listed_and_the_others_are_written(tmp_path, capsys):
+    options = {"prefix": "/s/", "schema": {"type": "integer"}}
+    with Node(extensions=[{"actor": "actcd.extensions.schemas:SchemaActor", "options": options}]) as node:
+        source = archive_of(node, tmp_path)
+        source.write((b"/s/010-legacy", b"host:80"), *((b"/s/%03d" % number, b"80") for number in range(100)))
+        source.save()
+        command = ["archive", "restore-keys", str(tmp_path), f"--endpoints={node.endpoint}", "--prefix=/s/"]
+        assert program.run([*command, "--revision=2", "--yes"], {}) == 1
+        printed = capsys.readouterr()
+        assert "wrote 100 keys\nleft out /s/010-legacy: SchemaActor refuses" in printed.out
+        assert ("1 keys were refused" in printed.err, len(node.dump("/s/"))) == (True, 100)

@@ -71,6 +71,52 @@ def test_a_restore_of_a_recent_moment_waits_for_the_writer(seats):
     assert "2 keys" in seats["a"].command("restore", options["to"], "--at=now").stdout
 
 
+def test_the_last_deletion_is_awaited_or_refused_and_a_disaster_only_gets_a_note(seats):
+    def put_and_delete(value):
+        with seats.client() as client:
+            client.put("key", value)
+            client.delete("key")
+
+    options, seat = with_archive(seats), seats["a"]
+    options["every-s"] = 5
+    seats.found("a")
+    put_and_delete("old")
+    wait_until_archived(seats, "first", 1)
+    put_and_delete("newer")
+    assert "2 keys" in seat.command("restore", options["to"], "--before-delete=key").stdout
+    seat.stop()
+    del seat.settings["extensions"]
+    seats.found("a")
+    put_and_delete("newest")
+    refused = seat.command("restore", options["to"], "--before-delete=key", "--yes")
+    assert (refused.returncode, "lacks the newest changes" in refused.stderr) == (1, True)
+    seat.stop()
+    done = seat.command("restore", options["to"], "--before-delete=key", "--yes")
+    assert (done.returncode, "may have been deleted again" in done.stderr) == (0, True)
+    seat.launch()
+    assert seats.values("a") == {"first": b"x", "key": b"newer"}
+
+
+def test_a_copy_to_staging_warns_and_all_members_log_its_source_and_ask_for_no_person(seats, tmp_path):
+    archive = with_archive(seats)["to"]
+    seats.found("p")
+    wait_until_archived(seats, "order", 1)
+    production = seats.status()["clusterID"]
+    source = f"the archive {archive} (cluster {production}, revision 2 of "
+    own = seats["p"].command("restore", archive).stdout
+    assert (source in own, "another cluster" in own) == (True, False), own
+    (tmp_path / "staging").mkdir()
+    with closing(Seats(tmp_path / "staging")) as staging:
+        staging.found("abc")
+        fill(staging)
+        done = staging["b"].command("restore", archive, "--yes")
+        assert (done.returncode, source in done.stdout) == (0, True), done
+        assert f"WARNING: this is the archive of another cluster, {production}." in done.stdout
+        for name in "abc":
+            assert staging.values(name) == {"order": b"x"}
+            assert (staging[name].logged(source), staging[name].logged("a person")) == (True, False)
+
+
 def test_an_interrupted_restore_says_that_it_goes_on_and_needs_no_other_extension(seats, tmp_path):
     seats.found("abc")
     values, snapshot, output = fill(seats), saved(seats), tmp_path / "output"

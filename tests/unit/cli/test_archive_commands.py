@@ -195,6 +195,27 @@ def test_a_time_is_printed_as_it_was_read_with_a_note_if_the_archive_ends_before
     assert f"complete only until {show_moment(time_of(8))}" in notes
 
 
+def test_the_last_state_and_the_last_deletion_get_a_note_if_the_archive_has_ended(source, tmp_path, capsys):
+    """No cluster can be asked, so nothing is refused."""
+    for command, *flags in (
+        ("restore", f"--snapshot-file={tmp_path / 'deleted'}", "--before-delete=b"),
+        ("restore", f"--snapshot-file={tmp_path / 'last'}"),
+        ("get", "leased"),
+        ("diff", "--from=3"),
+    ):
+        run(command, tmp_path / "archive", *flags)
+        assert f"complete only until {show_moment(time_of(8))}" in capsys.readouterr().err
+
+
+def test_a_gap_after_the_last_archived_deletion_is_named(source, tmp_path, capsys):
+    source.write((b"b", b"3"))
+    source.write(deletes=[b"b"])
+    source.compact(source.write((b"c", b"1")))
+    source.save()
+    run("restore", tmp_path / "archive", f"--snapshot-file={tmp_path / 'new'}", "--before-delete=b")
+    assert "deleted again after revision 8: timeline 1 lacks the revisions 9 to 10" in capsys.readouterr().err
+
+
 def test_a_time_after_lost_segments_gives_no_earlier_state(source, tmp_path, capsys):
     WriterLock(source.objects, 1, "writer", "process").release(0, Progress(10, time_of(20)))
     run("get", tmp_path / "archive", "leased", "--at", show_moment(time_of(15)), code=1)

@@ -84,6 +84,13 @@ def test_founding_needs_two_rounds_with_the_same_tickets():
     assert isinstance(scene.own("a", earlier), Wait)
 
 
+@pytest.mark.parametrize("fields", [{"state": State.MEMBER}, {"listed": (seat("b"),)}], ids=["data", "another list"])
+def test_founding_waits_if_the_earlier_round_had_an_obstacle_and_the_same_tickets(fields):
+    scene, earlier = Scene(voters=""), Scene(voters="")
+    earlier.change("b", **fields)
+    assert scene.own("a", earlier.survey) == Wait("a second answer of all seats")
+
+
 def test_a_founder_that_has_applied_only_some_founding_entries_is_not_followed():
     scene = Scene(voters="")
     founders = scene.own("a", scene.survey).members
@@ -325,6 +332,27 @@ def test_the_old_members_stop_before_a_restored_seat_starts_and_keep_their_data_
     assert {type(scene.own(name, policy=Policy(rebuilds=False))) for name in "bc"} == {MoveAside}
     scene.change("b", cluster_id=6)
     assert "a person" in scene.own("b").reason
+
+
+@pytest.mark.parametrize(("successor", "needs_person"), [("restored", False), ("recovered", True)])
+def test_a_superseded_seat_asks_for_a_person_only_if_it_will_not_rejoin_by_itself(successor, needs_person):
+    """The new cluster's seat is silent between its lobby and its member."""
+    scene = Scene()
+    replaced = (CLUSTER,) if successor == "restored" else ()
+    scene.change("a", state=State.STARTING, cluster_id=5, former_cluster_id=CLUSTER, replaced=replaced)
+    scene.change("bc", **scene.own("b")._asdict())
+    assert ("a person" in scene.own("b").reason) == needs_person
+    scene.answers["a"] = SILENT
+    assert ("a person" in scene.own("b").reason) == needs_person
+
+
+def test_a_damaged_seat_and_an_old_leader_need_no_person_during_a_restore():
+    scene = beside_another_cluster("a")
+    scene.change("a", replaced=(CLUSTER,))
+    assert status(scene.survey, None).waiting == "b to stop leading the cluster that a restore has replaced"
+    scene.change("a", state=State.STARTING)
+    scene.change("c", state=State.DAMAGED)
+    assert "a leader of the restored" in scene.own("c", policy=Policy(was_rebuilt=True)).reason
 
 
 def test_a_restore_ends_if_the_seats_are_not_as_confirmed():

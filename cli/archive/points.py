@@ -1,0 +1,160 @@
+"""The state that --at, --revision or --before-delete select, and the check that the archive reaches it.
+
+If a running cluster has revisions that the archive lacks, and they can change the answer, a command waits for the
+writer and then refuses. Without a cluster to compare with, as in a disaster, it only prints a note.
+"""
+
+from __future__ import annotations
+
+import sys
+import time
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from actcd.archive.errors import NoSuchObject
+from actcd.archive.moments import show_moment
+from actcd.archive.timelines.identity import Refused, read_identity
+from actcd.archive.timelines.writer_lock import STALE_S
+from actcd.cli.archive.common import AT, BEFORE_DELETE, REVISION, TIMELINE, moment, other_timelines
+from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
+from actcd.core.membership.succession import are_related
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from actcd.archive.reading.archive import Archive, Moment
+    from actcd.archive.reading.points import Point
+    from actcd.archive.timelines.lineage import Line
+    from actcd.cli.tools.commands import Invocation
+
+
+def owner_of(archive: Archive) -> int:
+    """Return the id of the archive's cluster; 0 if `archive.json` has expired or is damaged."""
+    with suppress(NoSuchObject, Refused):
+        return read_identity(archive.objects).owner_id
+    return 0
+
+
+def is_foreign(owner_id: int, cluster_ids: Iterable[int]) -> bool:
+    """Return whether both sides are known, and the cluster *owner_id* is related to none of *cluster_ids*."""
+    related = [are_related(owner_id, each) for each in cluster_ids]
+    return bool(owner_id and related) and not any(related)
+
+
+def chosen_point(archive: Archive, given: Invocation, cluster_revision: int = 0) -> Point:
+    """Return the state that the flags select, and print notes about it. Raises CommandError and ArchiveError.
+
+    *cluster_revision* is that of the archive's running cluster; 0 if it is unknown.
+    """
+    if given[BEFORE_DELETE]:
+        if given[AT] or given[REVISION]:
+            raise CommandError("--before-delete excludes --at and --revision", EXIT_BAD_ARGUMENTS)
+        return _before_delete(archive, given, cluster_revision)
+    at = moment(given)
+    if isinstance(at, int) and at <= cluster_revision:
+        _await_revision(archive, at)
+    while (point := archive.point(at)).revision < cluster_revision and (point.complete_ms or point.unsure_until):
+        if not _await_writer(archive, point.complete_ms):
+            raise _refusal(given, point, _not_reached(point, cluster_revision), "state before that moment")
+    return noted_point(archive, point if at else None)
+
+
+def noted_point(archive: Archive, at: Moment | None) -> Point:
+    """Return the state *at* a moment, or the last one. Print a note if the cluster may have had another state then."""
+    point = archive.point(at)
+    if at is None and _is_stale(complete_ms := archive.listing.line(point.timeline).complete_ms):
+        point = point._replace(complete_ms=complete_ms)
+    if point.complete_ms:
+        _note(
+            f"timeline {point.timeline} is known to be complete only until {show_moment(point.complete_ms)}. "
+            "This is its last state: the cluster may have had later changes"
+        )
+    if point.clock_jump_ms:
+        _note(
+            f"the writer's clock jumped by {point.clock_jump_ms / 1000:+.0f} s after revision {point.revision}, "
+            "so times around it are inexact: prefer --revision"
+        )
+    if point.unsure_until:
+        _note(
+            f"the archive was interrupted at that time: revisions {point.revision + 1} to {point.unsure_until} "
+            "may have been made before, too"
+        )
+    return point
+
+
+def _before_delete(archive: Archive, given: Invocation, cluster_revision: int) -> Point:
+    """Return the state before the last archived deletion. A later one may be among revisions that the archive lacks."""
+    key = given[BEFORE_DELETE]
+    if given[TIMELINE] and given[TIMELINE] != archive.catalog.newest.number:
+        cluster_revision = 0  # the cluster has left that timeline
+    _await_revision(archive, cluster_revision)
+    line = archive.listing.line(archive.newest().number)
+    deleted = next((change.revision for change in archive.history_before(key) if change.is_delete), 0)
+    lack = _lack_after(line, deleted, cluster_revision)
+    if not deleted:
+        hints = "; ".join(filter(None, (lack, other_timelines(archive))))
+        raise CommandError(f"the archive contains no deletion of {key!r}{hints and f': {hints}'}")
+    point = archive.point(deleted - 1)
+    if lack:
+        doubt = f"{key!r} may have been deleted again after revision {deleted}: {lack}"
+        if cluster_revision > deleted:
+            raise _refusal(given, point, doubt, "state before a deletion of that key")
+        _note(doubt)
+    return point
+
+
+def _lack_after(line: Line, revision: int, cluster_revision: int) -> str:
+    """Return which changes after *revision* the timeline lacks, or may lack; empty if it has all."""
+    timeline = line.timeline
+    if lost := [gap for gap in timeline.gaps if gap[0] > revision]:
+        return f"timeline {line.number} lacks the revisions {lost[-1][0]} to {lost[-1][1]}"
+    if timeline.latest() < max(cluster_revision, timeline.last_revision):
+        last = max(cluster_revision, timeline.last_revision)
+        return f"timeline {line.number} lacks the newest changes, the revisions {timeline.latest() + 1} to {last}"
+    if cluster_revision:
+        return ""
+    return f"timeline {line.number} is known to be complete only until {show_moment(line.complete_ms)}"
+
+
+def _await_revision(archive: Archive, revision: int) -> None:
+    """Wait while a writer is about to archive *revision*. One that has passed the present archives another store."""
+    asked_ms = time.time() * 1000
+    while (line := archive.listing.candidates[-1]).timeline.last_revision < revision:
+        if line.complete_ms > asked_ms + STALE_S * 1000 or not _await_writer(archive, line.complete_ms):
+            return
+
+
+def _await_writer(archive: Archive, complete_ms: int) -> bool:
+    """List the archive again after a pause. Return False at once if no writer has advanced it lately."""
+    if _is_stale(complete_ms):
+        return False
+    time.sleep(1.0)
+    archive.listing.refresh()
+    return True
+
+
+def _is_stale(complete_ms: int) -> bool:
+    return time.time() > complete_ms / 1000 + STALE_S
+
+
+def _not_reached(point: Point, cluster_revision: int) -> str:
+    if point.complete_ms:
+        return (
+            f"the archive does not reach that moment: timeline {point.timeline} ends at "
+            f"{show_moment(point.complete_ms)} with revision {point.revision}, and the cluster has revision "
+            f"{cluster_revision}"
+        )
+    return (
+        f"the archive was interrupted at that moment, so the state then was one of the revisions {point.revision} "
+        f"to {point.unsure_until}. `actcd archive history` and `diff` show their changes"
+    )
+
+
+def _refusal(given: Invocation, point: Point, cause: str, state: str) -> CommandError:
+    flags = f"--timeline={point.timeline}", f"--revision={point.revision}"
+    command = given.command_line(*flags, without=(AT, BEFORE_DELETE, TIMELINE))
+    return CommandError(f"{cause}. Nothing was changed. To take the last archived {state}, run:\n  {command}")
+
+
+def _note(text: str) -> None:
+    sys.stderr.write(f"note: {text}\n")
