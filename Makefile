@@ -107,7 +107,7 @@ test-console: compiled ## the console in an installed Chromium or Chrome
 	$(INSTALL) --constraint constraints.txt --group console
 	SCREENSHOTS=$(SCREENSHOTS) $(PYTEST) --suite=console
 
-test-archive: compiled reference build/seaweedfs/bin/weed build/azurite/node_modules/.bin/azurite-blob ## archives in S3 and Azure servers, large archives, and planted faults
+test-archive: compiled reference build/seaweedfs/bin/weed build/rclone/bin/rclone build/azurite/node_modules/.bin/azurite-blob ## archives in S3 and Azure servers, large archives, and planted faults
 	$(PYTEST) $(PARALLEL) 2 --suite=archive
 
 # Kubernetes' API server is that of conda-forge, or the newest after "make reference/kubernetes/kube-apiserver".
@@ -301,6 +301,9 @@ build/azurite/node_modules/.bin/azurite-blob:
 
 build/seaweedfs/bin/weed:
 	micromamba create --yes --quiet --prefix build/seaweedfs --channel conda-forge seaweedfs
+
+build/rclone/bin/rclone:
+	micromamba create --yes --quiet --prefix build/rclone --channel conda-forge rclone
 
 build/deploy/bin/helm:
 	micromamba create --yes --quiet --prefix build/deploy --channel conda-forge \

@@ -1,7 +1,7 @@
 """Stores, writers and a bucket under faults that follow from a seed, and the checks of the archive's two rules.
 
 1. A restore gives the state that was asked for, or says why it cannot. By default, that is production's state.
-2. The alerts of docs/archive.md are silent only if a restore would succeed.
+2. The alerts of deploy/chart/alerts/archive.yaml are silent only if a restore would succeed.
 """
 
 import random

@@ -97,6 +97,6 @@ def test_the_drill_passes_beside_production_and_leaves_nothing(make_server, tmp_
 
 
 def test_the_alerts_use_metrics_that_exist():
-    names = set(re.findall(r"actcd_archive_\w+", blocks("archive.md", "yaml")[-1]))
+    names = set(re.findall(r"actcd_archive_\w+", (ROOT / "deploy/chart/alerts/archive.yaml").read_text()))
     assert len(names) == 6
     assert names <= FAMILIES.keys()
