@@ -50,6 +50,7 @@ MOVED: Final = {
     "actcd.client.aio.turn": "actcd.client.aio.tenure",
     "actcd.client.blocking.turn": "actcd.client.blocking.tenure",
     "actcd.core.apply.alarm_entry": "actcd.core.apply.applier",
+    "actcd.core.lease.ticket": "actcd.core.lease.deferral",
     "actcd.core.mvcc.key_shelf": "actcd.core.mvcc.index.block_list",
     "actcd.core.raft.status": "actcd.actors.serve.queries",
     "actcd.daemon.moved": "actcd.moved",

@@ -48,7 +48,7 @@ def logs_in(directory: Path) -> list[Path]:
     return sorted((path for path in directory.glob("*.log") if path.stem.isdigit()), key=lambda path: int(path.stem))
 
 
-def sound_records(log: bytes) -> Iterator[tuple[bytes, int]]:
+def intact_records(log: bytes) -> Iterator[tuple[bytes, int]]:
     """Yield each complete record with the offset of its end, up to the first invalid fragment."""
     at = 0
     fragments: list[bytes] = []
@@ -75,7 +75,7 @@ def live_files(manifest: bytes) -> LiveFiles:
     """Return the files after all complete records of a MANIFEST. Raises LookupError for an unknown field."""
     log_number = start = end = 0
     table_sizes: dict[int, int] = {}
-    for record, record_end in sound_records(manifest):
+    for record, record_end in intact_records(manifest):
         start, end = end, record_end
         for tag, numbers in _fields(record):
             if tag == _LOG_NUMBER:

@@ -20,7 +20,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.files.datasync import full_sync, sync_path
-from actcd.storage.leveldb_files import BATCH_HEADER, LiveFiles, live_files, logs_in, sound_records
+from actcd.storage.leveldb_files import BATCH_HEADER, LiveFiles, intact_records, live_files, logs_in
 from actcd.storage.schema import DamagedStore, StorageError
 
 if TYPE_CHECKING:
@@ -117,7 +117,7 @@ def cut_torn_logs(directory: Path, first_number: int = 0) -> list[Cut]:
     for path in logs_in(directory):
         if int(path.stem) >= first_number:
             log = path.read_bytes()
-            kept, sequence = _sound_prefix(log, sequence) if is_whole else (0, 0)
+            kept, sequence = _intact_prefix(log, sequence) if is_whole else (0, 0)
             is_whole = 0 < kept == len(log)
             if kept < len(log):
                 cuts.append(Cut(path, kept, len(log) - kept))
@@ -126,10 +126,10 @@ def cut_torn_logs(directory: Path, first_number: int = 0) -> list[Cut]:
     return cuts
 
 
-def _sound_prefix(log: bytes, sequence: int) -> tuple[int, int]:
+def _intact_prefix(log: bytes, sequence: int) -> tuple[int, int]:
     """Return the end of the batches that continue at *sequence* (0: anywhere), and the next sequence number."""
     kept = 0
-    for batch, end in sound_records(log):
+    for batch, end in intact_records(log):
         if len(batch) < BATCH_HEADER.size:
             break
         first, count = BATCH_HEADER.unpack_from(batch)

@@ -38,10 +38,10 @@ from actcd.core.auth.rules import NO_RULES, ROOT_USER
 from actcd.core.errors import NotPrimaryLessor, RequestTimeout
 from actcd.core.lease.awake_time import AwakeTime
 from actcd.core.lease.checkpoints import Checkpoints
+from actcd.core.lease.deferral import NO_DEFERRAL, Deferral
 from actcd.core.lease.lease_events import Checkpointed, Granted, Promote, Revoked
 from actcd.core.lease.lessor import Checkpoint
 from actcd.core.lease.tenure import Confirmation, Tenure
-from actcd.core.lease.ticket import NO_TICKET, Ticket
 from actcd.core.types import MemberId, Term
 from actcd.override import override
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest, RequestHeader
@@ -316,15 +316,17 @@ class LeaseActor(NodeActor[LeaseMessage]):
         self._rounds.add(ask if self._may_wait(ask) else None, self._clock.monotonic_s())
 
     def _may_wait(self, ask: KeepAlive | TimeToLive) -> bool:
-        """Return whether *ask* may wait here. If it would delay others, reply with a ticket instead."""
-        if ask.ticket == NO_TICKET:
-            put_off(ask, Ticket(self._role.term, self._rounds.next_round))
-        return ask.ticket != NO_TICKET
+        """Return whether *ask* may wait here. If it would delay others, reply with a deferral instead."""
+        if ask.deferral == NO_DEFERRAL:
+            put_off(ask, Deferral(self._role.term, self._rounds.next_round))
+        return ask.deferral != NO_DEFERRAL
 
     def _has_waited(self, ask: KeepAlive | TimeToLive) -> bool:
         """Whether a round that began after the first attempt of *ask* has confirmed this leader, and is applied."""
-        ticket = ask.ticket
-        return ticket is not None and ticket.term == self._role.term and ticket.round <= self._rounds.applied_round
+        deferral = ask.deferral
+        return (
+            deferral is not None and deferral.term == self._role.term and deferral.round <= self._rounds.applied_round
+        )
 
     def _answer_unknown(self, message: AppliedIndex) -> None:
         for ask in self._rounds.take_applied(message.index):
@@ -353,8 +355,8 @@ class LeaseActor(NodeActor[LeaseMessage]):
         if lease not in self._checkpoints.clearing:
             self._checkpoints.clearing[lease] = []
             self._propose_checkpoints([Checkpoint(lease, 0)])
-            if ask.ticket is not None:  # an earlier ticket was for another wait
-                ask = ask._replace(ticket=NO_TICKET)
+            if ask.deferral is not None:  # an earlier deferral was for another wait
+                ask = ask._replace(deferral=NO_DEFERRAL)
         if self._may_wait(ask):
             self._checkpoints.clearing[lease].append(ask)
 

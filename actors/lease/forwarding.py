@@ -13,7 +13,7 @@ from actcd.actors.messages.lease import KeepAlive, TimeToLive
 from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse
 from actcd.actors.messages.serve import KeepAliveResults
 from actcd.core.errors import Canceled, NoLeader, RequestTimeout
-from actcd.core.lease.ticket import NO_TICKET, Ticket, decode_ticket
+from actcd.core.lease.deferral import NO_DEFERRAL, Deferral, decode_deferral
 from actcd.services.http.peer_requests import (
     RENEW_PATH,
     TIMES_PATH,
@@ -42,8 +42,8 @@ WITHDRAWN_S: Final = 60.0
 
 RENEWALS: Final = "renewals"
 QUESTIONS: Final = "questions"
-TICKETS: Final = "tickets"
-"""The lanes: for renewals of leases that this member knows, all other first attempts, and requests with a ticket."""
+DEFERRED: Final = "deferred"
+"""The lanes: for renewals of leases that this member knows, all other first attempts, and requests with a deferral."""
 
 
 class _Forward(NamedTuple):
@@ -52,11 +52,11 @@ class _Forward(NamedTuple):
     ask: KeepAlive | TimeToLive
     deadline_s: float
     first_lane: str
-    ticket: Ticket = NO_TICKET
+    deferral: Deferral = NO_DEFERRAL
 
     @property
     def lane(self) -> str:
-        return self.first_lane if self.ticket == NO_TICKET else TICKETS
+        return self.first_lane if self.deferral == NO_DEFERRAL else DEFERRED
 
     def question(self) -> tuple[str, bytes]:
         """Return path and body of the request to the leader."""
@@ -78,7 +78,7 @@ class _Forward(NamedTuple):
         return times is not None
 
 
-def put_off(ask: KeepAlive | TimeToLive, reason: EtcdError | Ticket) -> None:
+def put_off(ask: KeepAlive | TimeToLive, reason: EtcdError | Deferral) -> None:
     """Reply to a request without a result."""
     if isinstance(ask, KeepAlive):
         ask.reply_to.tell(KeepAliveResults([(token, reason) for token, _ in ask.asks]))
@@ -108,7 +108,7 @@ class Forwarding:
         self._unreached_since_s = inf
         self.unreached_s = 0.0
         """The time from the first to the last of the renewals that have failed since this leader last responded."""
-        self._queues: dict[str, deque[_Forward]] = {lane: deque() for lane in (RENEWALS, QUESTIONS, TICKETS)}
+        self._queues: dict[str, deque[_Forward]] = {lane: deque() for lane in (RENEWALS, QUESTIONS, DEFERRED)}
         self._failed: list[_Forward] = []
         """Requests to repeat at the next tick."""
         self._withdrawn: dict[tuple[Address[KeepAliveResults], int], float] = {}
@@ -135,8 +135,12 @@ class Forwarding:
         elif forward.lane == RENEWALS:  # the others may time out at a healthy leader that waits for an entry
             self._unreached_since_s = min(self._unreached_since_s, now_s)
             self.unreached_s = now_s - self._unreached_since_s
-        if answer and answer.status == HTTPStatus.ACCEPTED and (ticket := decode_ticket(answer.body.decode("latin-1"))):
-            self._queues[TICKETS].append(forward._replace(ticket=ticket))
+        if (
+            answer
+            and answer.status == HTTPStatus.ACCEPTED
+            and (deferral := decode_deferral(answer.body.decode("latin-1")))
+        ):
+            self._queues[DEFERRED].append(forward._replace(deferral=deferral))
         elif answer is None or not forward.answer(answer):
             self._failed.append(forward)
         self._send_queued(now_s)
@@ -150,7 +154,7 @@ class Forwarding:
     def tick(self, now_s: float) -> None:
         failed, self._failed = self._failed, []
         for forward in failed:
-            self._queues[forward.first_lane].append(forward._replace(ticket=NO_TICKET))
+            self._queues[forward.first_lane].append(forward._replace(deferral=NO_DEFERRAL))
         self._send_queued(now_s)
         if not self._sent:
             self._unreached_since_s, self.unreached_s = inf, 0.0
@@ -195,7 +199,7 @@ class Forwarding:
         self._sent[token] = forward
         self._sent_counts[forward.lane] += 1
         path, body = forward.question()
-        target = f"{path}?{forward.ticket.encode()}"
+        target = f"{path}?{forward.deferral.encode()}"
         self.peers.tell(
             PeerRequest(
                 token, self._role.leader, "POST", target, body, self._reply_to, FORWARD_TIMEOUT_S, lane=forward.lane

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     from actcd.actors.messages.serve import KeepAliveResults
     from actcd.actors.runtime.address import Address
-    from actcd.core.lease.ticket import Ticket
+    from actcd.core.lease.deferral import Deferral
     from actcd.core.types import Index, LeaseId
 
 
@@ -28,8 +28,8 @@ class KeepAlive(NamedTuple):
     reply_to: Address[KeepAliveResults]
     may_forward: bool = True
     """Whether to forward the request if this member is not the primary lessor. If not, the reply is an error."""
-    ticket: Ticket | None = None
-    """Set for requests on a pipelined connection. With NO_TICKET, the reply is a Ticket if the request has to wait."""
+    deferral: Deferral | None = None
+    """Set for requests on a pipelined connection. With NO_DEFERRAL, a request that has to wait gets a Deferral."""
 
 
 class Withdraw(NamedTuple):
@@ -46,8 +46,8 @@ class TimeToLive(NamedTuple):
     lease: LeaseId
     reply_to: Address[Reply]
     may_forward: bool = True
-    ticket: Ticket | None = None
-    """KeepAlive describes `may_forward` and `ticket`."""
+    deferral: Deferral | None = None
+    """KeepAlive describes `may_forward` and `deferral`."""
 
 
 class ListLeases(NamedTuple):

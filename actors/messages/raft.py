@@ -156,7 +156,7 @@ class LeaderUnreached(NamedTuple):
 
 
 class ObserveLag(NamedTuple):
-    """Notify *observer* of this member's standing in its cluster, now and after each change."""
+    """Notify *observer* of this member's lag level, now and after each change."""
 
     observer: Address[LagUpdate]
 

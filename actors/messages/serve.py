@@ -15,10 +15,10 @@ if TYPE_CHECKING:
     from actcd.core.auth.rules import AuthRules
     from actcd.core.auth.tokens import TokenEvent
     from actcd.core.errors import EtcdError
-    from actcd.core.lease.ticket import Ticket
+    from actcd.core.lease.deferral import Deferral
     from actcd.core.mvcc.view import View
     from actcd.core.mvcc.watch.frames import Frame
-    from actcd.core.raft.lag import Standing
+    from actcd.core.raft.lag import LagLevel
     from actcd.core.types import Index, RequestId, Term
     from actcd.services.extension_routes import ExtensionRoutes
 
@@ -54,7 +54,7 @@ class ProposalsDropped(NamedTuple):
 class LagUpdate(NamedTuple):
     """From RaftActor: how well this member keeps up with its cluster (core/raft/lag.py)."""
 
-    standing: Standing
+    level: LagLevel
     backlog_s: float = 0.0
     """How long synced entries wait to be applied: on this member, or on a majority if that is longer. The majority
     counts so that the fastest member does not leave the others behind."""
@@ -126,7 +126,7 @@ class DiskSpaceUpdate(NamedTuple):
 class KeepAliveResults(NamedTuple):
     """From LeaseActor: the results of lease renewals, in the order of the requests."""
 
-    answers: Sequence[tuple[int, int | Ticket | EtcdError]]
+    answers: Sequence[tuple[int, int | Deferral | EtcdError]]
     """Pairs of the requester's token and the granted TTL in seconds, 0 if the lease does not exist."""
 
 

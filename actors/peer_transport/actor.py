@@ -240,9 +240,9 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
         self._raft.tell(PeerGone(member))
 
     @override
-    def report_removal(self, claimants: Collection[MemberId]) -> None:
+    def report_removal(self, reporters: Collection[MemberId]) -> None:
         voters = [member.id for member in self._cluster.members if not member.is_learner]
-        if is_removal_credible(voters, claimants):
+        if is_removal_credible(voters, reporters):
             self._removed()
 
     @override

@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.scheduler import Scheduler
     from actcd.core.alarms.corruption import PeerHash
     from actcd.core.clock import Clock
-    from actcd.core.lease.ticket import Ticket
+    from actcd.core.lease.deferral import Deferral
     from actcd.core.mvcc.index.sorted_keys import SortedKeys
     from actcd.core.mvcc.upkeep.hashing import HashKv
     from actcd.core.mvcc.view import View
@@ -139,17 +139,19 @@ class PageNode(PeerNode):
         self._membership.tell(PromoteMember(token, member, self._reply_to, may_forward=False))
 
     @override
-    def renew(self, lease: LeaseId, ticket: Ticket | None, then: Callable[[int | Ticket | EtcdError], None]) -> None:
+    def renew(
+        self, lease: LeaseId, deferral: Deferral | None, then: Callable[[int | Deferral | EtcdError], None]
+    ) -> None:
         self._lease.tell(
-            KeepAlive(((self._replies.expect(then), lease),), self._reply_to, may_forward=False, ticket=ticket)
+            KeepAlive(((self._replies.expect(then), lease),), self._reply_to, may_forward=False, deferral=deferral)
         )
 
     @override
     def lease_times(
-        self, lease: LeaseId, ticket: Ticket | None, then: Callable[[LeaseTimes | Ticket | EtcdError], None]
+        self, lease: LeaseId, deferral: Deferral | None, then: Callable[[LeaseTimes | Deferral | EtcdError], None]
     ) -> None:
         self._lease.tell(
-            TimeToLive(self._replies.expect(then), lease, self._reply_to, may_forward=False, ticket=ticket)
+            TimeToLive(self._replies.expect(then), lease, self._reply_to, may_forward=False, deferral=deferral)
         )
 
     @override

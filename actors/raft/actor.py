@@ -53,7 +53,7 @@ from actcd.core.errors import ProposalDropped
 from actcd.core.membership.lost_data import rolled_back
 from actcd.core.metrics import Sample
 from actcd.core.raft.events import CommitBeyondLog, ConfChanged, TransferAborted
-from actcd.core.raft.lag import Standing
+from actcd.core.raft.lag import LagLevel
 from actcd.core.raft.messages import MessageType
 from actcd.core.raft.reach import Reach
 from actcd.core.raft.role import Role
@@ -146,7 +146,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
         self._taken: list[AnyDelivery] = []
         self._observers: list[Address[SoftState]] = []
         self._lag_observers: list[Address[LagUpdate]] = []
-        self._lag = LagUpdate(Standing.CURRENT)
+        self._lag = LagUpdate(LagLevel.CURRENT)
         self._last_leader = MemberId(0)
         self._leader_changes = 0
         self._kept_for: dict[MemberId, int] = {}
@@ -284,13 +284,13 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
         if self._history is not None:
             self._history.tick()
         backlog_ticks = max(self._node.lag.backlog_ticks, self._node.lag.majority_backlog_ticks)
-        lag = LagUpdate(self._node.lag.standing, backlog_ticks * self._tick_s)
+        lag = LagUpdate(self._node.lag.level, backlog_ticks * self._tick_s)
         if lag != self._lag:
             self._notice_lag(lag)
 
     def _notice_lag(self, lag: LagUpdate) -> None:
         node = self._node
-        was_behind, self._lag = self._lag.standing >= Standing.BEHIND, lag
+        was_behind, self._lag = self._lag.level >= LagLevel.BEHIND, lag
         if node.lag.is_behind and not was_behind:
             self._logger.warning(
                 "this member is behind its cluster, and sends its clients away",

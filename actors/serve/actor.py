@@ -56,7 +56,7 @@ from actcd.core.errors import (
 )
 from actcd.core.membership.member_status import MemberStatus
 from actcd.core.metrics import Sample
-from actcd.core.raft.lag import Standing
+from actcd.core.raft.lag import LagLevel
 from actcd.core.types import MemberId
 from actcd.net import supervision
 from actcd.override import override
@@ -356,7 +356,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
     @property
     @override
     def is_behind(self) -> bool:
-        return self.reads.standing >= Standing.BEHIND
+        return self.reads.lag_level >= LagLevel.BEHIND
 
     @property
     @override
@@ -424,7 +424,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         timeout_s = self._request_timeout_s
         self.writes.tick()
         self._authenticator.tick(now_s)
-        self._proposals.tick(now_s, timeout_s, is_delayed=self.reads.standing is not Standing.CURRENT)
+        self._proposals.tick(now_s, timeout_s, is_delayed=self.reads.lag_level is not LagLevel.CURRENT)
         self._slow.tick(now_s)
         self._usage.tick(now_s)
         if not self.leader:
@@ -443,7 +443,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
             self._schedule_flush()
 
     def _notice_lag(self, message: LagUpdate) -> None:
-        self.reads.standing = message.standing
+        self.reads.lag_level = message.level
         self._proposals.admission.overload.backlog_s = message.backlog_s
         if self.is_behind:
             self._leader_requirement.end_delayed_watches()

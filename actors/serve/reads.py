@@ -8,7 +8,7 @@ from actcd.actors.read_index import ReadIndexQueue
 from actcd.actors.serve.long_reads import LongReads, answer
 from actcd.core.errors import EtcdError, MemberBehind, RequestTimeout, TooManyRequests
 from actcd.core.metrics import Sample
-from actcd.core.raft.lag import Standing
+from actcd.core.raft.lag import LagLevel
 from actcd.net import supervision
 from actcd.services.errors import status_of
 from actcd.services.http.health import CheckRead
@@ -72,12 +72,12 @@ class ServerReads:
         self._schedule_flush = schedule_flush
         self._slow_rounds = self._failed_rounds = 0
         self._jobs_bytes = 0
-        self.standing = Standing.CURRENT
+        self.lag_level = LagLevel.CURRENT
 
     # -- for services ------------------------------------------------------------------------------------------------
 
     def read(self, asker: ReadWaiter, then: Callable[[View], None]) -> None:
-        is_far_behind = self.standing is Standing.FAR_BEHIND
+        is_far_behind = self.lag_level is LagLevel.FAR_BEHIND
         if is_far_behind or len(self._queue.next) >= WAITING_READS_MAX:
             asker.fail(status_of(MemberBehind() if is_far_behind else TooManyRequests()))
             return
@@ -146,7 +146,7 @@ class ServerReads:
     def tick(self, now_s: float, timeout_s: float) -> None:
         """Remove the reads of clients that have disconnected, and fail a round that lasts longer than *timeout_s*."""
         self._queue.keep(_is_waited_for)
-        if self.standing is not Standing.CURRENT:
+        if self.lag_level is not LagLevel.CURRENT:
             self._answer_checks()
         if self._queue.round_age_s(now_s) > timeout_s:
             self._slow_rounds += 1
@@ -166,12 +166,12 @@ class ServerReads:
     # -- steps -------------------------------------------------------------------------------------------------------
 
     def _answer_checks(self) -> None:
-        """Answer the waiting health checks by this member's standing."""
-        if self.standing is Standing.DELAYED_WITH_ALL:
+        """Answer the waiting health checks by this member's lag level."""
+        if self.lag_level is LagLevel.DELAYED_WITH_ALL:
             for asker, then, _, owner in self._queue.unapplied():
                 if isinstance(asker, CheckRead) and asker.accepts_shared_delay:
                     supervision.run(owner, then, self.view)
-        elif self.standing >= Standing.BEHIND:
+        elif self.lag_level >= LagLevel.BEHIND:
             for asker, _, _, owner in self._queue.waiting():
                 if isinstance(asker, CheckRead):
                     supervision.run(owner, asker.fail, status_of(MemberBehind()))

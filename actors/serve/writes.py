@@ -14,7 +14,7 @@ from actcd.core.apply.cost import deletion_cost
 from actcd.core.apply.guarded import touches
 from actcd.core.auth.rules import ANONYMOUS, AuthInfo
 from actcd.core.errors import EtcdError, MemberBehind, NoSpace, RequestTooLarge, TooManyRequests, UserEmpty
-from actcd.core.raft.lag import Standing
+from actcd.core.raft.lag import LagLevel
 from actcd.core.types import LeaseId, MemberId, RequestId, Term
 from actcd.core.wire import tags
 from actcd.core.wire.varint import field
@@ -154,7 +154,7 @@ class ServerWrites:
         """Return why this member accepts no new write now."""
         if self._disk.entries_bytes <= 0:
             return NoSpace()
-        if self._reads.standing is Standing.FAR_BEHIND:
+        if self._reads.lag_level is LagLevel.FAR_BEHIND:
             return MemberBehind()
         return None
 

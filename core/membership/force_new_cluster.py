@@ -122,10 +122,10 @@ def _leaving(conf_state: ConfState, local: MemberId) -> tuple[ConfChange, ...]:
     return tuple(remove_member_change(member) for member in members(conf_state) if member != local)
 
 
-def is_removal_credible(voters: Collection[MemberId], claimants: Collection[MemberId]) -> bool:
-    """Return whether a member may stop because *claimants* say that it was removed.
+def is_removal_credible(voters: Collection[MemberId], reporters: Collection[MemberId]) -> bool:
+    """Return whether a member may stop because *reporters* say that it was removed.
 
-    A member that has forced a new cluster says this of all others. So the claim counts only if the remaining *voters*
+    A member that has forced a new cluster says this of all others. So the report counts only if the remaining *voters*
     cannot form a majority.
     """
-    return len(set(voters) - set(claimants)) < quorum(len(voters))
+    return len(set(voters) - set(reporters)) < quorum(len(voters))

@@ -21,7 +21,7 @@ APPLY_TIMEOUTS_MAX: Final = 10
 times for applying a large entry differ by seconds between members."""
 
 
-class Standing(IntEnum):
+class LagLevel(IntEnum):
     """How well a member keeps up, from best to worst."""
 
     CURRENT = 0
@@ -39,7 +39,7 @@ class Lag:
     """Compares a member with the recent progress of its cluster."""
 
     def __init__(self, election_ticks: int, request_ticks: int) -> None:
-        self.standing = Standing.CURRENT
+        self.level = LagLevel.CURRENT
         self.commit = 0
         self.best_applied = 0
         """The highest applied index of the voters that respond; 0 if one does not report it, as etcd does not."""
@@ -61,7 +61,7 @@ class Lag:
 
     @property
     def is_behind(self) -> bool:
-        return self.standing >= Standing.BEHIND
+        return self.level >= LagLevel.BEHIND
 
     def note_commit(self, index: int) -> None:
         """Record that the cluster has committed *index*, which may be beyond this member's log."""
@@ -73,17 +73,17 @@ class Lag:
         self._received.appendleft(received)
         self._synced.appendleft(synced)
         self.backlog_ticks = max(len([index for index in self._synced if index > applied]) - 1, 0)
-        self.standing = self._judge(synced, applied)
+        self.level = self._judge(synced, applied)
 
-    def _judge(self, synced: int, applied: int) -> Standing:
+    def _judge(self, synced: int, applied: int) -> LagLevel:
         if applied >= self._before(self._commits, 1.0):
-            return Standing.CURRENT
+            return LagLevel.CURRENT
         if 0 < self.best_applied <= applied or 0 < self._before(self._bests, 0.5) <= applied:
-            return Standing.DELAYED_WITH_ALL
+            return LagLevel.DELAYED_WITH_ALL
         if not (self.is_behind or self._lacks_sync(synced) or applied < self._before(self._bests, APPLY_TIMEOUTS_MAX)):
-            return Standing.DELAYED
+            return LagLevel.DELAYED
         others = self._bests if self.best_applied else self._commits
-        return Standing.FAR_BEHIND if applied < self._before(others, self._request_timeouts) else Standing.BEHIND
+        return LagLevel.FAR_BEHIND if applied < self._before(others, self._request_timeouts) else LagLevel.BEHIND
 
     def _lacks_sync(self, synced: int) -> bool:
         # Shared storage stops and resumes the members at slightly different moments, so only commits in the middle of

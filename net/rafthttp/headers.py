@@ -21,7 +21,7 @@ _RELEASE = re.compile(r"(\d{1,9})\.(\d{1,9})\.", re.ASCII)
 _OLDEST = "2.0.0"
 
 PIPELINING = "x-actcd-tickets"
-"""Header of a response whose sender accepts pipelined requests, and lets none delay others (core/lease/ticket.py)."""
+"""Header of a response whose sender accepts pipelined requests, and lets none delay others (core/lease/deferral.py)."""
 
 
 class Identity(NamedTuple):

@@ -49,8 +49,8 @@ class TransportHandler(Protocol):
     def gone(self, member: MemberId) -> None:
         """Handle the probable end of the process of *member*."""
 
-    def report_removal(self, claimants: Collection[MemberId]) -> None:
-        """Handle a peer's claim that this member was removed. *claimants* are all peers that have claimed it."""
+    def report_removal(self, reporters: Collection[MemberId]) -> None:
+        """Handle a peer's report that this member was removed. *reporters* are all peers that have reported it."""
 
     def activity_changed(self) -> None:
         """Handle a peer's change between active and inactive."""
@@ -91,7 +91,7 @@ class RaftTransport:
         self._peers: dict[MemberId, Peer] = {}
         self._unknown: dict[MemberId, Peer] = {}
         self._removed: frozenset[MemberId] = frozenset()
-        self._claimants: set[MemberId] = set()
+        self._reporters: set[MemberId] = set()
         self._refused: set[tuple[str, str]] = set()
 
     # -- members -------------------------------------------------------------------------------------------------------
@@ -154,14 +154,14 @@ class RaftTransport:
 
     def report_removal(self, member: MemberId) -> None:
         """Report that *member* says that this member was removed from the cluster, once until it connects again."""
-        if member not in self._claimants:
-            self._claimants.add(member)
+        if member not in self._reporters:
+            self._reporters.add(member)
             self.log.warning("a peer says that this member was removed", peer_id=f"{member:x}")
-            self._listener.report_removal(frozenset(self._claimants))
+            self._listener.report_removal(frozenset(self._reporters))
 
     def activity_changed(self) -> None:
         """Report that a peer became active or inactive."""
-        self._claimants -= {member for member, peer in self._peers.items() if peer.active_since_s is not None}
+        self._reporters -= {member for member, peer in self._peers.items() if peer.active_since_s is not None}
         self._listener.activity_changed()
 
     def measured(self, member: MemberId, round_trip_s: float) -> None:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Protocol
 from google.protobuf.message import DecodeError
 
 from actcd.core.errors import ClusterIdMismatch, EtcdError
-from actcd.core.lease.ticket import Ticket, decode_ticket
+from actcd.core.lease.deferral import Deferral, decode_deferral
 from actcd.core.membership.member import go_json
 from actcd.core.types import LeaseId, MemberId
 from actcd.core.wire.varint import field
@@ -85,11 +85,13 @@ class PeerNode(Protocol):
     def promote(self, member: MemberId, then: Callable[[EtcdError | None], None]) -> None:
         """Promote the learner *member* to a voter; only the leader can."""
 
-    def renew(self, lease: LeaseId, ticket: Ticket | None, then: Callable[[int | Ticket | EtcdError], None]) -> None:
+    def renew(
+        self, lease: LeaseId, deferral: Deferral | None, then: Callable[[int | Deferral | EtcdError], None]
+    ) -> None:
         """Renew *lease*, if this member is primary.  Call *then* with its time to live, 0 if it does not exist."""
 
     def lease_times(
-        self, lease: LeaseId, ticket: Ticket | None, then: Callable[[LeaseTimes | Ticket | EtcdError], None]
+        self, lease: LeaseId, deferral: Deferral | None, then: Callable[[LeaseTimes | Deferral | EtcdError], None]
     ) -> None:
         """Call *then* with the remaining time of *lease*, if this member is primary."""
 
@@ -166,8 +168,8 @@ class PeerHandler:
             self._refuse(responder, HTTPStatus.BAD_REQUEST, "error unmarshalling request")
             return
 
-        def with_ttl(ttl_s: int | Ticket | EtcdError) -> None:
-            if isinstance(ttl_s, Ticket | EtcdError):
+        def with_ttl(ttl_s: int | Deferral | EtcdError) -> None:
+            if isinstance(ttl_s, Deferral | EtcdError):
                 self._put_off(responder, ttl_s)
             elif not ttl_s:
                 self._refuse(responder, HTTPStatus.NOT_FOUND, "lease not found")
@@ -175,7 +177,7 @@ class PeerHandler:
                 answer = LeaseKeepAliveResponse(ID=lease, TTL=ttl_s)
                 responder.reply(200, [PROTOBUF, PIPELINED], answer.SerializeToString())
 
-        self._node.renew(lease, decode_ticket(request.query), with_ttl)
+        self._node.renew(lease, decode_deferral(request.query), with_ttl)
 
     def _lease_times(self, request: HttpRequest, responder: HttpResponder) -> None:
         try:
@@ -193,8 +195,8 @@ class PeerHandler:
         def with_keys(times: LeaseTimes, keys: SortedKeys) -> None:
             self._node.run(encode_keys(b"", keys), partial(reply, times))
 
-        def with_times(times: LeaseTimes | Ticket | EtcdError) -> None:
-            if isinstance(times, Ticket | EtcdError):
+        def with_times(times: LeaseTimes | Deferral | EtcdError) -> None:
+            if isinstance(times, Deferral | EtcdError):
                 self._put_off(responder, times)
             elif times.remaining_s is None:
                 self._refuse(responder, HTTPStatus.NOT_FOUND, "lease not found")
@@ -203,11 +205,11 @@ class PeerHandler:
             else:
                 reply(times, b"")
 
-        self._node.lease_times(lease, decode_ticket(request.query), with_times)
+        self._node.lease_times(lease, decode_deferral(request.query), with_times)
 
-    def _put_off(self, responder: HttpResponder, reason: Ticket | EtcdError) -> None:
+    def _put_off(self, responder: HttpResponder, reason: Deferral | EtcdError) -> None:
         """Respond to a request about a lease that its sender has to repeat."""
-        if isinstance(reason, Ticket):
+        if isinstance(reason, Deferral):
             responder.reply(HTTPStatus.ACCEPTED, [PLAIN, PIPELINED], reason.encode().encode())
         else:
             self._refuse(responder, HTTPStatus.BAD_REQUEST, reason.text)

@@ -170,7 +170,7 @@ def test_a_sole_voter_outlives_other_messages_of_unknown_members(message, unappl
 
 
 @pytest.mark.parametrize(
-    ("voters", "claimants", "credible"),
+    ("voters", "reporters", "credible"),
     [
         ("abc", "a", False),
         ("abc", "ab", True),
@@ -180,5 +180,5 @@ def test_a_sole_voter_outlives_other_messages_of_unknown_members(message, unappl
         ("", "a", True),
     ],
 )
-def test_a_removal_is_believed_only_if_the_others_are_no_majority(voters, claimants, credible):
-    assert is_removal_credible(voters, claimants) is credible
+def test_a_removal_is_believed_only_if_the_others_are_no_majority(voters, reporters, credible):
+    assert is_removal_credible(voters, reporters) is credible

@@ -1,18 +1,18 @@
-"""LeaseActor and other members: tickets, withdrawn renewals, and checkpoints beside etcd."""
+"""LeaseActor and other members: deferrals, withdrawn renewals, and checkpoints beside etcd."""
 
 from __future__ import annotations
 
 import pytest
 
-from actcd.actors.lease.forwarding import QUESTIONS, RENEWALS, SENT_MAX, TICKETS
+from actcd.actors.lease.forwarding import DEFERRED, QUESTIONS, RENEWALS, SENT_MAX
 from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply
 from actcd.actors.messages.lease import KeepAlive, TimeToLive, Withdraw
 from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse, SetPeerClient
 from actcd.actors.messages.raft import LeaderUnreached, Propose
 from actcd.core.errors import Canceled
 from actcd.core.lease.checkpoints import CLEARING_RETRY_S
+from actcd.core.lease.deferral import NO_DEFERRAL, Deferral
 from actcd.core.lease.lease_events import Checkpointed, Granted, Promote
-from actcd.core.lease.ticket import NO_TICKET, Ticket
 from actcd.core.membership.member import Member
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from tests.actors.test_lease import INTERVAL_S, LONG_S, MEMBER, A, B, Leases, role
@@ -42,10 +42,10 @@ class Peered(Leases):
     def respond(self, response):
         self.tell(*[Reply(request.token, response) for request in self.peers.take()])
 
-    def forwarded(self, lease, ticket=NO_TICKET):
+    def forwarded(self, lease, deferral=NO_DEFERRAL):
         """Return the immediate reply to another member's renewal; None if it waits."""
         self.asker.take()
-        self.tell(KeepAlive([(1, lease)], self.asker, may_forward=False, ticket=ticket))
+        self.tell(KeepAlive([(1, lease)], self.asker, may_forward=False, deferral=deferral))
         return dict(self.renewed()).get(1)
 
     def remaining_times(self):
@@ -58,7 +58,7 @@ class Peered(Leases):
 
 
 @pytest.mark.parametrize("fast_renewals", [True, False])
-def test_a_ticket_is_honoured_once_a_later_round_of_its_leader_is_applied(fast_renewals):
+def test_a_deferral_is_honoured_once_a_later_round_of_its_leader_is_applied(fast_renewals):
     made = Peered(fast_renewals=fast_renewals)
     made.lead()
     made.renew((0, A))
@@ -68,12 +68,12 @@ def test_a_ticket_is_honoured_once_a_later_round_of_its_leader_is_applied(fast_r
     assert [made.forwarded(B, each) for each in (first, second, first._replace(term=1))] == [0, None, None]
 
 
-def test_checkpoints_and_remaining_times_get_tickets_too():
+def test_checkpoints_and_remaining_times_get_deferrals_too():
     made = Peered()
     made.lead()
     made.renew((0, A))
-    made.tell(Checkpointed([(A, 500)]), TimeToLive(1, B, made.asker, may_forward=False, ticket=NO_TICKET))
-    assert isinstance(made.asker.last(Reply).outcome, Ticket)
+    made.tell(Checkpointed([(A, 500)]), TimeToLive(1, B, made.asker, may_forward=False, deferral=NO_DEFERRAL))
+    assert isinstance(made.asker.last(Reply).outcome, Deferral)
     assert made.forwarded(A, made.forwarded(A)) is None
     made.tell(Checkpointed([(A, 0)]))
     assert (made.remaining_times(), made.renewed()) == ([0], [(1, LONG_S)])
@@ -85,7 +85,7 @@ def test_a_renewal_of_a_known_lease_passes_any_number_of_other_requests():
     assert [request.lane for request in made.peers.messages] == [QUESTIONS] * SENT_MAX + [RENEWALS]
     made.tell(Reply(made.peers.last(PeerRequest).token, PeerResponse(202, b"ticket=1.5")))
     repeated = made.peers.last(PeerRequest)
-    assert (repeated.lane, repeated.path) == (TICKETS, "/leases?ticket=1.5")
+    assert (repeated.lane, repeated.path) == (DEFERRED, "/leases?ticket=1.5")
 
 
 @pytest.mark.parametrize("is_leader", [False, True])
@@ -109,11 +109,11 @@ def test_a_leader_is_unreached_after_failures_for_an_election_timeout(response, 
     assert bool(made.raft.of(LeaderUnreached)) is is_unreached
 
 
-@pytest.mark.parametrize("has_tickets", [False, True])
-def test_requests_that_may_wait_for_a_long_entry_do_not_count_against_the_leader(has_tickets):
+@pytest.mark.parametrize("has_deferrals", [False, True])
+def test_requests_that_may_wait_for_a_long_entry_do_not_count_against_the_leader(has_deferrals):
     made = Peered()
     made.renew((1, B), (2, B))
-    if has_tickets:
+    if has_deferrals:
         made.respond(PeerResponse(202, b"ticket=1.5"))
     made.tell(Withdraw([1], made.asker))
     first, second = made.peers.take()

@@ -45,7 +45,7 @@ from actcd.core.errors import Compacted, LeaderChanged, LeaseNotFound, ProposalD
 from actcd.core.mvcc.view import View
 from actcd.core.mvcc.watch.budget import STREAM_BYTES_MIN
 from actcd.core.mvcc.watch.frames import Frame
-from actcd.core.raft.lag import Standing
+from actcd.core.raft.lag import LagLevel
 from actcd.core.request_id import RequestIds, owner_of
 from actcd.core.types import Index, LeaseId, MemberId, Term
 from actcd.core.wire import tags
@@ -634,8 +634,8 @@ def test_a_call_that_requires_a_leader_waits_for_one_election(listener: Listener
 
 def test_only_a_member_that_is_far_behind_refuses_calls_and_only_new_ones(listener: Listener) -> None:
     calls = [FakeCall() for _ in range(6)]
-    for at, standing in enumerate((Standing.BEHIND, Standing.FAR_BEHIND, Standing.CURRENT)):
-        listener.tell(LagUpdate(standing))
+    for at, level in enumerate((LagLevel.BEHIND, LagLevel.FAR_BEHIND, LagLevel.CURRENT)):
+        listener.tell(LagUpdate(level))
         listener.propose(calls[2 * at])
         listener.read(calls[2 * at + 1])
         listener.pass_time(0.1)
@@ -647,10 +647,10 @@ def test_a_write_with_a_deadline_outlasts_the_timeout_while_its_member_is_delaye
     patient, endless = FakeCall(), FakeCall()
     patient.deadline_s = listener.dispatcher.clock.now_s + 60
     listener.propose(patient, endless)
-    listener.tell(LagUpdate(Standing.DELAYED))
+    listener.tell(LagUpdate(LagLevel.DELAYED))
     listener.pass_time(TIMEOUT_S + 1)
     assert (patient.done, endless.done) == (False, True)
-    listener.tell(LagUpdate(Standing.CURRENT))
+    listener.tell(LagUpdate(LagLevel.CURRENT))
     listener.pass_time(0.1)
     assert patient.done
 

@@ -10,7 +10,7 @@ from actcd.actors.messages.raft import Propose
 from actcd.actors.messages.serve import AuthUpdate, Completed, DiskSpaceUpdate, LagUpdate
 from actcd.core.auth.tokens import TokensDropped
 from actcd.core.errors import NoSpace
-from actcd.core.raft.lag import Standing
+from actcd.core.raft.lag import LagLevel
 from actcd.proto.lock_pb2 import LockRequest, LockResponse
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from tests.actors.test_auth import Guarded, rules
@@ -38,7 +38,7 @@ def deleted(listener):
     return txn.success[0].request_delete_range.key, txn.compare[0].mod_revision
 
 
-@pytest.mark.parametrize("trouble", [LagUpdate(Standing.FAR_BEHIND), DiskSpaceUpdate(0, 0)], ids=["behind", "full"])
+@pytest.mark.parametrize("trouble", [LagUpdate(LagLevel.FAR_BEHIND), DiskSpaceUpdate(0, 0)], ids=["behind", "full"])
 def test_a_member_that_refuses_new_calls_still_cleans_up(listener, trouble):
     call = lock(listener)
     listener.tell(trouble, Completed([(listener.ids()[0], bid_response(5, first=3).SerializeToString())]))

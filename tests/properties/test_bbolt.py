@@ -97,9 +97,9 @@ def test_one_meta_page_suffices(buckets: dict[bytes, dict[bytes, bytes]], garbag
 
     Either of them suffices for reading.
     """
-    sound = written(buckets)
+    intact = written(buckets)
     at = data.draw(st.sampled_from([0, 4096])) + PAGE_HEADER_SIZE_BYTES + data.draw(st.integers(0, 40))
-    torn = sound[:at] + garbage + sound[at + len(garbage) :]
+    torn = intact[:at] + garbage + intact[at + len(garbage) :]
     assert read_bytes(torn) == buckets
 
 

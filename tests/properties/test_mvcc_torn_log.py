@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from actcd.core.mvcc.store import Store
 from actcd.storage.leveldb import open_leveldb
-from actcd.storage.leveldb_files import sound_records
+from actcd.storage.leveldb_files import intact_records
 from actcd.storage.leveldb_repair import Cut, cut_torn_logs
 
 ENTRY_COUNT = 60
@@ -66,8 +66,8 @@ def _check_whole(directory: Path) -> int:
     return index
 
 
-def sound_length(log):
-    return max([end for _, end in sound_records(log)], default=0)
+def intact_length(log):
+    return max([end for _, end in intact_records(log)], default=0)
 
 
 def _log(directory: Path) -> Path:
@@ -118,12 +118,12 @@ def test_a_log_after_a_torn_one_is_emptied(crashed: Path, tmp_path: Path) -> Non
     content = _log(crashed).read_bytes()
     first.write_bytes(content[:-1])
     second.write_bytes(content)
-    sound = sound_length(content[:-1])
+    intact = intact_length(content[:-1])
     assert cut_torn_logs(tmp_path) == [
-        Cut(first, sound, len(content) - 1 - sound),
+        Cut(first, intact, len(content) - 1 - intact),
         Cut(second, 0, len(content)),
     ]
-    assert (first.stat().st_size, second.stat().st_size) == (sound, 0)
+    assert (first.stat().st_size, second.stat().st_size) == (intact, 0)
     assert cut_torn_logs(tmp_path) == []
 
 
@@ -159,5 +159,5 @@ def _record(kind: int, data: bytes) -> bytes:
 def test_parts_that_do_not_fit_end_the_log(tail: bytes, why: str) -> None:
     """Valid checksums are not enough: parts of a batch must not count without the others."""
     head = _record(1, b"one") + _record(2, b"two") + _record(4, b"two")
-    assert sound_length(head) == len(head), why
-    assert sound_length(head + tail) == len(head), why
+    assert intact_length(head) == len(head), why
+    assert intact_length(head + tail) == len(head), why

@@ -104,7 +104,7 @@ def test_frames_preserve_entries(entries: list[Entry], crc: int) -> None:
     assert reader.crc == after
 
 
-def sound_segment() -> bytes:
+def intact_segment() -> bytes:
     """Return the bytes of a small valid log."""
     fs = MemoryFileSystem()
     log = WriteAheadLog.create(FOLDER, fs, codec.Metadata(MemberId(1), 2), segment_size_bytes=3000)
@@ -122,9 +122,9 @@ def content(fs: MemoryFileSystem, name: str) -> bytes:
     return file.read_at(0, file.size())
 
 
-SOUND = sound_segment()
+INTACT = intact_segment()
 SPLICES = st.lists(
-    st.tuples(st.integers(0, len(SOUND)), st.integers(0, 40), st.one_of(st.binary(max_size=40), st.just(bytes(600)))),
+    st.tuples(st.integers(0, len(INTACT)), st.integers(0, 40), st.one_of(st.binary(max_size=40), st.just(bytes(600)))),
     max_size=4,
 )
 
@@ -148,7 +148,7 @@ def disk_with(name: str, data: bytes) -> MemoryFileSystem:
 
 
 @settings(max_examples=400, deadline=None)
-@given(st.one_of(st.binary(max_size=200), SPLICES.map(lambda splices: spliced(SOUND, splices))))
+@given(st.one_of(st.binary(max_size=200), SPLICES.map(lambda splices: spliced(INTACT, splices))))
 def test_no_bytes_break_the_reader(data: bytes) -> None:
     """A damaged log is read or rejected with a documented error. A second start reads the same."""
     fs = disk_with(f"{0:016x}-{0:016x}.wal", data)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from actcd.actors.serve.actor import ServeActor
-from actcd.core.raft.lag import Standing
+from actcd.core.raft.lag import LagLevel
 from actcd.core.raft.messages import MessageType
 
 
@@ -22,9 +22,7 @@ def _send_without_term(node, message):
 
 
 def _refuse_when_behind(actor, message, notice_lag=ServeActor._notice_lag):
-    notice_lag(
-        actor, message._replace(standing=Standing.FAR_BEHIND) if message.standing is Standing.BEHIND else message
-    )
+    notice_lag(actor, message._replace(level=LagLevel.FAR_BEHIND) if message.level is LagLevel.BEHIND else message)
 
 
 PLANTS = {

@@ -84,7 +84,7 @@ def test_a_store_with_a_missing_or_short_record_file_does_not_open(filled, loss)
 
 def test_a_damaged_index_is_derived_again(filled):
     [index] = (filled / "records").glob("*.index")
-    sound = index.read_bytes()
+    intact = index.read_bytes()
     damage(index)
     open_leveldb(filled).close()
-    assert index.read_bytes() == sound
+    assert index.read_bytes() == intact

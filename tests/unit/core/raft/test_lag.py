@@ -2,24 +2,24 @@
 
 import pytest
 
-from actcd.core.raft.lag import Lag, Standing
+from actcd.core.raft.lag import Lag, LagLevel
 from actcd.core.raft.messages import MessageType
 from tests.unit.core.raft.nodes import drain, make_leader, make_node, message
 
 
-def standings(commit, synced, applied, received=None, best=lambda _tick: 0):
-    """Return a member's standing at each tick.  Each argument returns an index for a tick."""
+def levels(commit, synced, applied, received=None, best=lambda _tick: 0):
+    """Return a member's lag level at each tick.  Each argument returns an index for a tick."""
     lag, found = Lag(10, 70), []
     for tick in range(200):
         lag.note_commit(commit(tick))
         lag.best_applied = best(tick)
         lag.tick((received or commit)(tick), synced(tick), applied(tick))
-        found.append(lag.standing)
+        found.append(lag.level)
     return found
 
 
 def ticks_behind(*indexes, **more):
-    return [tick for tick, standing in enumerate(standings(*indexes, **more)) if standing >= Standing.BEHIND]
+    return [tick for tick, level in enumerate(levels(*indexes, **more)) if level >= LagLevel.BEHIND]
 
 
 def steady(tick):
@@ -51,15 +51,15 @@ def test_a_long_entry_may_take_ten_timeouts_more_than_at_another_member():
 
 def test_the_member_that_has_applied_most_is_never_behind():
     for synced in (steady, stalled(10, 190)):
-        assert max(standings(steady, synced, stalled(10, 190), best=stalled(10, 190))) is Standing.DELAYED_WITH_ALL
+        assert max(levels(steady, synced, stalled(10, 190), best=stalled(10, 190))) is LagLevel.DELAYED_WITH_ALL
 
 
 def test_beside_members_that_report_nothing_a_long_entry_is_only_a_delay():
-    assert max(standings(steady, steady, stalled(10, 190))) is Standing.DELAYED
+    assert max(levels(steady, steady, stalled(10, 190))) is LagLevel.DELAYED
 
 
 def test_a_member_is_far_behind_after_the_timeout_of_a_request():
-    assert standings(steady, stalled(10, 90), stalled(10, 90), best=steady).index(Standing.FAR_BEHIND) == 81
+    assert levels(steady, stalled(10, 90), stalled(10, 90), best=steady).index(LagLevel.FAR_BEHIND) == 81
 
 
 @pytest.mark.parametrize(

@@ -70,13 +70,13 @@ MISSING = "it does not serve all of its records"
 def test_a_difference_is_found_and_repaired(key: bytes, value: bytes | None, fault: str) -> None:
     """Two members with equal hashes may serve different keys, so each must detect such a fault in its own store."""
     backend = MemoryBackend()
-    sound = filled(backend).view().pin()
+    intact = filled(backend).view().pin()
     before = contents(backend)
-    assert finish(check_integrity_steps(sound)) == ""
+    assert finish(check_integrity_steps(intact)) == ""
     backend.write([(key, value)])
     damaged = Store.open(backend).view()
     assert finish(check_integrity_steps(damaged)) == fault
-    assert hash_kv(damaged, 0, google_crc32c.extend) == hash_kv(sound, 0, google_crc32c.extend)
+    assert hash_kv(damaged, 0, google_crc32c.extend) == hash_kv(intact, 0, google_crc32c.extend)
     rebuild_in_place(backend)
     assert contents(backend) == before
 

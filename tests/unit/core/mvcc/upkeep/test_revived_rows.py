@@ -26,7 +26,7 @@ def tombstone(key, revision):
     return {record_key(revision, 0) + TOMBSTONE: encode_key_only(key), history_key(key, revision, 0): TOMBSTONE}
 
 
-SOUND = {
+INTACT = {
     **version(b"a", 2, live=False),
     **version(b"a", 3, live=True, number=2),
     **version(b"b", 4, live=True),
@@ -42,7 +42,7 @@ def test_revived_rows_are_removed(spaces):
     """A deleted key must not come back, neither to clients nor to members that take a snapshot."""
     backend = MemoryBackend()
     revived = {at: value for at, value in version(b"gone", 7, live=True).items() if at[:1] in spaces}
-    backend.write({**SOUND, **revived}.items())
+    backend.write({**INTACT, **revived}.items())
     mark_for_check(backend)
     assert remove_revived(backend) > 0
     assert not needs_check(backend)
@@ -54,10 +54,10 @@ def test_revived_rows_are_removed(spaces):
     assert not any(b"gone" in kv for _, kv in view.revisions())
 
 
-def test_a_sound_store_stays_as_it_is():
+def test_an_intact_store_stays_as_it_is():
     """Then nothing has to be derived anew, which takes longer than the check."""
     backend = MemoryBackend()
-    backend.write(SOUND.items())
+    backend.write(INTACT.items())
     mark_for_check(backend)
     before = dict(backend.scan(CURRENT, b"z"))
     assert remove_revived(backend) == 0
@@ -69,14 +69,14 @@ def test_a_sound_store_stays_as_it_is():
 def test_a_revived_attachment_is_removed():
     """The end of the lease would delete a key that no longer belongs to it."""
     backend = MemoryBackend()
-    backend.write({**SOUND, attached_key(9, b"a"): b""}.items())
+    backend.write({**INTACT, attached_key(9, b"a"): b""}.items())
     assert remove_revived(backend) == 1
     assert list(Store.open(backend).attached_keys()) == []
 
 
 def test_records_of_an_interrupted_rebuild_are_kept():
     backend = MemoryBackend()
-    backend.write([item for item in SOUND.items() if not item[0].startswith(HISTORY)])
+    backend.write([item for item in INTACT.items() if not item[0].startswith(HISTORY)])
     backend.write([(REBUILD_MARK, b"")], sync=True)
     assert remove_revived(backend) == 0
     rebuild_in_place(backend)
@@ -86,7 +86,7 @@ def test_records_of_an_interrupted_rebuild_are_kept():
 def test_a_store_that_a_snapshot_has_replaced_is_not_checked(tmp_path):
     """The earlier version was killed during the installation. The check would take all live keys for revived."""
     backend = MemoryBackend()
-    backend.write(SOUND.items())
+    backend.write(INTACT.items())
     export(Store.open(backend).view(), tmp_path / "snapshot")
     mark_for_check(backend)
     replace_store(tmp_path / "snapshot", backend, b"")
