@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     from actcd.wal.snapshots import Snapshotter
 
 SHORT_SYNC_S: Final = 0.001
-"""While syncs take longer, the loop does not stay awake for them."""
+"""The loop stays awake for syncs only while they take less than this many seconds."""
 
 SLOW_SYNC_S = 1.0
 """Longer syncs are logged as warnings (etcd's threshold)."""
@@ -127,7 +127,8 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
         self._syncs_are_short = True
         self._full = False
         self._has_logged_full = False
-        """Stays set while a snapshot file waits for space, which is tried again on each tick."""
+        """Whether the full disk was logged. It stays set while the write of a snapshot file is repeated on each
+        tick."""
         self._written_bytes = 0
         self._write_times = Histogram(SYNC_BOUNDS_S)
         self._sync_times = Histogram(SYNC_BOUNDS_S)
@@ -232,7 +233,7 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
         Return False if it must run elsewhere.
         """
         background, descriptor = self._background, self._log.descriptor
-        if background is None or descriptor < 0:  # or the log has more to do than a sync
+        if background is None or descriptor < 0:  # negative also if the log has more to do than a sync
             return False
         try:
             background.begin(descriptor)

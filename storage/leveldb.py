@@ -66,9 +66,10 @@ WRITE_BUFFER_SIZE_BYTES: Final = 16 << 20
 """Size of LevelDB's table in memory. It also limits the log that is read when the store is opened after a crash."""
 BLOCK_CACHE_SIZE_BYTES: Final = 32 << 20
 BLOCK_SIZE_BYTES: Final = 2 << 10
-"""Half of LevelDB's default. It does not cache blocks of mapped tables, so each lookup verifies a whole block."""
+"""Size of a table's blocks: half of LevelDB's default. LevelDB does not cache blocks of mapped tables, so each lookup
+verifies a whole block."""
 BLOOM_FILTER_BITS_PER_KEY: Final = 10
-"""One false positive in a hundred, so that most puts of new keys read no table."""
+"""These bits give one false positive in a hundred, so that most puts of new keys read no table."""
 OPEN_FILES_MAX: Final = 512
 RECORDS_FOLDER: Final = "records"
 
@@ -84,20 +85,20 @@ _MARKERS_PER_MERGE: Final = 256
 """A merge cannot be cancelled, so a large range is merged in several calls of at most this many MiB."""
 _REMOVED_PER_BATCH: Final = 1000
 _UNMERGED_MIN: Final = 50_000
-"""Fewer deleted history rows never cause a merge. An iterator steps over this many in 8 ms."""
+"""Minimum number of deleted history rows that causes a merge. An iterator steps over this many in 8 ms."""
 _MERGED_BYTES_PER_ROW: Final = 200
-"""Maximum work of such a merge for each deleted row."""
+"""Maximum bytes that a merge of the history may rewrite for each deleted row."""
 _REPLAYED_BYTES_MAX: Final = 2 << 20
 """A longer log of LevelDB is written to a table at the stop, and while it grows slowly, because a start needs 30 to
 50 ms for each MiB of it."""
 _SLOW_GROWTH_BYTES: Final = 512 << 10
 _SLOW_GROWTH_CALLS: Final = 5
-"""The log grows slowly if it gains less than this size in this many calls of collect_garbage(), which take a second.
-Smaller tables would slow down a bulk load."""
+"""The log grows slowly if it gains less than _SLOW_GROWTH_BYTES in this many calls of collect_garbage(), which span a
+second. Smaller tables would slow down a bulk load."""
 _REOPEN_BYTES: Final = 2 << 20
 """Free space needed to open LevelDB again, beside that for turning its logs into a table."""
 _REOPEN_FILES: Final = 8
-"""Files that this may create: a table for each log, a log, the MANIFEST, CURRENT and LOG."""
+"""Number of files that opening LevelDB again may create: a table for each log, a log, the MANIFEST, CURRENT and LOG."""
 _REOPEN_PAUSE_S: Final = 0.5
 _SNAPSHOTS_WAIT_S: Final = 1.0
 """Time that a defragmentation waits for snapshots from before its end. Published views are replaced on each tick."""
@@ -401,7 +402,7 @@ def open_leveldb(
         backend = LevelDbBackend(directory, original, make_room, durable=durable)
     except plyvel.Error as error:
         reason = b" ".join(error.args).decode(errors="replace")
-        if "LOCK" not in reason:  # otherwise the files belong to another process
+        if "LOCK" not in reason:  # with that error, the files belong to another process
             original.restore()
         raise StorageError(f"the store in {directory} cannot be opened: {reason}") from error
     except StorageError:

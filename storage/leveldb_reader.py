@@ -48,7 +48,11 @@ class LevelDbReader:
 
     @property
     def records(self) -> RecordReader:
-        """Take it after the marks of deleted records, which are removed once the files no longer have these."""
+        """The reader of the record log.
+
+        Take it after reading the marks of deleted records, because a mark is removed once the files no longer contain
+        its record.
+        """
         return self.log.reader
 
     def get(self, key: bytes) -> bytes | None:
@@ -161,7 +165,7 @@ class LevelDbSnapshot:
         """For each prefix, the last key that was missing, and the key of the next row."""
         self._before: tuple[bytes, bytes] | None = None
         self._gap_end = b""
-        """The last row that was found backwards, and a key before which no other follows it."""
+        """Cache of the last backward search: no row lies between `_before` and `_gap_end`."""
 
     def get(self, key: bytes) -> bytes | None:
         """Return the value of *key*, or None."""

@@ -110,8 +110,8 @@ class LevelDbWriter(LevelDbReader):
         """Guards `_source` and its iterators against being closed or replaced while a worker uses them."""
         self._is_cancelled = False
         self._writing = RLock()
-        """Guards writes to LevelDB, the record log's list of files, and their frames and garbage, so that the files
-        and their manifest change together. It also guards the fields that say so."""
+        """Guards writes to LevelDB, the record log's list of files, and their frames and garbage, so that the files and
+        their manifest change together. It also guards the fields that are marked "Guarded by _writing"."""
         self._unwritten: set[LevelDbBatch] = set()
         """Batches that move to the new database if LevelDB is opened again."""
         self._unlisted: set[RecordSegment] = set()

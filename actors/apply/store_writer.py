@@ -59,7 +59,7 @@ class _Attempt(NamedTuple):
 
 
 class StoreWriter:
-    """Belongs to ApplyActor. The batches are written on the thread of *worker*."""
+    """Writes the store's batches on the thread of *worker*. Belongs to ApplyActor."""
 
     def __init__(
         self,
@@ -91,7 +91,7 @@ class StoreWriter:
         self._is_overdue = False
         """Whether a write waits for the end of an entry."""
         self._syncs: list[Callable[[], None]] = []
-        """Called when everything applied so far is durable."""
+        """The functions to call when everything applied so far is durable."""
         self._syncing: list[Callable[[], None]] = []
 
     @property
@@ -119,7 +119,7 @@ class StoreWriter:
         if postponed is None:
             self.write()
         else:
-            if self._applier.unfinished is None:  # otherwise it may be in the middle of a scan
+            if self._applier.unfinished is None:  # an unfinished entry may be in the middle of a scan
                 self._applier.store.backend.reopen()
             postponed()
 
@@ -137,7 +137,7 @@ class StoreWriter:
             then()
 
     def write(self) -> None:
-        """Write all unwritten changes, unless a write or an entry is in progress, whose end does it."""
+        """Write all unwritten changes. If a write or an entry is in progress, they are written at its end instead."""
         store = self._applier.store
         self._is_overdue = self._applier.unfinished is not None
         if (store.unsealed or self._syncs) and not self._is_busy and not self._is_overdue:
@@ -150,7 +150,10 @@ class StoreWriter:
             self.persist(self._worker, write, partial(self._end_batch, after))
 
     def persist(self, worker: Address[Work], write: Callable[[], None], then: Callable[[float], None]) -> None:
-        """Call *write* on *worker* until the disk has space for it, and *then* with its duration. One at a time."""
+        """Call *write* on *worker* until the disk has space for it, and then call *then* with its duration.
+
+        Only one write may run at a time.
+        """
 
         def end(attempt: _Attempt) -> None:
             self.report_space(lacks=not attempt.has_found_space)

@@ -104,8 +104,8 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
     """Runs the raft core.
 
     Owns: the core with the log in memory; proposals without an outcome; pending ReadIndex rounds; observers of the
-    leader. Tells: WalActor, ApplyActor, the senders of requests. Fails when: the core detects an inconsistency,
-    or this member or its peers have lost data (DataLost).
+    leader. Tells: WalActor, ApplyActor, PeerTransportActor, the senders of requests. Fails when: the core detects an
+    inconsistency, or this member or its peers have lost data (DataLost).
     """
 
     def __init__(
@@ -382,11 +382,11 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
             self._send(ready.messages)
             self._write(ready)
             self._hand_out(ready)
-        elif self._proposals.are_open:  # only a new commit index, for which this member's clients wait
+        elif self._proposals.are_open:  # only the commit index is new, and this member's clients wait for it
             self._hand_out(ready)
             self._send(ready.messages)
             self._write(ready)
-        else:  # the clients of other members wait for it
+        else:  # the clients of other members wait for the commit index
             self._send(ready.messages)
             self._hand_out(ready)
             self._write(ready)

@@ -74,7 +74,7 @@ class Store:
     """The applied state. Create it with open()."""
 
     def __init__(self, backend: Backend, revision: int, applied_index: int, applied_term: int) -> None:
-        """For open(), which reads these values."""
+        """Use open(), which reads these values from the backend."""
         self.backend = backend
         self.key_index = KeyIndex(revision)
         self.staging = WriteBuffer(backend, self.key_index)
