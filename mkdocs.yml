@@ -101,6 +101,7 @@ nav:
       - compatibility.md
       - benchmark.md
       - extensions.md
+      - archive-reference.md
       - log-events.md
       - security.md
       - advisories.md
