@@ -1,8 +1,8 @@
-"""ReloadActor: reads the configuration file, and the files that its extensions name, again while the member runs.
+"""ReloadActor: reads the configuration file, and the files that it names, again while the member runs.
 
 It compares the file's text, not its times or its inode, so the way in which the file was replaced does not matter: by a
 rename, by another target of a link (Kubernetes' ConfigMap), or in place.  A text counts once two readings in a row
-agree, because a writer may not have finished.
+agree, because a writer may not have finished.  The same holds for a certificate and its key.
 """
 
 from __future__ import annotations
@@ -12,13 +12,12 @@ from typing import TYPE_CHECKING, Final, NamedTuple, final
 from actcd.actors.messages.common import ConfigUpdate
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
-from actcd.config.errors import ConfigError
-from actcd.config.load import load_file
 from actcd.config.reload import reload
 from actcd.core.metrics import Sample
 from actcd.core.printable import shortened
 from actcd.daemon.logging.logger import write_notes
-from actcd.daemon.wiring.extension_loader import ExtensionLoadError, are_same, find_extensions, notes_of
+from actcd.daemon.preflight import check_file, file_stamps
+from actcd.daemon.wiring.extension_loader import are_same, notes_of
 from actcd.override import override
 
 if TYPE_CHECKING:
@@ -32,8 +31,10 @@ if TYPE_CHECKING:
     from actcd.daemon.wiring.extension_loader import Extension
 
 POLL_INTERVAL_S: Final = 0.5
+NOTICED_WITHIN_S: Final = 3 * POLL_INTERVAL_S
+"""Time until a changed file shows in the seat's report: two readings, and the check."""
 RETRY_POLLS: Final = 4
-"""A refused file is loaded again after this many readings, because a secret or a module may have arrived."""
+"""A faulty file is loaded again after this many readings, because a secret or a module may have arrived."""
 REFUSAL_CHARACTERS_MAX: Final = 500
 """The longest cause of a refusal that a seat's report quotes. The log has all of it."""
 
@@ -52,10 +53,13 @@ class _Reading(NamedTuple):
     fault: str
     """Why there is no text."""
     named_files: Sequence[Mapping[Path, bytes | None]]
+    """The files of each extension."""
+    stamps: Sequence[object]
+    """Stamps of the files that the other settings name."""
 
 
 class RefusalGauge:
-    """An observer that keeps the metric of a refused file. For any thread."""
+    """An observer that keeps the metric of a file with which a start would fail. For any thread."""
 
     def __init__(self) -> None:
         self._is_refused = False
@@ -99,7 +103,10 @@ class ReloadActor(NodeActor[PollFile | ReloadNow]):
         self._logger = logger
         self._seen: _Reading | None = None
         self._handled: _Reading | None = None
+        self._newest = self._config
+        """The configuration of the next start, as far as it is known."""
         self._refusal = ""
+        self._start_fault = ""
         self._polls_count = 0
 
     def setup(self) -> None:
@@ -108,10 +115,12 @@ class ReloadActor(NodeActor[PollFile | ReloadNow]):
 
     @override
     def handle(self, message: PollFile | ReloadNow) -> None:
-        before, self._seen = self._seen, _Reading(*self._read(), [each.current_files() for each in self._extensions])
+        named_files = [each.current_files() for each in self._extensions]
+        before, self._seen = self._seen, _Reading(*self._read(), named_files, file_stamps(self._newest))
         self._polls_count += 1
         is_asked = isinstance(message, ReloadNow)
-        is_due = self._seen != self._handled or (self._refusal and self._polls_count % RETRY_POLLS == 0)
+        is_faulty = self._refusal or self._start_fault
+        is_due = self._seen != self._handled or (is_faulty and self._polls_count % RETRY_POLLS == 0)
         if is_asked or (is_due and before == self._seen):
             self._load(self._seen.text, self._seen.fault, is_asked=is_asked)
             in_effect = self._seen._replace(named_files=[each.files for each in self._extensions])
@@ -130,19 +139,23 @@ class ReloadActor(NodeActor[PollFile | ReloadNow]):
         return text, "" if text.strip() else "the file is empty"
 
     def _load(self, text: str, fault: str, *, is_asked: bool) -> None:
-        try:
-            loaded = load_file(self._path, self._machine._replace(read_text=lambda _path: text))
-            extensions = find_extensions(loaded.config.own.extensions, self._extensions)
-        except ExtensionLoadError as error:
-            fault = str(error)
-        except ConfigError as error:
-            fault = "; ".join(map(str, error.faults))
-        is_news, self._refusal = fault != self._refusal, fault
-        if not fault:
-            self._adopt(loaded, extensions, is_news=is_news or is_asked)
-        elif is_news or is_asked:
-            self._logger.error("the configuration file is refused; the old values stay", path=self._path, error=fault)
-            self._publish()
+        checked = check_file(self._path, self._machine._replace(read_text=lambda _path: text), self._extensions)
+        fault = "; ".join(checked.refusals) or fault
+        is_news, self._refusal = is_asked or fault != self._refusal, fault
+        if fault or checked.loaded is None:
+            self._start_fault = ""
+            if is_news:
+                self._logger.error(
+                    "the configuration file is refused; the old values stay", path=self._path, error=fault
+                )
+                self._publish()
+            return
+        start_fault = "; ".join(checked.start_faults)
+        is_news, self._start_fault = is_news or start_fault != self._start_fault, start_fault
+        self._adopt(checked.loaded, checked.extensions, is_news=is_news)
+        self._newest = checked.loaded.config
+        if start_fault and is_news:
+            self._logger.warning("this member could not start again", path=self._path, error=start_fault)
 
     def _adopt(self, loaded: Loaded, extensions: Sequence[Extension], *, is_news: bool) -> None:
         known = (*self._notes, *notes_of(self._extensions))
@@ -151,13 +164,14 @@ class ReloadActor(NodeActor[PollFile | ReloadNow]):
         if "extensions" not in changed and not are_same(extensions, self._extensions):
             changed += ("extensions",)
         self._notes, self._extensions = loaded.notes, extensions
-        if need_restart:
+        if need_restart and (is_news or loaded.config != self._newest):
             self._logger.warning("changed settings take effect at the next start", keys=list(need_restart))
         if changed or is_news:
             self._publish()
             self._logger.info("reloaded the configuration file", path=self._path, changed=list(changed))
 
     def _publish(self) -> None:
-        update = ConfigUpdate(self._config, self._extensions, shortened(self._refusal, REFUSAL_CHARACTERS_MAX))
+        fault = shortened(self._refusal or self._start_fault, REFUSAL_CHARACTERS_MAX)
+        update = ConfigUpdate(self._config, self._extensions, fault)
         for observer in self._observers:
             observer.tell(update)

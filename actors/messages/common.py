@@ -40,7 +40,7 @@ class ConfigUpdate(NamedTuple):
     extensions: Sequence[Any] = ()
     """The extensions that were loaded for *config*. Only the daemon reads them."""
     refusal: str = ""
-    """Why the file is refused at present; empty if it is not."""
+    """Why a start with the present files would fail; empty if it would not."""
 
 
 class Barrier(NamedTuple):

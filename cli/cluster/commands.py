@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import sys
 import time
-from typing import TYPE_CHECKING
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final
 
 from actcd.cli.cluster.asking import ask_cluster, own_certificates
 from actcd.cli.cluster.repair import REPAIRS
@@ -22,13 +23,21 @@ from actcd.cli.tools.output import put_line
 from actcd.core.printable import printable
 from actcd.core.seats.status import why_not_stop
 from actcd.core.seats.survey import names
+from actcd.daemon.reload import NOTICED_WITHIN_S, POLL_INTERVAL_S
 
 if TYPE_CHECKING:
     from actcd.cli.tools.commands import Invocation
+    from actcd.config.schema import Config
+    from actcd.core.seats.status import Status
+
+RENEWAL_S: Final = 10.0
+"""How long `wait` tolerates unusable TLS files on this machine: a certificate and its key arrive one by one."""
 
 _WRITE_OUT = write_out("table", "json")
 _SAFE_TO_STOP = text_option(
-    "safe-to-stop", "Wait only until the others are a healthy majority without this seat", placeholder="NAME"
+    "safe-to-stop",
+    "Wait only until this seat could start again, and the others are a healthy majority without it",
+    placeholder="NAME",
 )
 _TIMEOUT = duration_option("timeout", "How long to wait; 0 waits without limit", 0.0)
 
@@ -46,10 +55,15 @@ def _wait(given: Invocation) -> None:
     name, began_s, shown = given[_SAFE_TO_STOP], time.monotonic(), ""
     config = config_of(given)
     while True:
-        _, found = ask_cluster(config)
+        asked_s = time.monotonic()
+        found = _ask_patiently(config, min(RENEWAL_S, given[_TIMEOUT] or RENEWAL_S))
         if name and name not in {each.seat.name for each in found.seats}:
             raise BadArguments(f"{printable(name)} is not one of {names(each.seat for each in found.seats)}")
         reason = printable(why_not_stop(name, found) if name else found.waiting and f"it waits for {found.waiting}")
+        if name and not reason and asked_s < began_s + NOTICED_WITHIN_S:
+            # A script may have changed the member's files just before this command.
+            time.sleep(max(began_s + NOTICED_WITHIN_S - time.monotonic(), 0.0))
+            continue
         if not reason:
             put_line(f"{name} can be stopped." if name else "The cluster is complete.")
             return
@@ -62,6 +76,15 @@ def _wait(given: Invocation) -> None:
             config = config_of(given)  # the list may change meanwhile
         except BadArguments:
             continue
+
+
+def _ask_patiently(config: Config, patience_s: float) -> Status:
+    end_s = time.monotonic() + patience_s
+    while time.monotonic() < end_s:
+        with suppress(NotUsable):
+            return ask_cluster(config)[1]
+        time.sleep(POLL_INTERVAL_S)
+    return ask_cluster(config)[1]
 
 
 CLUSTER = Command(

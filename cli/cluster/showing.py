@@ -37,7 +37,7 @@ def status_text(found: Status, own_certificates: Sequence[Expiry] = ()) -> str:
         if isinstance(report, Report) and not each.is_healthy and (size_bytes := missing_bytes(report, store_bytes)):
             lines.append(f"{report.name} needs {human_size(size_bytes)} more disk space for the leader's snapshot.")
         if isinstance(report, Report) and report.file_refusal:
-            lines.append(f"{report.name} refuses its file, and could not start again: {report.file_refusal}.")
+            lines.append(f"{report.name} could not start again with its files: {report.file_refusal}.")
         # An empty seat only repeats what the others wait for.
         is_out = isinstance(report, Report) and report.state not in {State.MEMBER, State.EMPTY}
         if isinstance(report, Report) and is_out and report.waiting not in {"", found.waiting}:

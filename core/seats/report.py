@@ -103,7 +103,7 @@ class Report(NamedTuple):
     """The free space on its disk if its data were moved aside; 0 if that is unknown, as up to 0.2.0."""
     store_bytes: int = 0
     file_refusal: str = ""
-    """Why it refuses its configuration file, with which it could not start again."""
+    """Why it could not start again with its configuration file, or the files that this names."""
     keeps_history: bool = False
     """Of a member: whether its cluster began without automatic compaction, as the deployments of 0.1.0 did."""
     failing_extensions: tuple[FailingExtension, ...] = ()

@@ -77,7 +77,7 @@ def why_not_stop(name: str, found: Status) -> str:
     """Return why the seat *name* could not start again, or the cluster would lose its majority; otherwise empty."""
     for each in found.seats:
         if each.seat.name == name and not isinstance(each.answer, NoReport) and each.answer.file_refusal:
-            return f"{name} could not start again, because it refuses its file: {each.answer.file_refusal}"
+            return f"{name} could not start again with its files: {each.answer.file_refusal}"
     return why_needed(name, found)
 
 

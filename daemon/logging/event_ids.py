@@ -179,6 +179,7 @@ MESSAGES: Final = {
     "proxy-watch-failed": "cannot watch the other proxies; retrying",
     "request-slow": "request stats",
     "requests-slow": "more slow requests",
+    "restart-would-fail": "this member could not start again",
     "snapshot-export-failed": "failed to send database snapshot to client",
     "snapshot-rejected": "rejected a snapshot",
     "snapshot-send-failed": "could not send a snapshot",

@@ -135,7 +135,7 @@ class SeatProcess:
     def run(self) -> None:
         """Return after the request to stop. Raises one of REFUSALS, or Cancelled."""
         # A seat may wait for hours before its member starts.
-        faults = [seat_fault(self._config), *resource_faults(self._config, self._logger)]
+        faults = [seat_fault(self._config), *resource_faults(self._config)]
         if any(faults):
             raise StartError("; ".join(filter(None, faults)))
         own: Report | None = None  # None: as the data directory says

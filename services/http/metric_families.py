@@ -71,7 +71,7 @@ FAMILIES: dict[str, Family] = {
     "actcd_cluster_waiting": Family(
         "gauge", "With the list members: whether this seat or its cluster waits, and for what.", ("reason",)
     ),
-    "actcd_config_file_refused": Family("gauge", "1 while the member refuses its configuration file."),
+    "actcd_config_file_refused": Family("gauge", "1 while a restart would fail because of the member's files."),
     "actcd_corruption_checks_total": Family(
         "counter",
         "Comparisons of the members' data by kind and outcome; incomplete: a member could not be compared.",

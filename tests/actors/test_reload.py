@@ -1,19 +1,25 @@
 """ReloadActor: a member follows its configuration file, however the file is replaced."""
 
+import os
+import shutil
 import sys
 from dataclasses import dataclass
 
 import pytest
 
+from actcd.cli.commands.arguments import CheckConfig, check_config
 from actcd.config.load import load_file
 from actcd.daemon.process.system import THIS_MACHINE
 from actcd.daemon.reload import POLL_INTERVAL_S, ConfigFile, ReloadActor, ReloadNow
 from actcd.extension import ExtensionActor, read_option_file
 from tests.actors.dispatcher import TestDispatcher
 from tests.fakes import FakeMailbox
+from tests.pki import Authority
 
 FIRST = "name: one\ndata-dir: data\n"
 REFUSED = "the configuration file is refused; the old values stay"
+TLS = "listen-peer-urls: https://localhost:2380\n"
+CANNOT_START = "this member could not start again"
 NEEDS_RESTART = "changed settings take effect at the next start"
 
 
@@ -156,3 +162,72 @@ def test_a_request_is_answered_at_once_even_without_a_change(file):
     file.dispatcher.tell(file.actor, ReloadNow())
     assert [line["changed"] for line in file.dispatcher.logged("reloaded the configuration file")] == [[]]
     assert len(file.dispatcher.later) == 1
+
+
+def secured(folder):
+    """Write a certificate and its key. Return the settings that name them, and another such pair."""
+    authority = Authority(folder / "pki")
+    first, second = authority.issue("first"), authority.issue("second")
+    return f"{FIRST}peer-transport-security: {{cert-file: {first.pem}, key-file: {first.key}}}\n" + TLS, first, second
+
+
+def errors_of_check_config(file):
+    return [line.removeprefix("error: ") for line in check_config(CheckConfig(str(file.path))).lines if "error" in line]
+
+
+@pytest.mark.parametrize(
+    ("line", "cause"),
+    [
+        (TLS + "peer-transport-security: {cert-file: missing.pem, key-file: missing.key}", "open missing.pem"),
+        ("initial-root-password-file: /dev/null", "is empty"),
+        ("auth-token: jwt,priv-key=/missing/key,sign-method=RS256", "priv-key"),
+        ("log-outputs: [/missing/log]", "does not exist"),
+        ("members: other=http://127.0.0.1:1234", "is not in members"),
+    ],
+)
+def test_a_fault_of_the_next_start_is_reported_as_by_check_config_and_new_limits_still_apply(file, line, cause):
+    file.rename(f"{FIRST}{line}\nlimits: [{{prefix: a, keys: 1}}]\n")
+    (logged,) = [each["error"] for each in file.poll(12) if each["event"] == CANNOT_START]
+    (update,) = file.observer.take()
+    assert cause in logged
+    assert [update.refusal] == [logged] == errors_of_check_config(file)
+    assert update.config.own.limits[0].name == "prefix a"
+    file.rename(FIRST)
+    file.poll()
+    assert file.observer.take()[-1].refusal == ""
+
+
+def test_a_certificate_without_its_key_is_a_fault_only_until_the_key_arrives(file):
+    text, first, second = secured(file.folder)
+    file.rename(text)
+    file.poll(6)
+    shutil.copy(second.pem, first.pem)
+    file.poll(2)
+    assert str(first.pem) in file.observer.take()[0].refusal
+    shutil.copy(second.key, first.key)
+    file.poll(2)
+    assert [update.refusal for update in file.observer.take()] == [""]
+
+
+def test_a_certificate_that_is_followed_by_its_key_at_once_is_no_fault(file):
+    text, first, second = secured(file.folder)
+    file.rename(text)
+    file.poll(6)
+    shutil.copy(second.pem, first.pem)
+    assert file.poll(1) == []
+    shutil.copy(second.key, first.key)
+    assert (file.poll(6), file.observer.take()) == ([], [])
+
+
+def test_a_password_file_that_is_deleted_later_is_a_fault(file):
+    (password := file.folder / "password").write_text("sesame")
+    file.rename(f"{FIRST}initial-root-password-file: {password}")
+    file.poll(6)
+    password.unlink()
+    assert [line["event"] for line in file.poll(2)][-1] == CANNOT_START
+
+
+def test_a_password_from_a_pipe_is_not_read_again(file):
+    os.mkfifo(pipe := file.folder / "pipe")
+    file.rename(f"{FIRST}initial-root-password-file: {pipe}")
+    assert [line["event"] for line in file.poll(6)] == [NEEDS_RESTART]

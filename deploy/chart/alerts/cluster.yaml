@@ -73,7 +73,7 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations:
-      summary: "{{ $labels.instance }} refuses its configuration file, and could not start again. Its log and `actcd cluster status` name the cause."
+      summary: "{{ $labels.instance }} could not start again with its configuration file, or a file that it names. Its log and `actcd cluster status` name the cause."
   - alert: ActcdExtensionFailing
     expr: actcd_extension_failing{job="actcd"} > 0
     for: 5m
