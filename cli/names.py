@@ -9,7 +9,7 @@ if TYPE_CHECKING:
 
 CHECK_CONFIG: Final = "check-config"
 TOOL_NAMES: Final = frozenset(
-    {"snapshot", "hashkv", "defrag", "dump-log", "dump-db", "migrate", "completion", "dev", "cluster"}
+    {"snapshot", "hashkv", "defrag", "dump-log", "dump-db", "migrate", "completion", "dev", "cluster", "cert"}
 )
 """Commands of cli/tools."""
 

@@ -10,7 +10,7 @@ GROUPS: Final = {
     "Cluster": "cluster member move-leader downgrade",
     "Maintenance": "check-config compaction defrag alarm",
     "Backups": "snapshot archive make-mirror",
-    "Access": "auth user role",
+    "Access": "cert auth user role",
     "Data at rest": "migrate hashkv dump-db dump-log",
     "Proxies": "gateway grpc-proxy",
     "Other": "dev completion version help",

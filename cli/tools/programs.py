@@ -6,6 +6,7 @@ import sys
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from actcd.cli.cert.command import CERT
 from actcd.cli.cluster.commands import CLUSTER
 from actcd.cli.data.convert import NotConvertible
 from actcd.cli.data.restore import RestoreError
@@ -54,7 +55,7 @@ def program() -> Command:
     return replace(member(), commands=(*others, helping))
 
 
-_TOOLS = (SNAPSHOT, HASHKV, DEFRAG, DUMP_LOG, DUMP_DB, MIGRATE, CLUSTER, DEV)
+_TOOLS = (SNAPSHOT, HASHKV, DEFRAG, DUMP_LOG, DUMP_DB, MIGRATE, CLUSTER, CERT, DEV)
 TOOLS: dict[str, Command] = {tool.name: tool for tool in (*_TOOLS, completion_of(program))}
 
 REFUSALS = (

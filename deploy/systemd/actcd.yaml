@@ -14,6 +14,7 @@ initial-root-password-file: /etc/actcd/root-password
 auto-compaction-retention: 1h
 
 # Each machine has a certificate for its own host name, for servers and clients, with the common name actcd-peer.
+# `actcd cert --config-file` with this file creates them.
 client-transport-security:
   cert-file: /etc/actcd/member.pem
   key-file: /etc/actcd/member.key

@@ -13,7 +13,6 @@ import pytest
 from actcd import Client
 from tests.deploy.machines import PATIENCE_S, Machine, run
 from tests.e2e.harness import ROOT
-from tests.pki import Authority
 
 pytestmark = pytest.mark.deploy
 
@@ -39,7 +38,8 @@ def test_the_boot_does_not_wait_for_a_member(tmp_path):
 
 
 def test_three_machines_with_one_file_say_what_they_wait_for_and_become_ready(network, tmp_path):
-    authority, machines, managers = Authority(tmp_path / "pki"), {}, {}
+    certs, machines, managers = tmp_path / "certs", {}, {}
+    run(COMMAND[0], "cert", "--config-file", ROOT / "deploy/systemd/actcd.yaml", "--dir", certs)
 
     def await_notification(name, text):
         while text not in managers[name].recv(4096).decode():
@@ -50,10 +50,8 @@ def test_three_machines_with_one_file_say_what_they_wait_for_and_become_ready(ne
             folders = {target: tmp_path / name / target[1:4] for target in ("/etc/actcd", "/var/lib/actcd", "/tmp")}
             for folder in folders.values():
                 folder.mkdir(parents=True)
-            issued = authority.issue(name, common_name="actcd-peer", dns=(f"{name}.example.org",), addresses=())
-            files = {"member.pem": issued.pem, "member.key": issued.key, "ca.pem": authority.pem}
-            for target, source in {**files, "actcd.yaml": ROOT / "deploy/systemd/actcd.yaml"}.items():
-                shutil.copy(source, folders["/etc/actcd"] / target)
+            for file in (*certs.glob(f"{name}.example.org/*"), certs / "ca.pem", ROOT / "deploy/systemd/actcd.yaml"):
+                shutil.copy(file, folders["/etc/actcd"])
             (folders["/etc/actcd"] / "root-password").write_text("sesame\n")
             managers[name] = stack.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
             managers[name].bind(str(tmp_path / name / "tmp" / "notify"))
@@ -68,7 +66,7 @@ def test_three_machines_with_one_file_say_what_they_wait_for_and_become_ready(ne
             machines[name].start(COMMAND)
         for name in "abc":
             await_notification(name, "READY=1")
-        tls = {"ca": authority.pem, "server_name": "a.example.org"}
+        tls = {"ca": certs / "ca.pem", "server_name": "a.example.org"}
         with Client(f"{machines['a'].address}:2379", user="root", password="sesame", timeout=30.0, **tls) as client:
             client.put("greeting", "hello")
         machines["b"].execute("actcd", "cluster", "wait", "--safe-to-stop=b", "--timeout=2m", *COMMAND[1:])

@@ -1,0 +1,131 @@
+"""Declares `actcd cert`, and derives the needed certificates from the configuration file and the flags."""
+
+from __future__ import annotations
+
+import ipaddress
+import os
+import re
+import sys
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+from actcd.cli.cluster.settings import CONFIG_FILE
+from actcd.cli.tools.commands import BadArguments, Command, number_option, switch, text_option
+from actcd.cli.tools.output import put_line
+from actcd.config.errors import ConfigError
+from actcd.config.flags import variable_of
+from actcd.config.load import load_file
+from actcd.config.urls import parse_url
+from actcd.core.printable import printable
+from actcd.daemon.process.system import THIS_MACHINE
+
+if TYPE_CHECKING:
+    from actcd.cli.tools.commands import Invocation
+    from actcd.config.schema import Config
+
+MEMBERS_NAME: Final = "actcd-peer"
+"""Common name of members, unless the setting allowed-cn has another. The chart uses the same."""
+_LOOPBACK: Final = ("localhost", "127.0.0.1", "::1")
+"""Commands on a member's machine connect to these."""
+_HOST_NAME: Final = re.compile(r"(\*\.)?[a-z0-9_-]{1,63}(\.[a-z0-9_-]{1,63})*")
+_COMMON_NAME_BYTES_MAX: Final = 64
+
+_DIR = text_option("dir", "Folder with the CA and the certificates", "certs", "DIR")
+_USER = replace(text_option("user", "Also issue a certificate for these users", "", "NAME,..."), adds_up=True)
+_HOST = replace(
+    text_option("host", "Further names or addresses for all members, such as a load balancer's", "", "HOST,..."),
+    adds_up=True,
+)
+_RENEW = switch("renew", "Issue new certificates for all members and the given users. Their keys and hosts stay")
+_DAYS = number_option("days", "Validity of the certificates. The CA is valid for ten years", 365)
+
+
+def _run(given: Invocation) -> None:
+    from actcd.cli.cert import report
+    from actcd.cli.cert.authority import Holder  # loads a large library
+    from actcd.cli.cert.folder import Folder
+
+    config = _config(given[CONFIG_FILE] or os.environ.get(variable_of(CONFIG_FILE.name), ""))
+    members_names = config.security.peer_cert_allowed_cn or (MEMBERS_NAME,)
+    users = [_user(name, members_names) for name in _listed(given[_USER])]
+    further = [_host(each) for each in (*_LOOPBACK, *_client_hosts(config), *_listed(given[_HOST]))]
+    machines: dict[str, list[str]] = {}
+    for seat in config.seats.members:
+        machines.setdefault(_host(parse_url(seat.url).host), []).append(seat.name)
+    if not given[_DAYS]:
+        raise BadArguments("--days must be at least 1")
+
+    folder = Folder(Path(given[_DIR]))
+    further += folder.shared_hosts()
+    lines = list(report.authority_lines(folder.own))
+    for host, seats in machines.items():
+        holder = Holder(members_names[0], list(dict.fromkeys((host, *further))))
+        files = folder.provide(f"{host.replace(':', '_')}/member", holder, given[_DAYS], renews=given[_RENEW])
+        lines += report.machine_lines(f"The machine {host} ({', '.join(seats)})", files, folder.own, config)
+    for name in users:
+        files = folder.provide(f"users/{name}", Holder(name), given[_DAYS], renews=given[_RENEW])
+        lines += report.user_lines(name, files, folder.own)
+    put_line("\n".join(map(printable, lines)))
+    sys.stdout.flush()
+    for warning in report.warnings(config, folder, members_names[0]):
+        sys.stderr.write(f"Warning: {printable(warning)}.\n")
+
+
+def _config(path: str) -> Config:
+    """Return the settings that all members share. This machine's name and address must not affect them."""
+    if not path:
+        raise BadArguments("give the members' file with --config-file")
+    try:
+        config = load_file(path, THIS_MACHINE._replace(host_name=lambda: "", default_host=lambda: None)).config
+    except ConfigError as error:
+        raise BadArguments("; ".join(map(str, error.faults))) from error
+    if not config.seats.members:
+        raise BadArguments(f"{path} needs the list members, such as `members: [a=https://a.example.org:2380]`")
+    return config
+
+
+def _client_hosts(config: Config) -> list[str]:
+    """Return the hosts that the file advertises to clients. With the setting `name`, they are one member's own."""
+    is_shared = config.member.name not in {seat.name for seat in config.seats.members}
+    urls = config.clustering.advertise_client_urls if is_shared or len(config.seats.members) == 1 else ()
+    return [url.host for url in urls if url.secure and not url.is_unix]
+
+
+def _listed(text: str) -> list[str]:
+    return list(dict.fromkeys(filter(None, map(str.strip, text.split(",")))))
+
+
+def _host(text: str) -> str:
+    """Return a host name or an address in the form that it has in a certificate."""
+    try:
+        return str(ipaddress.ip_address(text.partition("%")[0]))
+    except ValueError:
+        name = text.lower().removesuffix(".")
+    if not _HOST_NAME.fullmatch(name):
+        raise BadArguments(f'"{printable(text)}" is neither a host name nor an IP address')
+    return name
+
+
+def _user(name: str, members_names: tuple[str, ...]) -> str:
+    if name in members_names:
+        raise BadArguments(f"{printable(name)} is the common name of members, so this user could pose as one")
+    if {"/", ":"} & set(name) or not name.isprintable():  # other commands take --user NAME:PASSWORD
+        raise BadArguments("--user takes printable names without a slash, a colon or a password")
+    if len(name.encode()) > _COMMON_NAME_BYTES_MAX:
+        raise BadArguments(f"a certificate holds a user's name of at most {_COMMON_NAME_BYTES_MAX} bytes")
+    return name
+
+
+CERT = Command(
+    "cert",
+    "Create a certificate authority (CA), and certificates for members and users.\n\nIt reads the list members, "
+    "issues the certificates that are missing or expired, and prints where each file goes. Members on one host share "
+    "a certificate. Run it again after you have added a member. It never overwrites a CA or a key.",
+    _run,
+    options=(CONFIG_FILE, _DIR, _USER, _HOST, _RENEW, _DAYS),
+    examples=(
+        "actcd cert --config-file actcd.yaml --user root",
+        "actcd cert --config-file actcd.yaml --renew",
+    ),
+)

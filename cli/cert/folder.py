@@ -1,0 +1,111 @@
+"""The folder of `actcd cert`: a CA, and the certificates that it has signed. Keys are never overwritten."""
+
+from __future__ import annotations
+
+import datetime as dt
+import os
+import tempfile
+from contextlib import contextmanager
+from pathlib import Path
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from actcd.cli.cert.authority import Authority, holder_of, is_pair, new_authority, new_key
+from actcd.cli.tools.offline import NotUsable
+from actcd.daemon.tls.x509 import validity_of
+from actcd.files.datasync import full_sync, sync_path
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from actcd.cli.cert.authority import Holder
+
+_PRIVATE: Final = 0o600
+_PUBLIC: Final = 0o644
+
+
+class Files(NamedTuple):
+    """A certificate and its key."""
+
+    certificate: Path
+    key: Path
+    state: str
+    """What this run has done: "new", "renewed" or "unchanged"."""
+    until: dt.datetime
+
+
+class Folder:
+    """The methods raise NotUsable and OSError."""
+
+    def __init__(self, path: Path) -> None:
+        """Read the CA in *path*, or create one if the folder has no certificates yet."""
+        self._path = path
+        certificate, key = path / "ca.pem", path / "ca.key"
+        is_new = not any(map(os.path.lexists, (certificate, key, *path.glob("*/member.pem"))))
+        if is_new:
+            private = new_key()
+            _write(key, private, _PRIVATE)
+            _write(certificate, new_authority(private), _PUBLIC)
+        for missing in (each for each in (key, certificate) if not each.exists()):
+            raise NotUsable(f"{missing} is missing. Put it back, or give another --dir for a new CA")
+        with _content_of(certificate, key):
+            self.authority = Authority(certificate.read_bytes(), key.read_bytes())
+        if self.authority.until <= dt.datetime.now(dt.UTC):
+            raise NotUsable(f"{certificate} has expired. Give another --dir for a new CA")
+        self.own = Files(certificate, key, "new" if is_new else "unchanged", self.authority.until)
+
+    def shared_hosts(self) -> Iterator[str]:
+        """Yield the hosts that members have besides their own, so that renewed and new certificates get them, too."""
+        for certificate in sorted(self._path.glob("*/member.pem")):
+            with _content_of(certificate):
+                yield from holder_of(certificate.read_bytes()).hosts[1:]
+
+    def provide(self, stem: str, holder: Holder, days: int, *, renews: bool) -> Files:
+        """Sign STEM.pem for *holder*, unless it is valid already.
+
+        A renewal keeps the key, so that only one file has to be replaced.
+        """
+        certificate, key = self._path / f"{stem}.pem", self._path / f"{stem}.key"
+        if not key.exists():
+            _write(key, new_key(), _PRIVATE)
+        with _content_of(certificate, key):
+            private, state = key.read_bytes(), "new"
+            if certificate.exists():
+                old = certificate.read_bytes()
+                if not self.authority.has_signed(old):
+                    raise NotUsable(f"{certificate} is not signed by {self.own.certificate}. Move it away, and repeat")
+                had, until = holder_of(old), validity_of(old)[1]
+                has_names = holder.common_name == had.common_name and set(holder.hosts) <= set(had.hosts)
+                if not renews and has_names and is_pair(old, private) and dt.datetime.now(dt.UTC) < until:
+                    return Files(certificate, key, "unchanged", until)
+                state = "renewed"
+            signed = self.authority.sign(holder, private, days)
+        _write(certificate, signed, _PUBLIC, replaces=True)
+        return Files(certificate, key, state, validity_of(signed)[1])
+
+
+@contextmanager
+def _content_of(*files: Path) -> Iterator[None]:
+    try:
+        yield
+    except ValueError as error:
+        raise NotUsable(f"cannot use {' with '.join(map(str, files))}: {error}") from error
+
+
+def _write(path: Path, content: bytes, mode: int, *, replaces: bool = False) -> None:
+    """Write a file durably. A replacement is atomic, because a member may be using the file."""
+    path.parent.mkdir(0o700, parents=True, exist_ok=True)
+    if replaces:
+        descriptor, written = tempfile.mkstemp(dir=path.parent, prefix=".")
+    else:
+        descriptor, written = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, _PRIVATE), str(path)
+    try:
+        with os.fdopen(descriptor, "wb") as file:
+            os.fchmod(descriptor, mode)
+            file.write(content)
+            file.flush()
+            full_sync(descriptor)
+    except OSError:
+        Path(written).unlink()
+        raise
+    Path(written).replace(path)
+    sync_path(path.parent)

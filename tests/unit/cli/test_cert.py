@@ -1,0 +1,176 @@
+"""`actcd cert`: the files that it writes, keeps and refuses to touch."""
+
+import datetime as dt
+import shutil
+import ssl
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from actcd.cli.cert import authority
+from actcd.cli.tools.programs import TOOLS, run
+from actcd.daemon.tls.x509 import validity_of
+from tests.e2e.harness import ROOT
+from tests.pki import Authority
+
+SHIPPED = (ROOT / "deploy/systemd/actcd.yaml").read_text().replace("/etc/actcd/", "installed/")
+A, ROOTS = Path("certs/a.example.org/member.pem"), Path("certs/users/root.pem")
+
+
+@pytest.fixture
+def cert(tmp_path, monkeypatch, capsys):
+    """Run the command in an empty folder with the file for systemd. Return its output."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("ETCD_CONFIG_FILE", "actcd.yaml")
+    Path("actcd.yaml").write_text(SHIPPED)
+
+    def command(*arguments, code=0):
+        assert run(TOOLS["cert"], arguments) == code
+        return "".join(capsys.readouterr())
+
+    return command
+
+
+def contents():
+    return {path: path.read_bytes() for path in Path("certs").rglob("*") if path.is_file()}
+
+
+def changed(before):
+    return sorted(str(path.relative_to("certs")) for path, data in contents().items() if before.get(path) != data)
+
+
+def holder(path):
+    return authority.holder_of(Path(path).read_bytes())
+
+
+def handshake(host, client):
+    """Connect to a's certificate with the rules of Python 3.13 on both sides."""
+    ends, to_server, to_client = [], ssl.MemoryBIO(), ssl.MemoryBIO()
+    for purpose, own, wiring in (
+        (ssl.Purpose.SERVER_AUTH, client, (to_client, to_server, False, host)),
+        (ssl.Purpose.CLIENT_AUTH, A, (to_server, to_client, True)),
+    ):
+        context = ssl.create_default_context(purpose, cafile="certs/ca.pem")
+        context.verify_mode = ssl.CERT_REQUIRED
+        context.verify_flags |= ssl.VERIFY_X509_STRICT
+        context.load_cert_chain(own, own.with_suffix(".key"))
+        ends.append(context.wrap_bio(*wiring))
+    for end in ends * 2:
+        try:
+            end.do_handshake()
+        except ssl.SSLWantReadError:
+            continue
+    assert all(end.getpeercert() for end in ends)
+
+
+def test_the_first_run_says_where_each_file_goes_and_keeps_keys_private(cert):
+    output = cert("--user", "root")
+    assert "  certs/b.example.org/member.key goes to installed/member.key\n" in output
+    assert "Warning" not in output
+    assert [path.stat().st_mode & 0o777 for path in contents() if path.suffix == ".key"] == [0o600] * 5
+    assert holder(A) == ("actcd-peer", ["a.example.org", "localhost", "127.0.0.1", "::1"])
+    assert holder(ROOTS) == ("root", [])
+
+
+def test_strict_verification_accepts_members_and_users_but_no_other_host(cert):
+    cert("--user", "root")
+    handshake("a.example.org", ROOTS)
+    handshake("127.0.0.1", Path("certs/b.example.org/member.pem"))
+    with pytest.raises(ssl.SSLCertVerificationError):
+        handshake("b.example.org", ROOTS)
+
+
+@pytest.mark.skipif(not shutil.which("openssl"), reason="openssl is not installed")
+def test_openssl_accepts_a_user_only_as_a_client(cert):
+    cert("--user", "root")
+    verify = ["openssl", "verify", "-x509_strict", "-CAfile", "certs/ca.pem", "-purpose"]
+    cases = [(use, path) for path in (A, ROOTS) for use in ("sslclient", "sslserver")]
+    assert [subprocess.run([*verify, *case], check=False).returncode == 0 for case in cases] == [1, 1, 1, 0]
+
+
+def test_a_second_run_adds_only_new_members_and_they_get_the_earlier_hosts(cert):
+    cert("--host", "LB.example.org.")
+    before = contents()
+    assert cert().count("unchanged") == 4
+    Path("actcd.yaml").write_text(
+        SHIPPED.replace("- c=", "- d=https://10.0.0.4:2380\n- e=https://[fd00::5]:2380\n- c=")
+    )
+    cert()
+    assert changed(before) == [f"{host}/member.{end}" for host in ("10.0.0.4", "fd00__5") for end in ("key", "pem")]
+    assert holder("certs/fd00__5/member.pem").hosts == ["fd00::5", "localhost", "127.0.0.1", "::1", "lb.example.org"]
+
+
+@pytest.mark.parametrize("flags", [("--renew",), ("--host=10.0.0.9",)])
+def test_a_renewal_replaces_only_the_members_certificates(cert, flags):
+    cert("--user", "root", "--host", "lb.example.org")
+    before = contents()
+    cert(*flags)
+    assert changed(before) == [f"{name}.example.org/member.pem" for name in "abc"]
+    handshake("lb.example.org", ROOTS)
+
+
+def test_a_deleted_key_is_replaced_with_its_certificate(cert):
+    cert("--user", "root")
+    before = contents()
+    ROOTS.with_suffix(".key").unlink()
+    cert("--user", "root")
+    assert changed(before) == ["users/root.key", "users/root.pem"]
+    handshake("localhost", ROOTS)
+
+
+def test_an_expired_certificate_is_renewed_and_none_outlasts_the_ca(cert):
+    cert()
+    ca = authority.Authority(Path("certs/ca.pem").read_bytes(), Path("certs/ca.key").read_bytes())
+    A.write_bytes(ca.sign(holder(A), A.with_suffix(".key").read_bytes(), 0))
+    assert cert("--days", "9" * 20).count("renewed") == 1
+    assert validity_of(A.read_bytes())[1] == ca.until > dt.datetime.now(dt.UTC)
+
+
+@pytest.mark.parametrize(
+    ("damage", "error"),
+    [
+        ({"ca.key": None}, "ca.key is missing"),
+        ({"ca.pem": None}, "ca.pem is missing"),
+        ({"ca.key": None, "ca.pem": None}, "ca.key is missing"),
+        ({"ca.key": b""}, "not an unencrypted"),
+        ({"ca.pem": b"text"}, "cannot use certs/ca.pem"),
+        ({"ca.key": authority.new_key()}, "does not belong"),
+        ({"ca.key": (key := authority.new_key()), "ca.pem": authority.new_authority(key)}, "is not signed by"),
+        ({"a.example.org/member.pem": b""}, "cannot use certs/a.example.org/member.pem"),
+    ],
+    ids=range(8),
+)
+def test_a_damaged_folder_is_left_as_it_is(cert, damage, error):
+    cert()
+    for name, content in damage.items():
+        Path("certs", name).unlink()
+        if content is not None:
+            Path("certs", name).write_bytes(content)
+    before = contents()
+    assert error in cert("--renew", code=1)
+    assert contents() == before
+
+
+@pytest.mark.parametrize(
+    "flag",
+    [
+        *(f"--user={name}" for name in ("../ca", "root:sesame", "actcd-peer", "x" * 65, "a\nb")),
+        *(f"--host={name}" for name in ("..", "https://lb", "b\u00fccher.example")),
+        "--days=0",
+        "--config-file=missing",
+        f"--config-file={ROOT}/config/single-node.yaml",
+    ],
+    ids=range(11),
+)
+def test_a_bad_argument_writes_nothing(cert, flag):
+    assert "sesame" not in cert(flag, code=128)
+    assert not Path("certs").exists()
+
+
+def test_missing_settings_and_another_installed_ca_are_pointed_out(cert):
+    shutil.copy(Authority(Path("installed").absolute()).pem, "other.pem")
+    Path("actcd.yaml").write_text("members: a=http://a:2380\npeer-transport-security: {trusted-ca-file: other.pem}")
+    output = cert()
+    for text in ("named by no setting", "begin with https://", "needs cert-file", "allowed-cn", "has another CA"):
+        assert text in output
