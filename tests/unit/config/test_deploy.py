@@ -71,3 +71,16 @@ def test_alerts_name_existing_metrics_of_their_own_job(file):
         for metric, selector in named:
             assert metric.removesuffix("_bucket") in FAMILIES or f'Gauge("{metric}"' in inspect.getsource(WebhookActor)
             assert selector == '{job="actcd"}'
+
+
+def test_the_unit_lets_a_member_write_to_the_paths_of_the_manual():
+    unit = dict(re.findall(r"^(\w+)=-?(.*)", (ROOT / "config/systemd/actcd.service").read_text(), re.MULTILINE))
+    roots = {"StateDirectory": "/var/lib", "LogsDirectory": "/var/log", "RuntimeDirectory": "/run"}
+    writable = [unit["ReadWritePaths"], *(f"{root}/{unit[key]}" for key, root in roots.items())]
+    manual = "".join(page.read_text() for page in (ROOT / "docs").glob("*.md"))
+    paths = set(
+        re.findall(r"(?:(?:path|folder|data-dir|\bto): \"?|--to |unix://)(/(?:var|run|backup|mnt|srv)[\w/.-]*)", manual)
+    )
+    assert {"/var/log/actcd/audit.jsonl", "/run/actcd/client", "/backup/etcd", "/backup/actcd"} <= paths
+    assert [path for path in paths if not any(map(Path(path).is_relative_to, writable))] == []
+    assert f"`{unit['EnvironmentFile']}`" in manual
