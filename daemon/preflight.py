@@ -131,7 +131,7 @@ def _data_faults(config: Config) -> Iterator[str]:
 
 def _log_faults(config: Config) -> Iterator[str]:
     settings = config.logging
-    is_folder, exists = os.path.isdir, os.path.exists  # which raise no errors
+    is_folder, exists = os.path.isdir, os.path.exists  # unlike the methods of Path, they raise no errors
     for output in () if "/dev/null" in settings.log_outputs else sorted(set(settings.log_outputs) - NOT_FILES):
         folder = os.path.split(output)[0] or "."
         if is_folder(output):

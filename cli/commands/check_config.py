@@ -23,12 +23,12 @@ def findings(path: str, name: str, machine: SystemInfo, *, strict: bool) -> Iter
         yield from (("error", fault) for fault in checked.refusals)
         return
     config, notes = checked.loaded
-    doubt = "error" if strict else "warning"
+    minor_level = "error" if strict else "warning"
     # The members' common file is often checked on another machine.
     elsewhere = seat_fault(config) if not name and config.member.name == machine.host_name() else ""
     for fault in (*checked.start_faults, *checked.refusals):
-        yield doubt if fault == elsewhere else "error", fault
+        yield minor_level if fault == elsewhere else "error", fault
     for note in (*notes, *notes_of(checked.extensions)):
-        yield doubt if note.text in {UNKNOWN_KEY, NOT_FOR_FILES, DOUBTFUL} else note.level, str(note)
+        yield minor_level if note.text in {UNKNOWN_KEY, NOT_FOR_FILES, DOUBTFUL} else note.level, str(note)
     for missing in unused_missing_files(config).values():
         yield "warning", f"the TLS file {missing} is missing, but no URL needs it"
