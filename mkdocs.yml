@@ -60,6 +60,7 @@ nav:
       - Overview: index.md
       - Quick start: quick-start.md
       - Tutorials:
+          - tutorial.md
           - adding-an-extension.md
           - testing.md
       - Changelog: changelog.md
