@@ -75,7 +75,7 @@ def _run(given: Invocation) -> None:
 def _config(path: str) -> Config:
     """Return the settings that all members share. This machine's name and address must not affect them."""
     if not path:
-        raise BadArguments("give the members' file with --config-file")
+        raise BadArguments("the members' file is needed: give it with --config-file")
     try:
         config = load_file(path, THIS_MACHINE._replace(host_name=lambda: "", default_host=lambda: None)).config
     except ConfigError as error:
