@@ -89,7 +89,7 @@ def client_security(
     if transport.clients is None or not any(url.secure for url in urls):
         return None
     compared = serves is ListenerRole.METRICS and not config.security.client_skip_client_san_verification
-    return TlsPolicy(transport.clients.copy(), plain_too=not all(url.secure for url in urls), address_must_fit=compared)
+    return TlsPolicy(transport.clients, plain_too=not all(url.secure for url in urls), address_must_fit=compared)
 
 
 def peer_security(config: Config, url: Url, transport: MemberTls) -> TlsPolicy | None:
@@ -278,7 +278,7 @@ def make_client_engine(
             limits._replace(connections_max=connections_max(len(client_places(config)))),
             fatal=crashed,
             on_batch_end=on_batch_end,
-            credentials=None if security is None else credentials(security.tls.files, logger),
+            credentials=None if security is None else credentials(security.tls),
             reuse_port=config.member.socket_reuse_port,
         )
         return GrpcioEngine(grpcio, grpcio_address(listening.urls[0]))

@@ -1,48 +1,60 @@
-"""When the certificates in a member's files expire."""
+"""When the certificates that a member has loaded expire."""
 
 from __future__ import annotations
 
-from contextlib import suppress
 from functools import lru_cache
 from typing import TYPE_CHECKING
 
 from actcd.core.expiry import Expiry
-from actcd.net.tls.pem import blocks
+from actcd.net.tls.pem import CERTIFICATE, blocks
 
 if TYPE_CHECKING:
-    from pathlib import Path
+    from collections.abc import Iterator
 
     from actcd.daemon.tls.load import MemberTls
+    from actcd.net.tls.context import Loaded
 
 
 def expiries(tls: MemberTls) -> tuple[Expiry, ...]:
-    """Return those of the files that listeners use. Unreadable ones are left out. Any thread may call this."""
-    found = []
-    for prefix, side in (("", tls.clients), ("peer-", tls.peers)):
-        if side is None:
-            continue
-        files = side.files
-        outgoing = files.client_certificate if prefix and files.client_certificate != files.certificate else None
-        # A chain ends with its first certificate to expire. A bundle of authorities may keep replaced ones.
-        for name, path, pick in (
-            ("cert-file", files.certificate, min),
-            ("client-cert-file", outgoing, min),
-            ("trusted-ca-file", files.trusted_ca, max),
-        ):
-            with suppress(OSError):
-                if path is not None and (periods := _periods(path, path.stat().st_ctime_ns)):
-                    until_s, since_s = pick(periods)
-                    found.append(Expiry(prefix + name, since_s, until_s))
-    return tuple(found)
+    """Return those that the next handshakes use, on the sides that listen with TLS. Any thread may call this.
+
+    Replaced files are loaded first. If they are unusable, the previous ones stay in use, and are reported.
+    """
+    found: list[Expiry] = []
+    if tls.clients is not None:
+        found += _of(tls.clients.loaded(), "cert-file", "trusted-ca-file")
+    if tls.peers is not None:
+        files = tls.peers.files
+        outgoing = (
+            "peer-cert-file" if files.client_certificate in {None, files.certificate} else "peer-client-cert-file"
+        )
+        found += _of(tls.peers.loaded(), "peer-cert-file", "peer-trusted-ca-file")
+        found += _of(tls.dialling.loaded(), outgoing, "peer-trusted-ca-file")
+    # Incoming and outgoing connections load their files separately, so one of them may still have an older one.
+    earliest: dict[str, Expiry] = {}
+    for each in found:
+        earliest[each.setting] = min(earliest.get(each.setting, each), each, key=lambda it: it.until_s)
+    return tuple(earliest.values())
+
+
+def _of(loaded: Loaded, certificate_setting: str, authorities_setting: str) -> Iterator[Expiry]:
+    # A chain ends with its first certificate to expire. A bundle of authorities may keep replaced ones.
+    for setting, content, pick in (
+        (certificate_setting, None if loaded.pair is None else loaded.pair.certificate, min),
+        (authorities_setting, loaded.authorities, max),
+    ):
+        if content is not None and (periods := _periods(content)):
+            until_s, since_s = pick(periods)
+            yield Expiry(setting, since_s, until_s)
 
 
 @lru_cache(16)
-def _periods(path: Path, _changed_ns: int) -> list[tuple[int, int]]:
-    """Return the end and the beginning of each certificate in a PEM file, which is read again after a change."""
+def _periods(content: bytes) -> list[tuple[int, int]]:
+    """Return the end and the beginning of each certificate in a PEM file; nothing if one cannot be parsed."""
     from actcd.net.tls.chains import Certificate, Rejected  # loads a large library, which only TLS needs
 
     try:
-        parsed = list(map(Certificate, blocks(path.read_bytes(), b"CERTIFICATE")))
+        parsed = list(map(Certificate, blocks(content, CERTIFICATE)))
     except (ValueError, Rejected):
         return []
     return [(max(int(each.until.timestamp()), 0), max(int(each.since.timestamp()), 0)) for each in parsed]

@@ -9,41 +9,31 @@ from typing import TYPE_CHECKING, Any
 
 import grpc
 
-from actcd.net.tls.context import ReloadingValue, TlsConfigurationError, check_files
-
 if TYPE_CHECKING:
-    from actcd.net.tls.context import TlsFiles
+    from actcd.net.tls.context import Loaded, ServerTls
 
 
-def credentials(files: TlsFiles, log: Any) -> grpc.ServerCredentials:
-    """Return the credentials of a listener; raises TlsConfigurationError.
+def credentials(tls: ServerTls) -> grpc.ServerCredentials:
+    """Return the credentials of a listener.
 
     grpcio asks for the certificates at each handshake, on a thread of its own.
     """
-    current = ReloadingValue(files, _read, log)
-    used = current.value()
+    used = tls.loaded()
 
     def renewed() -> grpc.ServerCertificateConfiguration | None:
         nonlocal used
-        found = current.value()
+        found = tls.loaded()
         if found is used:
             return None
         used = found
-        return found
+        return _configuration(found)
 
     # The type stubs declare it differently.
     make: Any = grpc.dynamic_ssl_server_credentials
-    made: grpc.ServerCredentials = make(used, renewed, files.trusted_ca is not None)
+    made: grpc.ServerCredentials = make(_configuration(used), renewed, used.authorities is not None)
     return made
 
 
-def _read(files: TlsFiles) -> grpc.ServerCertificateConfiguration:
-    check_files(files)
-    assert files.certificate is not None, "checked"
-    assert files.key is not None, "checked"
-    try:
-        pair = (files.key.read_bytes(), files.certificate.read_bytes())
-        authorities = None if files.trusted_ca is None else files.trusted_ca.read_bytes()
-    except OSError as error:
-        raise TlsConfigurationError(f"{error.filename}: {error.strerror}") from error
-    return grpc.ssl_server_certificate_configuration([pair], authorities)
+def _configuration(loaded: Loaded) -> grpc.ServerCertificateConfiguration:
+    assert loaded.pair is not None, "a server has a certificate"
+    return grpc.ssl_server_certificate_configuration([(loaded.pair.key, loaded.pair.certificate)], loaded.authorities)

@@ -34,7 +34,7 @@ SIGNATURE_CHECKS_MAX: Final = 100
 RSA_BITS_MIN: Final = 1024
 RSA_BITS_MAX: Final = 8192
 
-_USES: Final = {"client": ExtendedKeyUsageOID.CLIENT_AUTH, "server": ExtendedKeyUsageOID.SERVER_AUTH}
+USES: Final = {"client": ExtendedKeyUsageOID.CLIENT_AUTH, "server": ExtendedKeyUsageOID.SERVER_AUTH}
 
 _SIGNATURES: Final = frozenset(
     (
@@ -65,8 +65,6 @@ _KNOWN: Final = frozenset(
     )
 )
 """Extensions that may be critical."""
-
-_NETSCAPE_TYPE: Final = x509.ObjectIdentifier("2.16.840.1.113730.1.1")
 
 Fault = Literal["unknown", "expired", "other"]
 
@@ -111,19 +109,6 @@ class Certificate:
         """Subject, key and names.  A chain has none of them twice, so cross-signed authorities form no loop."""
         return self.subject, self.key_info, self.value(ExtensionOID.SUBJECT_ALTERNATIVE_NAME)
 
-    def is_plain(self, use: Use, issuer: Certificate) -> bool:
-        """Whether OpenSSL, too, accepts the certificate for *use*, and finds its *issuer*."""
-        usage, uses = self.value(ExtensionOID.KEY_USAGE), self.value(ExtensionOID.EXTENDED_KEY_USAGE)
-        named = self.value(ExtensionOID.AUTHORITY_KEY_IDENTIFIER)
-        known = issuer.value(ExtensionOID.SUBJECT_KEY_IDENTIFIER)
-        return (
-            (usage is None or usage.digital_signature)
-            and (uses is None or _USES[use] in uses)
-            and (named is None or named.authority_cert_serial_number in {None, issuer.serial})
-            and (named is None or known is None or named.key_identifier in {None, known.digest})
-            and _NETSCAPE_TYPE not in self.extensions
-        )
-
     def names(self) -> dict[str, Any]:
         """Return the common names and alternative names in the form of `ssl.SSLObject.getpeercert`."""
         common = self.parsed.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
@@ -139,11 +124,6 @@ class Chain(NamedTuple):
     certificates: tuple[Certificate, ...]
     shown: tuple[Certificate, ...]
     """All certificates that the other side has sent."""
-
-    @property
-    def until(self) -> dt.datetime:
-        """Until when the whole chain is valid."""
-        return min(each.until for each in self.certificates)
 
 
 class Authorities:
@@ -286,6 +266,6 @@ def _is_usable(chain: tuple[Certificate, ...], use: Use) -> bool:
     """Whether each certificate that limits its uses permits this one."""
     for certificate in chain:
         uses = certificate.value(ExtensionOID.EXTENDED_KEY_USAGE)
-        if uses is not None and _USES[use] not in uses and ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE not in uses:
+        if uses is not None and USES[use] not in uses and ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE not in uses:
             return False
     return True

@@ -9,6 +9,7 @@ configuration's source.
 from __future__ import annotations
 
 import ssl
+import threading
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeVar
 
@@ -75,7 +76,8 @@ class Handshake(TlsSession):
     """One end of a connection, whose handshake completes only after the other end has passed every check."""
 
     outgoing: ssl.MemoryBIO
-    send: Callable[[bytes], object] | None
+    send: Callable[[bytes], object] | None = None
+    """Called with the alert if the handshake fails."""
     has_callback: bool
     """Whether the context has a callback that is called for each record.  The context is replaced after the
     handshake."""
@@ -91,6 +93,8 @@ class Handshake(TlsSession):
             if self.send is not None and (alert := self.outgoing.read()):
                 self.send(alert)
             raise
+        if self.server_side and self.session_reused:
+            raise ssl.SSLError(1, "the client resumed a session")  # see ServerTls.context
         if self.has_callback:
             self.context = _AFTER_HANDSHAKE
 
@@ -109,7 +113,6 @@ class _Context(SessionContext):
     """A context that creates Handshake objects."""
 
     sslobject_class: type[ssl.SSLObject] = Handshake
-    send: Callable[[bytes], object] | None = None
     has_callback = False
 
     def wrap_bio(
@@ -122,12 +125,61 @@ class _Context(SessionContext):
     ) -> ssl.SSLObject:
         made = super().wrap_bio(incoming, outgoing, server_side, server_hostname, session)
         assert isinstance(made, Handshake), made
-        made.outgoing, made.send, made.has_callback = outgoing, self.send, self.has_callback
+        made.outgoing, made.has_callback = outgoing, self.has_callback
         return made
 
 
+class Loaded(NamedTuple):
+    """The contents of the files that one side uses.  The files on the disk may be newer, if those are unusable."""
+
+    pair: Pair | None
+    authorities: bytes | None
+
+
+class _Server:
+    """The contexts of a server for one state of its files."""
+
+    def __init__(self, check: _Check, files: TlsFiles) -> None:
+        if files.certificate is None or files.key is None:
+            raise TlsConfigurationError(
+                f"KeyFile and CertFile must both be present[key: {files.key or ''}, cert: {files.certificate or ''}]"
+            )
+        self._files = files
+        self._pair = _read_pair(files.certificate, files.key)
+        self._main = self._with_certificate()
+        self.loaded = Loaded(self._pair, _read_authorities(files))
+        self._decision = None
+        if files.trusted_ca is not None or files.client_certificate_required:
+            self._decision = _decision(files, self.loaded.authorities, "client", self._with_certificate, check)
+            self._decision.apply_to(self._main)
+        self.first = self.new_first()
+
+    def new_first(self) -> ssl.SSLContext:
+        """Return a context in which handshakes begin.  It is cheap, because it has no key."""
+        context = _Context(ssl.PROTOCOL_TLS_SERVER)
+        _apply_settings(context, self._files)
+        if self._decision is not None:
+            self._decision.apply_to(context)
+            context.has_callback = True
+        main = self._main
+
+        def proceed(connection: ssl.SSLObject, _name: str | None, _context: ssl.SSLContext) -> None:
+            connection.context = main
+
+        # OpenSSL calls this in every handshake, even if the client names no server.
+        context.sni_callback = proceed
+        return context
+
+    def _with_certificate(self) -> ssl.SSLContext:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        _apply_settings(context, self._files)
+        allow_ecdsa_suites(context, self._pair)
+        _load(context, self._pair, self._files.certificate, self._files.key)
+        return context
+
+
 class ServerTls:
-    """TLS of a server.  Used by one thread only.
+    """TLS of a server.  Listeners on different threads may share it.
 
     *log* is a structlog logger, for files that were read again or could not be read.
     """
@@ -135,37 +187,27 @@ class ServerTls:
     def __init__(self, files: TlsFiles, log: Any) -> None:  # structlog's loggers have no common type
         """Read the files; raises TlsConfigurationError."""
         self.files = files
-        self._current = ReloadingValue(files, partial(_server_context, _Check(files)), log)
-        self._log = log
+        self._current = ReloadingValue(files, partial(_Server, _Check(files)), log)
 
-    def copy(self) -> ServerTls:
-        """Return the same for another listener, which may have another thread.  Raises TlsConfigurationError."""
-        return ServerTls(self.files, self._log)
+    def loaded(self) -> Loaded:
+        """Return the files that the next handshake uses."""
+        return self._current.value().loaded
 
-    def context(self, send: Callable[[bytes], object]) -> ssl.SSLContext:
-        """Return a new context for one handshake; *send* is called with the alert if it fails.
+    def context(self) -> ssl.SSLContext:
+        """Return the context for the next handshake, which has no session that the client could resume.
 
-        Each handshake has its own context, so that no client can resume a session.  A resumed session would bypass
-        checks that have changed in between.
+        A resumed session would bypass checks that have changed in between.  Clients get no tickets.  But OpenSSL keeps
+        the sessions of TLS 1.2 in the context in which they began, and Python cannot turn that off, so such a context
+        is replaced.  Handshake rejects a client that delays its hello until an older context has a session.
         """
-        current, decision = self._current.value()
-        context = _Context(ssl.PROTOCOL_TLS_SERVER)
-        _apply_settings(context, self.files)
-        context.send = send
-        if decision is not None:
-            decision.apply_to(context)
-            context.has_callback = True
-
-        def renew(connection: ssl.SSLObject, _name: str | None, _context: ssl.SSLContext) -> None:
-            connection.context = current
-
-        # OpenSSL calls this in every handshake, even if the client names no server.
-        context.sni_callback = renew
-        return context
+        server = self._current.value()
+        if server.first.session_stats()["number"]:
+            server.first = server.new_first()
+        return server.first
 
 
 class ClientTls:
-    """TLS of a client.  Used by one thread only.  Without a certificate in the files, none is sent."""
+    """TLS of a client.  Threads may share it.  Without a certificate in the files, none is sent."""
 
     def __init__(self, files: TlsFiles, log: Any, *, lazy: bool = False) -> None:
         """Read the files, or if *lazy* leave that to the first connection.  Raises TlsConfigurationError."""
@@ -179,12 +221,16 @@ class ClientTls:
         """Name that a server's certificate must contain instead of its host; empty for the host."""
         return self._files.server_name
 
+    def loaded(self) -> Loaded:
+        """Return the files that the next connection uses; none if they have not been read yet."""
+        return Loaded(None, None) if self._current is None else self._current.value()[1]
+
     def context(self) -> ssl.SSLContext:
         if self._current is None:
             self._current = self._read()
-        return self._current.value()
+        return self._current.value()[0]
 
-    def _read(self) -> ReloadingValue[ssl.SSLContext]:
+    def _read(self) -> ReloadingValue[tuple[ssl.SSLContext, Loaded]]:
         return ReloadingValue(self._files, partial(_reread, _Check(self._files)), self._log)
 
 
@@ -192,7 +238,7 @@ class ReloadingValue(Generic[T]):
     """A value read from TLS files, and read again when they change.
 
     If the new files are unusable, perhaps because the certificate was replaced and its key not yet, the value stays as
-    it was.
+    it was.  Threads may share it.
     """
 
     def __init__(self, files: TlsFiles, make: Callable[[TlsFiles], T], log: Any) -> None:
@@ -200,21 +246,26 @@ class ReloadingValue(Generic[T]):
         self._files = files
         self._make = make
         self._log = log
+        self._lock = threading.Lock()
         self._stamps = _stamps(files)
         self._value = make(files)
 
     def value(self) -> T:
         """Return the value, after reading it again if files have changed."""
-        stamps = _stamps(self._files)
-        if stamps != self._stamps:
-            self._stamps = stamps
-            try:
-                self._value = self._make(self._files)
-            except TlsConfigurationError as error:
-                self._log.warning("could not reload TLS files; the previous ones stay in use", reason=str(error))
-            else:
-                self._log.info("reloaded TLS files")
-        return self._value
+        with self._lock:
+            stamps = _stamps(self._files)
+            if stamps != self._stamps:
+                self._stamps = stamps
+                self._reload()
+            return self._value
+
+    def _reload(self) -> None:
+        try:
+            self._value = self._make(self._files)
+        except TlsConfigurationError as error:
+            self._log.warning("could not reload TLS files; the previous ones stay in use", reason=str(error))
+        else:
+            self._log.info("reloaded TLS files")
 
 
 class _Check:
@@ -247,11 +298,6 @@ class _Check:
             raise Rejected(f"certificate serial {serial:x} revoked")
 
 
-def check_files(files: TlsFiles) -> None:
-    """Raise TlsConfigurationError if a server cannot use *files*."""
-    _server_context(_Check(files), files)
-
-
 def client_pair(files: TlsFiles) -> Pair | None:
     """Return the certificate for outgoing connections, or None.  Raises TlsConfigurationError."""
     certificate, key = files.client_certificate or files.certificate, files.client_key or files.key
@@ -260,39 +306,16 @@ def client_pair(files: TlsFiles) -> Pair | None:
 
 def client_context(files: TlsFiles, pair: Pair | None) -> ssl.SSLContext:
     """Return a context for outgoing connections that show *pair*.  Raises TlsConfigurationError."""
-    return _client_context(_Check(files), files, pair)
+    return _client_context(_Check(files), files, _for_client(files, pair))
 
 
-def _server_context(check: _Check, files: TlsFiles) -> tuple[ssl.SSLContext, Decision | None]:
-    """Return the context with the server's certificate, and the decision about clients if they need one."""
-    if files.certificate is None or files.key is None:
-        raise TlsConfigurationError(
-            f"KeyFile and CertFile must both be present[key: {files.key or ''}, cert: {files.certificate or ''}]"
-        )
-    pair = _read_pair(files.certificate, files.key)
-
-    def make() -> ssl.SSLContext:
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-        _apply_settings(context, files)
-        allow_ecdsa_suites(context, pair)
-        _load(context, pair, files.certificate, files.key)
-        return context
-
-    context = make()
-    if files.trusted_ca is None and not files.client_certificate_required:
-        return context, None
-    decision = _decision(files, "client", make, check)
-    decision.apply_to(context)
-    return context, decision
-
-
-def _client_context(check: _Check, files: TlsFiles, pair: Pair | None) -> ssl.SSLContext:
+def _client_context(check: _Check, files: TlsFiles, loaded: Loaded) -> ssl.SSLContext:
     def make() -> _Context:
         context = _Context(ssl.PROTOCOL_TLS_CLIENT)
         context.hostname_checks_common_name = False
         _apply_settings(context, files)
-        if pair is not None:
-            _load(context, pair, files.certificate, files.key)
+        if loaded.pair is not None:
+            _load(context, loaded.pair, files.client_certificate or files.certificate, files.client_key or files.key)
         return context
 
     context = make()
@@ -301,25 +324,40 @@ def _client_context(check: _Check, files: TlsFiles, pair: Pair | None) -> ssl.SS
         context.verify_mode = ssl.CERT_NONE
     else:
         context.has_callback = True
-        _decision(files, "server", make, check).apply_to(context)
+        _decision(files, loaded.authorities, "server", make, check).apply_to(context)
     return context
 
 
-def _reread(check: _Check, files: TlsFiles) -> ssl.SSLContext:
-    return _client_context(check, files, client_pair(files))
+def _for_client(files: TlsFiles, pair: Pair | None) -> Loaded:
+    return Loaded(pair, None if files.anonymous else _read_authorities(files))
 
 
-def _decision(files: TlsFiles, use: Use, make: Callable[[], ssl.SSLContext], check: _Check) -> Decision:
+def _reread(check: _Check, files: TlsFiles) -> tuple[ssl.SSLContext, Loaded]:
+    loaded = _for_client(files, client_pair(files))
+    return _client_context(check, files, loaded), loaded
+
+
+def _decision(
+    files: TlsFiles, trusted: bytes | None, use: Use, make: Callable[[], ssl.SSLContext], check: _Check
+) -> Decision:
     from actcd.net.tls.chains import Rejected  # loads a large library, which only verification needs
-    from actcd.net.tls.decision import Decision, read_authorities
+    from actcd.net.tls.decision import Decision, authorities_in
 
-    authorities = None
-    if files.trusted_ca is not None:
-        try:
-            authorities = read_authorities(files.trusted_ca)
-        except (OSError, ValueError, Rejected) as error:
-            raise TlsConfigurationError(f"cannot read the trusted authorities {files.trusted_ca}: {error}") from error
-    return Decision(authorities, use, make, check)
+    try:
+        return Decision(None if trusted is None else authorities_in(trusted), use, make, check)
+    except (ValueError, Rejected) as error:
+        raise _unreadable(files, error) from error
+
+
+def _read_authorities(files: TlsFiles) -> bytes | None:
+    try:
+        return None if files.trusted_ca is None else files.trusted_ca.read_bytes()
+    except OSError as error:
+        raise _unreadable(files, error) from error
+
+
+def _unreadable(files: TlsFiles, error: Exception) -> TlsConfigurationError:
+    return TlsConfigurationError(f"cannot read the trusted authorities {files.trusted_ca}: {error}")
 
 
 def _apply_settings(context: ssl.SSLContext, files: TlsFiles) -> None:
@@ -341,6 +379,8 @@ def _apply_settings(context: ssl.SSLContext, files: TlsFiles) -> None:
         context.minimum_version = ssl.TLSVersion.TLSv1_3
     if context.protocol is ssl.PROTOCOL_TLS_SERVER:
         context.set_alpn_protocols(["h2"])
+        context.options |= ssl.OP_NO_TICKET
+        context.num_tickets = 0
 
 
 def _read_pair(certificate: Path, key: Path) -> Pair:
@@ -363,18 +403,18 @@ def _version(name: str) -> ssl.TLSVersion:
     return VERSIONS[name]
 
 
-def _stamps(files: TlsFiles) -> tuple[tuple[int, int, int] | None, ...]:
-    """Return a value that changes when a file is replaced."""
+def _stamps(files: TlsFiles) -> tuple[tuple[int, ...] | None, ...]:
+    """Return a value that changes when a file is replaced, or gets another owner or other permissions."""
     paths = [files.certificate, files.key, files.client_certificate, files.client_key, files.trusted_ca]
     return tuple(_stamp(path) for path in paths if path is not None)
 
 
-def _stamp(path: Path) -> tuple[int, int, int] | None:
+def _stamp(path: Path) -> tuple[int, ...] | None:
     try:
         found = path.stat()
     except OSError:
         return None
-    return found.st_mtime_ns, found.st_ino, found.st_size
+    return found.st_mtime_ns, found.st_ino, found.st_size, found.st_mode, found.st_uid, found.st_gid
 
 
 def trusting_context(authorities: str | PathLike[str] | None = None) -> ssl.SSLContext:

@@ -8,14 +8,16 @@ side's certificate.  OpenSSL checks that the other side has the private key, and
 
 from __future__ import annotations
 
+import _ssl
 import base64
 import datetime as dt
 import ssl
 from contextlib import suppress
-from functools import cache
+from functools import cache, lru_cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from actcd.net.tls.anchors import Anchor, anchor_of
 from actcd.net.tls.certificates import alternatives, names_host
 from actcd.net.tls.chains import Authorities, Certificate, Chain, Rejected
 from actcd.net.tls.leniency import ignore_purposes
@@ -26,8 +28,8 @@ if TYPE_CHECKING:
 
     from actcd.net.tls.chains import Use
 
-ACCEPTED_MAX: Final = 200
-"""Accepted chains that are remembered.  Verifying one costs as much as several requests."""
+ANCHORS_MAX: Final = 200
+"""Contexts that are kept, each of which trusts one certificate.  The usual certificates of an authority share one."""
 
 _MESSAGE: Final = 11
 """Type of the handshake message with certificates."""
@@ -39,7 +41,7 @@ _PURPOSES: Final = bytes.fromhex("06082b06010505070301 06082b06010505070302")
 
 
 class Decision:
-    """The rules for the certificates of one side's peers.  Used by one thread only."""
+    """The rules for the certificates of one side's peers.  Threads may share it."""
 
     def __init__(
         self,
@@ -57,7 +59,7 @@ class Decision:
         self._use = use
         self._make = make
         self._check = check
-        self._accepted: dict[tuple[bytes, ...], tuple[Chain, ssl.SSLContext]] = {}
+        self._accepting = lru_cache(ANCHORS_MAX)(self._trusting)
 
     def apply_to(self, context: ssl.SSLContext) -> None:
         """Decide about the certificates in the handshakes of *context*, which must have no authorities.
@@ -68,7 +70,8 @@ class Decision:
         context.verify_mode = ssl.CERT_REQUIRED
         context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
         # Private, but present since Python 3.8.  No other hook runs before a certificate is verified.
-        setattr(context, "_msg_callback", self._inspect)  # noqa: B010 - so typed
+        # The property of ssl.SSLContext would also convert the arguments of each call to enums, which is slow.
+        vars(_ssl._SSLContext)["_msg_callback"].__set__(context, self._inspect)  # noqa: SLF001
 
     def _inspect(
         self, connection: Any, direction: str, version: int, _content: int, kind: int, data: bytes
@@ -78,27 +81,27 @@ class Decision:
         shown = certificates_in(data, version)
         if not shown:
             return  # OpenSSL rejects the handshake
-        now = dt.datetime.now(dt.UTC)
         try:
-            chain, context = self._accepted.get(shown) or (None, None)
-            if chain is None or context is None or now > chain.until:
-                if self._authorities is None:
-                    self._authorities = system_authorities()
-                chain = self._authorities.verify(shown, self._use, now)
-                context = _accepting(self._make(), chain, self._use)
-                while len(self._accepted) >= ACCEPTED_MAX:
-                    del self._accepted[next(iter(self._accepted))]
-                self._accepted[shown] = (chain, context)
+            if self._authorities is None:
+                self._authorities = system_authorities()
+            chain = self._authorities.verify(shown, self._use, dt.datetime.now(dt.UTC))
             if self._use == "server":
                 _check_name(chain, connection.server_name)
             if self._check is not None:
                 self._check(chain)
-            connection.context = context
+            connection.context = self._accepting(anchor_of(chain, self._use))
         except Rejected as error:
             connection.rejection = str(error)
             if error.fault != "unknown":  # OpenSSL rejects an unknown authority by itself
                 # OpenSSL finds by itself that a certificate has expired, and says so in the alert.
                 connection.context = anchored(self._make(), shown[0], is_accepted=error.fault == "expired")
+
+    def _trusting(self, anchor: Anchor) -> ssl.SSLContext:
+        """Return a new context that trusts the *anchor*.  That is expensive, because it loads this side's key."""
+        context = anchored(self._make(), anchor.certificate, is_accepted=True)
+        if anchor.ignores_purposes:
+            ignore_purposes(context)
+        return context
 
 
 def _check_name(chain: Chain, host: str) -> None:
@@ -107,20 +110,6 @@ def _check_name(chain: Chain, host: str) -> None:
     if not names_host(names, host):
         valid = ", ".join((*alternatives(names, "DNS"), *alternatives(names, "IP Address"))) or "no host"
         raise Rejected(f"Hostname mismatch: the certificate is valid for {valid}, not {host}")
-
-
-def _accepting(context: ssl.SSLContext, chain: Chain, use: Use) -> ssl.SSLContext:
-    """Return *context*, which now accepts the *chain*.
-
-    If OpenSSL trusts the leaf, it still checks the intermediates that were sent.  If it trusts the issuer, it still
-    checks the leaf.
-    """
-    leaf, *above = chain.certificates
-    if len(chain.shown) > 1:
-        if above and leaf.is_plain(use, above[0]):
-            return anchored(context, above[0].der, is_accepted=True)
-        ignore_purposes(context)
-    return anchored(context, leaf.der, is_accepted=True)
 
 
 def certificates_in(message: bytes, version: int) -> tuple[bytes, ...]:
@@ -155,9 +144,9 @@ def _element(tag: bytes, content: bytes) -> bytes:
     return tag + bytes((len(content),)) + content
 
 
-def read_authorities(path: Path) -> Authorities:
-    """Return the certificates in a PEM file.  Raises OSError, ValueError and Rejected."""
-    found = blocks(path.read_bytes(), CERTIFICATE)
+def authorities_in(content: bytes) -> Authorities:
+    """Return the certificates in a PEM file.  Raises ValueError and Rejected."""
+    found = blocks(content, CERTIFICATE)
     if not found:
         raise ValueError("the file has no certificate in PEM form")
     for der in found:

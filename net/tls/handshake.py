@@ -11,7 +11,9 @@ from __future__ import annotations
 import asyncio
 import socket
 import ssl
+import sys
 from asyncio.sslproto import SSLProtocol
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -40,6 +42,9 @@ QUIET_S: Final = 60.0
 
 TLS_HANDSHAKE: Final = 0x16
 """The first byte of a TLS client; no other protocol here begins with it."""
+
+DISCONNECTS: Final = (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError)
+"""Errors of a handshake whose client has gone, such as a peer that stops.  They are not logged."""
 
 NOT_TLS: Final = b"HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n"
 
@@ -164,10 +169,11 @@ class HandshakeConnection(SharedBufferProtocol):
         tls = SSLProtocol(
             loop,
             AddressCheckProtocol(self, self._tracker.security.address_must_fit),
-            self._tracker.security.tls.context(transport.write),
+            self._tracker.security.tls.context(),
             ended,
             server_side=True,
         )
+        vars(tls)["_sslobj"].send = transport.write
         # asyncio gives each connection a read buffer of 256 KiB, which it empties immediately after each read.
         shared = self._server.hurried_buffer[: tls.max_size]
         vars(tls).update(_ssl_buffer=shared, _ssl_buffer_view=shared)
@@ -180,7 +186,9 @@ class HandshakeConnection(SharedBufferProtocol):
     def _ended(self, ended: asyncio.Future[None]) -> None:
         """Handle the end of a handshake.  After a success AddressCheckProtocol continues."""
         error = None if ended.cancelled() else ended.exception()
-        if error is not None:
+        if isinstance(error, DISCONNECTS):
+            self.abort()
+        elif error is not None:
             self.reject(_reason(error))
         elif self._transport is None or self._transport.is_closing():
             self._forget()
@@ -256,6 +264,7 @@ class AddressCheckProtocol(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Check the client's address, with a DNS lookup if needed, then serve the client.  Called by asyncio."""
         assert isinstance(transport, asyncio.Transport), transport
+        _acknowledge(transport)
         certificate = transport.get_extra_info("peercert") or {}
         name = transport.get_extra_info("peername")
         if not self._address_must_fit or not certificate or not isinstance(name, tuple):
@@ -296,6 +305,16 @@ class AddressCheckProtocol(asyncio.Protocol):
             self._connection.reject(f"the certificate is not valid for the client's address {host}", transport)
 
 
+def _acknowledge(transport: asyncio.Transport) -> None:
+    """Acknowledge the client's last bytes now, because the server sends nothing after a handshake of TLS 1.3.
+
+    A client with Nagle's algorithm would hold back its request until the delayed acknowledgement, for 40 ms.
+    """
+    if sys.platform == "linux" and (connected := transport.get_extra_info("socket")) is not None:
+        with suppress(OSError):  # a unix socket, or a closed one
+            connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 1)
+
+
 def addresses_of(name: str) -> list[str]:
     """Return the addresses that DNS has for *name*."""
     try:
@@ -308,4 +327,4 @@ def addresses_of(name: str) -> list[str]:
 def _reason(error: BaseException) -> str:
     if isinstance(error, ssl.SSLError):
         return str(error).partition(" (_ssl.c")[0]
-    return str(error) or "the client disconnected during the handshake"
+    return str(error)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import base64
 import binascii
+import errno
 import os
 import re
 import sys
@@ -60,8 +61,39 @@ class Pair(NamedTuple):
     def load_into(self, context: ssl.SSLContext) -> None:
         """Have *context* show the certificate; raises OSError, which ssl.SSLError is, and ValueError."""
         with in_memory(tidy(self.certificate)) as certificate, in_memory(tidy(self.key)) as key:
-            # Without a password, OpenSSL would ask for the passphrase of an encrypted key on the terminal.
-            context.load_cert_chain(certificate, key, password=b"")
+            try:
+                # Without a password, OpenSSL would ask for the passphrase of an encrypted key on the terminal.
+                context.load_cert_chain(certificate, key, password=b"")
+            except OSError as error:
+                if fault := self._fault():
+                    raise ValueError(fault) from error
+                if error.errno == errno.ESPIPE:  # OpenSSL seeks in the key's pipe, and Python reports only that
+                    raise ValueError("the key is damaged, or does not match the certificate") from error
+                raise
+
+    def _fault(self) -> str:
+        """Return why the pair cannot be loaded; empty if that is not known."""
+        if not blocks(self.certificate, CERTIFICATE):
+            return "the certificate is not in PEM form"
+        keys = [match.group() for match in _BLOCK.finditer(self.key) if match[1].endswith(b"PRIVATE KEY")]
+        if not keys:
+            return "the key is not a private key in PEM form"
+        if b"ENCRYPTED" in keys[0]:
+            return "the key is encrypted with a passphrase"
+        try:
+            from cryptography import x509  # a large library, which actcd-client does not require
+            from cryptography.exceptions import UnsupportedAlgorithm
+            from cryptography.hazmat.primitives.serialization import load_pem_private_key
+        except ImportError:
+            return ""
+        part = "certificate"
+        try:
+            public = x509.load_pem_x509_certificate(tidy(self.certificate)).public_key()
+            part = "key"
+            private = load_pem_private_key(tidy(keys[0]), None, unsafe_skip_rsa_key_validation=True)
+        except (ValueError, TypeError, UnsupportedAlgorithm):
+            return f"the {part} is damaged, or of an unknown kind"
+        return "" if private.public_key() == public else "the key does not match the certificate"
 
 
 @contextmanager

@@ -24,7 +24,7 @@ MODULES: Final = (
     "net/dialing.py",
     "net/dns_srv.py",
     "net/http_proxy.py",
-    "net/tls/certificates.py",
+    *(f"net/tls/{name}.py" for name in ("anchors", "certificates")),
     *(f"net/tls/{name}.py" for name in ("__init__", "chains", "constraints", "decision", "leniency", "pem", "session")),
     "proto/__init__.py",
     "proto/descriptor_pool.py",

@@ -72,7 +72,7 @@ def authorities(made: Made, folder: Path) -> Path:
 def test_clients(row: Row, version: ssl.TLSVersion, tmp_path: Path) -> None:
     made, own = make(row), Authority(tmp_path).issue("server")
     server = ServerTls(TlsFiles(own.pem, own.key, trusted_ca=authorities(made, tmp_path)), LOG)
-    assert shakes_hands(server.context(len), showing(made, tmp_path), version) == row.accepted
+    assert shakes_hands(server.context(), showing(made, tmp_path), version) == row.accepted
 
 
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import socket
 import ssl
+import struct
 import time
 import tracemalloc
 from contextlib import closing, suppress
@@ -411,6 +412,27 @@ def test_sessions_are_not_resumed(pki: Pki, version: ssl.TLSVersion) -> None:
     asyncio.run(run())
 
 
+@pytest.mark.parametrize("is_reset", [False, True])
+def test_a_client_that_leaves_during_the_handshake_is_not_logged(pki: Pki, is_reset: bool) -> None:
+    async def run() -> None:
+        async with Served(pki.files(), for_peers=True) as served:
+            hello = ssl.MemoryBIO()
+            with suppress(ssl.SSLWantReadError):
+                pki.context().wrap_bio(ssl.MemoryBIO(), hello, server_hostname="localhost").do_handshake()
+            reader, writer = await asyncio.open_connection("127.0.0.1", served.port)
+            writer.write(hello.read())
+            assert await reader.read(10_000)
+            if is_reset:
+                writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            writer.close()
+            async with asyncio.timeout(30):
+                while served.listener.connection_count:  # noqa: ASYNC110 - the listener has no event for it
+                    await asyncio.sleep(0.01)
+            assert served.logged == []
+
+    asyncio.run(run())
+
+
 def test_versions_and_ciphers(pki: Pki) -> None:
     async def run() -> None:
         suite = "ECDHE-ECDSA-AES256-GCM-SHA384"
@@ -537,7 +559,9 @@ def test_unfinished_handshakes_are_bounded(pki: Pki, monkeypatch: pytest.MonkeyP
         ({"cipher_suites": ["X"]}, "OpenSSL has none of the cipher suites X"),
         ({"trusted_ca": "missing"}, "cannot read the trusted authorities"),
         ({"trusted_ca": "server.key"}, "cannot read the trusted authorities"),
-        ({"key": "client.key"}, "cannot use the certificate"),
+        ({"key": "client.key"}, "client.key: the key does not match the certificate"),
+        ({"key": "server.pem"}, "the key is not a private key in PEM form"),
+        ({"certificate": "server.key"}, "the certificate is not in PEM form"),
         ({"certificate": None}, "KeyFile and CertFile must both be present[key: "),
         ({"revoked": "server.pem"}, "cannot be read"),
     ],
@@ -549,5 +573,5 @@ def test_bad_settings(pki: Pki, settings: dict[str, Any], text: str) -> None:
     paths = {"certificate", "key", "trusted_ca", "revoked"}
     files = {name: folder / value if name in paths and value else value for name, value in given.items()}
     with pytest.raises(TlsConfigurationError) as caught:
-        ServerTls(TlsFiles(**files), structlog.get_logger()).context(lambda alert: None)
+        ServerTls(TlsFiles(**files), structlog.get_logger())
     assert text in str(caught.value)
