@@ -1,19 +1,20 @@
-"""Formats samples as a page in Prometheus' text format, with prometheus-client.
+"""Formats samples as a page in Prometheus' text format.
 
-The page has thousands of lines, so it is made on a worker's thread.  This module is imported there, too, because the
-library also imports Python's HTTP server and client.  Spec: Prometheus exposition formats; the metric families are in
-services/http/metric_families.py.
+The page has thousands of lines, so it is made on a worker's thread.  Names and labels rarely change, so their text is
+cached.  prometheus-client, which would take several times as long, formats only the metrics of the process and of
+extensions.  This module is imported on the worker, too, because that library also imports Python's HTTP server and
+client.  Spec: Prometheus exposition formats; the metric families are in services/http/metric_families.py.
 """
 
 from __future__ import annotations
 
 import gzip
-import re
+from functools import cache, lru_cache
 from itertools import accumulate
 from typing import TYPE_CHECKING
 
-from prometheus_client import CollectorRegistry, ProcessCollector
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily, Metric
+from prometheus_client import PROCESS_COLLECTOR, CollectorRegistry
+from prometheus_client.core import Metric
 from prometheus_client.exposition import generate_latest
 from prometheus_client.registry import Collector
 from prometheus_client.utils import floatToGoString
@@ -24,80 +25,106 @@ from actcd.services.http.metric_families import FAMILIES, OwnSample
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
-    from actcd.services.http.metric_families import Family
-
-BARE_COUNTERS = tuple(
-    name for name, family in FAMILIES.items() if family.kind == "counter" and not name.endswith("_total")
-)
-"""Counters whose names in etcd lack the suffix _total, which prometheus-client always adds."""
-
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 
 CHECK_RESULTS = frozenset(("etcd_server_healthcheck",))
 """Families that several listeners report for the same check.  Their values are not added."""
 
-_SUFFIXED = re.compile(rf"\b({'|'.join(BARE_COUNTERS)})_total\b".encode()) if BARE_COUNTERS else None
+SERIES_CACHED_MAX = 4096
+"""Series whose text is kept.  A member has about a third as many."""
+
+Values = dict[tuple[str, ...], float | Distribution]
+"""The values of one family, by their labels."""
 
 
-class _SampleCollector(Collector):
-    """Provides samples to prometheus-client."""
+class _OtherMetrics(Collector):
+    """Provides the samples of extensions, and those of the process, to prometheus-client."""
 
-    def __init__(self, samples: Iterable[Sample]) -> None:
-        self._by_family: dict[str, list[Sample]] = {}
+    def __init__(self) -> None:
         self._own: dict[str, Metric] = {}
-        for sample in samples:
-            if isinstance(sample, OwnSample):
-                self._add_own(sample)
-            else:
-                self._by_family.setdefault(sample.family, []).append(sample)
 
-    def _add_own(self, sample: OwnSample) -> None:
+    def add(self, sample: OwnSample) -> None:
         kind, text, labels = sample.definition
         family = self._own.setdefault(sample.group, Metric(sample.group, text, kind))
         assert not isinstance(sample.value, Distribution), sample
         family.add_sample(sample.family, dict(zip(labels, sample.labels, strict=True)), sample.value)
 
     def collect(self) -> Iterator[Metric]:
-        """Yield the families that have samples, sorted by name, then those of extensions."""
-        for name in sorted(self._by_family):
-            yield metric(name, FAMILIES[name], self._by_family[name])
         yield from self._own.values()
+        yield from PROCESS_COLLECTOR.collect()
 
 
 def exposition(samples: Sequence[Sample], *, zipped: bool) -> bytes:
-    """Return the page.  Like etcd's, it is always in the text format, because OpenMetrics would rename counters."""
+    """Return the page; samples with equal labels are added.
+
+    Like etcd's, it is always in the text format, because OpenMetrics would rename counters.
+    """
+    families: dict[str, Values] = {name: {} for name in FAMILIES}
+    others = _OtherMetrics()
+    for sample in samples:
+        if isinstance(sample, OwnSample):
+            others.add(sample)
+            continue
+        name, value, labels = sample
+        values = families[name]
+        if labels in values:
+            value = (worse if name in CHECK_RESULTS else added)(values[labels], value)
+        values[labels] = value
     registry = CollectorRegistry(auto_describe=False)
-    registry.register(_SampleCollector(samples))
-    ProcessCollector(registry=registry)
-    page = generate_latest(registry)
-    if _SUFFIXED is not None:
-        page = _SUFFIXED.sub(rb"\1", page)
+    registry.register(others)
+    page = "".join([_family(name, values) for name, values in families.items() if values]).encode()
+    page += generate_latest(registry)
     return gzip.compress(page, 1) if zipped else page
 
 
-def metric(name: str, family: Family, samples: Iterable[Sample]) -> Metric:
-    """Return one family for prometheus-client; samples with equal labels are added."""
-    values: dict[tuple[str, ...], float | Distribution] = {}
-    merge = worse if name in CHECK_RESULTS else added
-    for sample in samples:
-        before = values.get(sample.labels)
-        if before is None:
-            values[sample.labels] = sample.value
-        else:
-            values[sample.labels] = merge(before, sample.value)
-    if family.kind == "histogram":
-        histogram = HistogramMetricFamily(name, family.text, labels=family.labels)
-        for labels, value in values.items():
-            assert isinstance(value, Distribution), name
-            bounds = [*(go_float(bound) for bound in value.bounds), "+Inf"]
-            histogram.add_metric(labels, list(zip(bounds, accumulate(value.counts), strict=True)), value.total)
-        return histogram
-    kind = CounterMetricFamily if family.kind == "counter" else GaugeMetricFamily
-    made = kind(name, family.text, labels=family.labels)
+def _family(name: str, values: Values) -> str:
+    """Return the lines of one family."""
+    parts = [_head(name)]
     for labels, value in values.items():
-        assert not isinstance(value, Distribution), name
-        made.add_metric(labels, value)
-    return made
+        if isinstance(value, Distribution):
+            counts = list(accumulate(value.counts))
+            numbers = map(_number, (*counts, counts[-1], value.total))
+            for series, number in zip(_histogram_series(name, labels, value.bounds), numbers, strict=True):
+                parts += (series, number)
+        else:
+            parts += (_series(name, labels), _number(value))
+    return "".join(parts)
+
+
+@cache
+def _head(name: str) -> str:
+    kind, text, _ = FAMILIES[name]
+    return f"# HELP {name} {_escaped(text)}\n# TYPE {name} {kind}\n"
+
+
+@lru_cache(SERIES_CACHED_MAX)
+def _series(name: str, labels: tuple[str, ...]) -> str:
+    """Return a line up to its value."""
+    return _named(name, zip(FAMILIES[name].labels, labels, strict=False))
+
+
+@lru_cache(SERIES_CACHED_MAX)
+def _histogram_series(name: str, labels: tuple[str, ...], bounds: tuple[float, ...]) -> tuple[str, ...]:
+    """Return the lines of the buckets, the count and the sum, up to their values."""
+    pairs = list(zip(FAMILIES[name].labels, labels, strict=False))
+    buckets = [_named(f"{name}_bucket", [*pairs, ("le", bound)]) for bound in (*map(go_float, bounds), "+Inf")]
+    return (*buckets, _named(f"{name}_count", pairs), _named(f"{name}_sum", pairs))
+
+
+def _named(name: str, labels: Iterable[tuple[str, str]]) -> str:
+    pairs = [(label, _escaped(value).replace('"', r"\"")) for label, value in sorted(labels)]
+    listed = ",".join(f'{label}="{value}"' for label, value in pairs)
+    return f"{name}{{{listed}}} " if listed else f"{name} "
+
+
+def _escaped(text: str) -> str:
+    return text.replace("\\", r"\\").replace("\n", r"\n")
+
+
+@lru_cache(256)  # most values are zero, or repeat in the buckets of a histogram
+def _number(value: float) -> str:
+    """Return the end of a line."""
+    return f"{floatToGoString(value)}\n"  # type: ignore[no-untyped-call]  # prometheus-client has no types for it
 
 
 def worse(one: float | Distribution, other: float | Distribution) -> float | Distribution:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import cache
 from typing import TYPE_CHECKING, Final
 
 import actcd.proto.rpc_pb2  # noqa: F401 - registers the descriptors that are looked up here
@@ -43,18 +44,23 @@ def kind_of(path: str, *, unary: bool) -> tuple[str, str, str]:
     return "bidi_stream" if described.server_streaming else "client_stream", service, method
 
 
+@cache
+def _zeros(labels: tuple[str, str, str]) -> tuple[Sample, ...]:
+    """Return the samples of a method before its first call.  Cached, because they are most of the page."""
+    return (
+        Sample("grpc_server_started_total", 0, labels),
+        Sample("grpc_server_msg_received_total", 0, labels),
+        Sample("grpc_server_msg_sent_total", 0, labels),
+        *(Sample("grpc_server_handled_total", 0, (*labels, name)) for name in GO_CODES.values()),
+    )
+
+
 def samples(routes: Routes) -> list[Sample]:
     """Return the samples of all calls at *routes*."""
     found: list[Sample] = []
     for path in (*routes.unary, *routes.streams):
         if path.startswith(PRESET_PREFIXES):
-            labels = kind_of(path, unary=path in routes.unary)
-            found += [
-                Sample("grpc_server_started_total", 0, labels),
-                Sample("grpc_server_msg_received_total", 0, labels),
-                Sample("grpc_server_msg_sent_total", 0, labels),
-                *(Sample("grpc_server_handled_total", 0, (*labels, name)) for name in GO_CODES.values()),
-            ]
+            found += _zeros(kind_of(path, unary=path in routes.unary))
     received_bytes = sent_bytes = ranges = 0
     for (path, version), tally in routes.tallies.counts.items():
         unary = path in routes.unary

@@ -64,6 +64,13 @@ def test_the_page_has_etcds_form() -> None:
     assert [go_float(bound) for bound in (1, 0.5, 1e-4, TTL_BOUNDS_S[20])] == ["1", "0.5", "0.0001", "1.048576e+06"]
 
 
+def test_any_text_can_be_the_value_of_a_label() -> None:
+    text = 'a "b" \\n\nä'
+    page = "\n".join(lines(Sample("actcd_build_info", 1, (text, "")), Sample("os_fd_limit", float("inf"))))
+    info, limit = (family.samples[0] for family in text_string_to_metric_families(page))
+    assert (info.labels, limit.value) == ({"version": text, "commit": ""}, float("inf"))
+
+
 def test_listeners_are_added_up() -> None:
     """Numbers are added up.
 
