@@ -1,3 +1,5 @@
-"""The commands of the program ``actcd``."""
+"""The commands of the program ``actcd``.
 
-import actcd.daemon  # noqa: F401 - before any compiled module is imported
+Commands that use compiled modules import actcd.daemon first, which loads their library.  Client commands do without,
+because that would be a fifth of their time.
+"""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+import actcd.daemon  # noqa: F401 - before any compiled module is imported
 from actcd.cli.archive.browse import DIFF, GET, HISTORY, LIST
 from actcd.cli.archive.restore import RESTORE
 from actcd.cli.archive.restore_keys import RESTORE_KEYS

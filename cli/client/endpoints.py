@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import sys
 import time
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Final
@@ -80,8 +79,14 @@ def _ask_each(
 
 def _health(given: Invocation) -> None:
     options, endpoints = print_options(given), each_endpoint(given)
-    with ThreadPoolExecutor(len(endpoints)) as pool:
-        found = list(pool.map(partial(health_of, login_optional=given[_LOGIN_OPTIONAL]), endpoints))
+    check = partial(health_of, login_optional=given[_LOGIN_OPTIONAL])
+    if len(endpoints) == 1:
+        found = [check(endpoints[0])]
+    else:
+        from concurrent.futures import ThreadPoolExecutor  # slow to import, and probes run every few seconds
+
+        with ThreadPoolExecutor(len(endpoints)) as pool:
+            found = list(pool.map(check, endpoints))
     print_response(found, options)
     sick = [each for each in found if each.error]
     if options.how == "simple":

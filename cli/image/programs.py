@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shutil
 import signal
 import sys
 from pathlib import PurePath
@@ -11,7 +10,6 @@ from typing import TYPE_CHECKING, Final, NoReturn
 
 from actcd.cli.image import health
 from actcd.cli.names import COMMAND_NAMES, DATA_DIR, TOOL_NAMES, completed, first_word_at, flag_name, is_for_client
-from actcd.core.version import CLUSTER_VERSION, SERVER_VERSION
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -47,6 +45,8 @@ def actcd_arguments(argv: Sequence[str]) -> list[str]:
 
 def _is_program(word: str) -> bool:
     """Our commands come first, because `du` is also a program."""
+    import shutil  # slow to import, and the health check does not need it
+
     return word not in COMMAND_NAMES and not word.startswith("-") and ("/" in word or bool(shutil.which(word)))
 
 
@@ -60,6 +60,9 @@ def _tool_arguments(name: str, arguments: list[str]) -> list[str]:
     command, rest = completed(arguments[at], _COMMANDS_OF[name]), [*arguments[:at], *arguments[at + 1 :]]
     match command:
         case "version":
+            # It imports a compiled module, which at the top would keep a member from using the library.
+            from actcd.core.version import CLUSTER_VERSION, SERVER_VERSION
+
             _finish(f"{name} version: {SERVER_VERSION}\nAPI version: {CLUSTER_VERSION.rpartition('.')[0]}")
         case "options" if name == "etcdctl":
             from actcd.cli.client.options import GLOBAL
