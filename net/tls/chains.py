@@ -133,7 +133,7 @@ class Authorities:
     """
 
     def __init__(self, ders: Iterable[bytes]) -> None:
-        self._ders = tuple(dict.fromkeys(ders))
+        self._ders: dict[bytes, Certificate | None] = dict.fromkeys(ders)
         self._parsed: dict[bytes, list[Certificate]] = {}
 
     def named(self, subject: bytes) -> list[Certificate]:
@@ -144,7 +144,7 @@ class Authorities:
             for der in self._ders:
                 if subject in der:
                     with suppress(Rejected):
-                        found.append(Certificate(der))
+                        found.append(self._certificate(der))
             found = [each for each in found if each.subject == subject]
             if found:
                 self._parsed[subject] = found
@@ -152,7 +152,7 @@ class Authorities:
 
     def verify(self, shown: Sequence[bytes], use: Use, now: dt.datetime) -> Chain:
         """Return the chain of the first certificate in *shown*; the others may be part of it.  Raises Rejected."""
-        sent = tuple(Certificate(der) for der in shown)
+        sent = tuple(map(self._certificate, shown))
         leaf, *others = sent
         _check_leaf_key(leaf.key)
         _check(leaf, (), now, is_intermediate=False)
@@ -172,6 +172,13 @@ class Authorities:
             else:
                 return Chain(chain, sent)
         raise rejected
+
+    def _certificate(self, der: bytes) -> Certificate:
+        """Parse a certificate; a trusted one only once, because many clients send it, too.  Raises Rejected."""
+        found = self._ders.get(der) or Certificate(der)
+        if der in self._ders:
+            self._ders[der] = found
+        return found
 
 
 class _Search:

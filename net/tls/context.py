@@ -285,7 +285,8 @@ class _Check:
         """Raise Rejected if a check fails."""
         from actcd.net.tls.chains import Rejected
 
-        if not is_allowed(chain.shown[0].names(), self._files.common_names, self._files.host_names):
+        common_names, host_names = self._files.common_names, self._files.host_names
+        if (common_names or host_names) and not is_allowed(chain.shown[0].names(), common_names, host_names):
             raise Rejected(NOT_ALLOWED)
         if self._revoked is None:
             return
