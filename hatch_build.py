@@ -45,14 +45,14 @@ class CompileHook(BuildHookInterface):  # type: ignore[type-arg]  # the hook has
 
     def _compile(self, version: str, build_data: dict[str, Any]) -> None:
         """Compile the hot path; if that fails, actcd is installed as plain Python."""
-        say("compiling it to machine code, for minutes at the first time; ACTCD_PURE=1 leaves it at half the speed")
+        say("compiling it to machine code, for minutes at the first time; ACTCD_PURE=1 leaves it plain and slower")
         root = Path(self.root)
         command = [sys.executable, "-m", "tools.compiled", "build"]
         result = subprocess.run(  # noqa: S603 - a fixed command
             command, cwd=root, stdout=subprocess.PIPE, text=True, check=False
         )
         if result.returncode:
-            say("compilation failed, so it is installed as plain Python, at half the speed; pip -v shows the reason")
+            say("compilation failed, so it is installed as plain Python, which is slower; pip -v shows the reason")
         elif version != "editable":
             made = Path(result.stdout.strip())
             build_data["force_include"][str(made)] = f"actcd/daemon/{made.name}"

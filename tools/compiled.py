@@ -99,7 +99,7 @@ def __getattr__(name: str) -> Any: ...
 """
 """mypyc has to know that the actors' base is a plain class, and Pykka is not installed where a package is built."""
 
-PLAIN: Final = "actcd runs as plain Python, at about half its speed"
+PLAIN: Final = "actcd runs as plain Python, which is slower"
 
 ENTRY: Final = "PyMODINIT_FUNC PyInit_{0}(void) {{ extern PyObject *CPyInit_{0}(void); return CPyInit_{0}(); }}\n"
 """C template of a module's PyInit function, which Python calls to import the module from the library."""
