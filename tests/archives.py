@@ -9,7 +9,7 @@ import google_crc32c
 from actcd.archive.format.catalog import BASE, CHANGES, Entry
 from actcd.archive.format.layout import Checkpoint, Lease, Position, Stamp
 from actcd.archive.format.segment_writer import SegmentWriter
-from actcd.archive.timelines.identity import claim
+from actcd.archive.timelines.identity import ensure_archive
 from actcd.archive.timelines.origin import Origin, origin_path
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.key_encoding import Bucket, record_revision
@@ -36,7 +36,7 @@ class Source:
         self.stamp = Stamp()
         self._leases = []
         if objects is not None:
-            claim(objects, cluster_id, "2024-12-23T04:26:40+00:00")
+            ensure_archive(objects, cluster_id, "2024-12-23T04:26:40+00:00")
 
     @property
     def revision(self):

@@ -43,7 +43,7 @@ def check(segment: Segment, entry: Entry) -> Segment:
     return segment
 
 
-def sound_cover(
+def intact_cover(
     timeline: Timeline, revision: int, opened: Callable[[Entry], Segment], faults: dict[Entry, str]
 ) -> Cover:
     """Return segments for the state at *revision* that can be *opened*, and that one store has written.
@@ -52,8 +52,8 @@ def sound_cover(
     few remain, and BrokenTimeline if two stores have written *revision*.
     """
     while True:
-        sound = timeline.without(faults)
-        cover = sound.cover(revision)
+        intact = timeline.without(faults)
+        cover = intact.cover(revision)
         later: Segment | None = None
         for entry in (*reversed(cover.changes), cover.base):
             try:
@@ -66,7 +66,7 @@ def sound_cover(
                 break
             later = segment
         else:
-            _check_unique(sound, revision, opened((cover.base, *cover.changes)[-1]), opened)
+            _check_unique(intact, revision, opened((cover.base, *cover.changes)[-1]), opened)
             return cover
 
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final, TypeVar
 
 from actcd.archive.errors import ArchiveError, DamagedSegment, NoSuchObject
 from actcd.archive.format.catalog import Catalog, NotCovered
-from actcd.archive.format.joins import sound_cover
+from actcd.archive.format.joins import intact_cover
 from actcd.archive.timelines.lineage import ChoiceNeeded, candidates, choice_needed, lines_of
 
 if TYPE_CHECKING:
@@ -84,7 +84,7 @@ class Listing:
         with suppress(DamagedSegment):  # only to open them at the same time
             list(self.each((named.base, *named.changes), lambda _: None))
         try:
-            return sound_cover(found, revision, self.open, faults)
+            return intact_cover(found, revision, self.open, faults)
         except NotCovered as error:
             raise DamagedSegment("; ".join(faults.values())) from error
 

@@ -133,7 +133,7 @@ def point_at_time(listing: Listing, time_ms: int) -> Point:
 
 
 def _damaged_and_disputed(listing: Listing, timeline: Timeline, revision: int, time_ms: int) -> list[Entry]:
-    """Return the damaged segments with *revision* if a sound one says that it was made after *time_ms*.
+    """Return the damaged segments with *revision* if an intact one says that it was made after *time_ms*.
 
     A restore would take the time from the first and the rows from the second, which another store may have written.
     """
@@ -143,7 +143,7 @@ def _damaged_and_disputed(listing: Listing, timeline: Timeline, revision: int, t
             return entry.time_ms > time_ms and (time_in(listing.open(entry).times, revision) or 0) > time_ms
         return False
 
-    def is_sound(entry: Entry) -> bool:
+    def is_intact(entry: Entry) -> bool:
         with suppress(DamagedSegment):
             listing.open(entry).check()
             return True
@@ -151,8 +151,8 @@ def _damaged_and_disputed(listing: Listing, timeline: Timeline, revision: int, t
 
     holding = [each for each in timeline.changes if each.first_revision <= revision <= each.last_revision]
     later = [each for each in holding if is_later(each)]
-    damaged = [each for each in holding if later and each not in later and not is_sound(each)]
-    return damaged if damaged and any(map(is_sound, later)) else []
+    damaged = [each for each in holding if later and each not in later and not is_intact(each)]
+    return damaged if damaged and any(map(is_intact, later)) else []
 
 
 def auth_mark(listing: Listing, line: Line, revision: int, until_ms: int = 0) -> AuthMark | None:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, BinaryIO, Final, NamedTuple
 from actcd.archive.errors import ArchiveError, DamagedSegment
 from actcd.archive.format.base import auth_version_in
 from actcd.archive.format.catalog import AUTH, NotCovered, Timeline
-from actcd.archive.format.joins import sound_cover
+from actcd.archive.format.joins import intact_cover
 from actcd.archive.format.layout import AUTH_BUCKETS, UNREADABLE_AUTH
 from actcd.archive.moments import show_moment
 from actcd.archive.reading.copies import Copies
@@ -77,7 +77,7 @@ def _prepare(archive: Archive, point: Point, copies: Copies, progress: Progress)
     timeline = archive.timeline(point.timeline)
     faults: dict[Entry, str] = {}
     try:
-        cover = sound_cover(timeline, point.revision, copies.segment, faults)
+        cover = intact_cover(timeline, point.revision, copies.segment, faults)
     except NotCovered as error:
         if not faults:
             raise
@@ -126,11 +126,11 @@ def _auth(archive: Archive, timeline: Timeline, point: Point, copies: Copies) ->
     return {}, damage
 
 
-def _last_before(archive: Archive, sound: Timeline, point: Point) -> str:
-    before = [min(last, point.revision) for first, last in sound.spans if first <= point.revision]
+def _last_before(archive: Archive, intact: Timeline, point: Point) -> str:
+    before = [min(last, point.revision) for first, last in intact.spans if first <= point.revision]
     if not before:
         return "the archive has no earlier state"
-    time_ms = archive.time_ms(sound, before[-1])
+    time_ms = archive.time_ms(intact, before[-1])
     made = f" of {show_moment(time_ms)}" if time_ms else ""
     return f"the last state before that is revision {before[-1]}{made}: restore it with --revision {before[-1]}"
 

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from actcd.archive.errors import ArchiveError, BrokenTimeline, DamagedSegment, MissingKey, ObjectsError
 from actcd.archive.format.catalog import NotCovered, Timeline
-from actcd.archive.format.joins import sound_cover
+from actcd.archive.format.joins import intact_cover
 from actcd.archive.reading.points import missing
 from actcd.archive.reading.state import State
 from actcd.archive.timelines.upkeep import superseded
@@ -90,7 +90,7 @@ def _wrong_states(timeline: Timeline, base: Entry, copies: Copies) -> Iterator[s
             yield from _wrong(State(checkpoint.revision, segment), checkpoint, base.path)
             faults: dict[Entry, str] = {}
             try:
-                cover = sound_cover(before, checkpoint.revision, segment_of, faults)
+                cover = intact_cover(before, checkpoint.revision, segment_of, faults)
             except BrokenTimeline as error:
                 yield str(error)
                 continue

@@ -57,7 +57,7 @@ def read_identity(objects: Objects) -> Identity:
     return identity
 
 
-def claim(objects: Objects, cluster_id: int, created: str, *, may_create: bool = True) -> bool:
+def ensure_archive(objects: Objects, cluster_id: int, created: str, *, may_create: bool = True) -> bool:
     """Create an archive for this cluster unless there is one. Return whether it is new.
 
     Raises Refused if it belongs to an unrelated cluster. Unless it *may_create* one, NoSuchObject is raised.
@@ -71,7 +71,7 @@ def claim(objects: Objects, cluster_id: int, created: str, *, may_create: bool =
         try:
             objects.put_new(IDENTITY, new.encode())
         except ObjectExists:  # another writer was faster
-            return claim(objects, cluster_id, created)
+            return ensure_archive(objects, cluster_id, created)
         return True
     if not are_related(found.owner_id, cluster_id):
         raise Refused(
@@ -82,21 +82,21 @@ def claim(objects: Objects, cluster_id: int, created: str, *, may_create: bool =
     return False
 
 
-def keep_claim(objects: Objects, cluster_id: int, now_ms: int, *, is_first: bool = False) -> bool:
-    """Like `claim`, for a writer. A missing object is written again, because expiry rules remove it first.
+def keep_archive(objects: Objects, cluster_id: int, now_ms: int, *, is_first: bool = False) -> bool:
+    """Like `ensure_archive`, for a writer. A missing object is written again, because expiry rules remove it first.
 
     Raises NoSuchObject if all bases are gone as well, unless this *is_first* attempt: a share may have been unmounted.
     """
     created = datetime.fromtimestamp(now_ms // 1000, UTC).isoformat()
     try:
-        return claim(objects, cluster_id, created, may_create=is_first)
+        return ensure_archive(objects, cluster_id, created, may_create=is_first)
     except NoSuchObject:
         if not any(each.bases for each in Catalog.of(objects.list()).timelines):
             raise NoSuchObject(
                 f"{objects.url} has lost its {IDENTITY} and all bases: bring them back, or restart the writer for a "
                 "new archive"
             ) from None
-        return claim(objects, cluster_id, created)
+        return ensure_archive(objects, cluster_id, created)
 
 
 def set_owner(objects: Objects, lines: Sequence[Line], cluster_id: int) -> None:

@@ -8,7 +8,7 @@ from actcd.archive.errors import OtherHistory
 from actcd.archive.format.catalog import Catalog
 from actcd.archive.format.encryption import Recipients
 from actcd.archive.format.layout import Stamp
-from actcd.archive.timelines.identity import claim
+from actcd.archive.timelines.identity import ensure_archive
 from actcd.archive.timelines.lineage import lines_of
 from actcd.archive.writing.recognition import check_encryption, check_position, find_timeline
 from actcd.archive.writing.snapshots import SegmentMaker
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 def add_base(source: Source, objects: Objects, options: Options, wall_ms: Callable[[], int]) -> Entry:
     """Write a base to the timeline of the store. Raises ArchiveError, EtcdError and OSError."""
     recipients = Recipients(options.encrypt_to) if options.encrypt_to else None
-    claim(objects, cluster_and_revision(source)[0], "", may_create=False)
+    ensure_archive(objects, cluster_and_revision(source)[0], "", may_create=False)
     try:
         tip = find_timeline(source, objects, lines_of(objects, Catalog.of(objects.list())))
     except OtherHistory as error:

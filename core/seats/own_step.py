@@ -251,10 +251,10 @@ def _found(own: Report, survey: Survey, earlier: Survey | None, policy: Policy) 
         earlier is None
         or earlier.listed != survey.listed
         or _obstacles(earlier)
-        or _tickets(earlier) != _tickets(survey)
+        or _future_ids(earlier) != _future_ids(survey)
     ):
         return Wait("a second answer of all seats")
-    founders = _tickets(survey)
+    founders = _future_ids(survey)
     return Begin(own.id, cluster_id_of(member.id for member in founders), founders, is_founder=True)
 
 
@@ -267,7 +267,7 @@ def _obstacles(survey: Survey) -> list[str]:
     return [text for text in found if text]
 
 
-def _tickets(survey: Survey) -> tuple[Member, ...]:
+def _future_ids(survey: Survey) -> tuple[Member, ...]:
     reports = [(seat, survey.report(seat)) for seat in survey.listed]
     return tuple(sorted(Member(each.id, (seat.url,), name=seat.name) for seat, each in reports if each is not None))
 
@@ -284,7 +284,7 @@ def _leave(own: Report, survey: Survey, earlier: Survey | None) -> Become | Move
         return Become(State.DAMAGED, "its hash differs from that of a majority")
     # The earlier survey decides, because its answers are older than *own*. With newer ones, this seat might have
     # received data after its own report, just before the others lost theirs.
-    if own.is_blank and earlier is not None and _is_stranded(own, earlier):
+    if own.is_blank and earlier is not None and _cannot_elect(own, earlier):
         return MoveAside("its cluster had no data yet, and can never get a majority")
     return None
 
@@ -329,7 +329,7 @@ def _is_credible(own: Report, leader: Report, survey: Survey) -> bool:
     return is_removal_credible([member.id for member in own.voters], lost)
 
 
-def _is_stranded(own: Report, survey: Survey) -> bool:
+def _cannot_elect(own: Report, survey: Survey) -> bool:
     """Return whether so many seats of *own*'s cluster have other occupants that it cannot elect a leader."""
     if not own.log.last:
         return _are_others_empty(own, survey)
@@ -359,7 +359,7 @@ def _start_anew(own: Report, survey: Survey, policy: Policy) -> Become | MoveAsi
     if leader is None:
         return Wait("a leader of its cluster")
     if own.state is State.REMOVED and (member := leader.member(own.id)) and member.name in {"", own.name}:
-        return Become(State.MEMBER)  # a forced member had claimed the removal
+        return Become(State.MEMBER)  # a forced member had reported the removal
     if own.name not in {seat.name for seat in leader.listed}:
         return Wait(f"a place in the list of the leader {leader.name}")
     is_removed = own.id in leader.removed if own.id else all(member.name != own.name for member in leader.members)

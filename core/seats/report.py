@@ -59,7 +59,7 @@ class Report(NamedTuple):
     """Its list, sorted by name."""
     state: State
     id: MemberId
-    """The member's id; 0 if damage has destroyed it. An empty seat reports its ticket: its future, random id."""
+    """The member's id; 0 if damage has destroyed it. An empty seat reports the random id of its future member."""
     release: str
     """The release of etcd that it reports to clients."""
     cluster_id: int = 0

@@ -50,7 +50,7 @@ class Founder(NamedTuple):
                 return None
         if self.config.seats.found_cluster == "never":
             raise BootstrapError(NEVER_FOUNDS)
-        if former_id := self._former_id(()):  # alone, because the id of several founders follows from their tickets
+        if former_id := self._former_id(()):  # alone, because several founders derive the id from their future ids
             return begin._replace(cluster_id=successor_id(former_id, SystemRandom()), members=(first,))
         return begin
 

@@ -1,6 +1,6 @@
 """The life of a seat: as a member, or in the lobby, again and again until the process is stopped.
 
-Each stay has its own actors. Data is created or moved only while no member runs.
+Each run, as a member or in the lobby, has its own actors. Data is created or moved only while no member runs.
 """
 
 from __future__ import annotations
@@ -67,8 +67,8 @@ class _Damaged(Exception):
     """An actor has crashed because the data is damaged."""
 
 
-class _Stay(ThreadActorSystem):
-    """The actors of one stay, and the address for their messages to the process."""
+class _ActorRun(ThreadActorSystem):
+    """The actors of one run, and the address for their messages to the process."""
 
     def __init__(self, config: Config, extensions: Sequence[Extension], logger: structlog.stdlib.BoundLogger) -> None:
         super().__init__(logger)
@@ -144,7 +144,7 @@ class SeatProcess:
                 with named_files():
                     own = self._next(own)
             except DataDirectoryError:
-                if not self._folder.is_held:  # a command may take the lock between two stays
+                if not self._folder.is_held:  # a command may take the lock between two runs
                     raise
 
     def _next(self, own: Report | None) -> Report | None:
@@ -208,7 +208,7 @@ class SeatProcess:
         own = Report(config.member.name, (), state, NOBODY, release, note=note, process_id=self._process_id)
         own = own._replace(version=VERSION, commit=COMMIT)
         if state is State.EMPTY:
-            # A ticket is never stored, so no copy of a disk can start an id a second time.
+            # The future id is never stored, so no copy of a disk can start an id a second time.
             return own._replace(id=random_id())
         restored = provisional_cluster(folder) if state is State.STARTING else None
         return own._replace(
@@ -219,35 +219,35 @@ class SeatProcess:
             source=folder.source,
         )
 
-    def _env(self, own: Report, stay: _Stay, begin: Begin | None = None) -> SeatEnv:
+    def _env(self, own: Report, run: _ActorRun, begin: Begin | None = None) -> SeatEnv:
         seats, was_rebuilt = self._config.seats, self._folder.was_rebuilt(SYSTEM_CLOCK.wall_s())
         policy = policy_of(seats, was_rebuilt=was_rebuilt, may_restore=bool(self._extensions))
-        return SeatEnv(own._replace(listed=seats.members, waiting=""), policy, stay, begin, self._folder.free_bytes)
+        return SeatEnv(own._replace(listed=seats.members, waiting=""), policy, run, begin, self._folder.free_bytes)
 
     @contextmanager
-    def _stay(self, *, is_held: bool = False) -> Iterator[tuple[_Stay, ConfigFile | None]]:
+    def _actor_run(self, *, is_held: bool = False) -> Iterator[tuple[_ActorRun, ConfigFile | None]]:
         """Provide the host of the next actors, which a signal wakes, and the beginning or the end of a hold."""
-        stay, left = _Stay(self._config, self._extensions, self._logger), threading.Event()
+        run, left = _ActorRun(self._config, self._extensions, self._logger), threading.Event()
 
         def watch_hold() -> None:
             while not left.wait(HOLD_POLL_S):
                 if self._folder.is_held != is_held or (not is_held and self._folder.recovered.exists()):
-                    stay.end()
+                    run.end()
 
         file = self._file and self._file._replace(
             loaded=self._file.loaded._replace(config=self._config), extensions=self._extensions
         )
         threading.Thread(target=watch_hold, name="Hold", daemon=True).start()
-        self._stop.wakes(stay)
+        self._stop.wakes(run)
         try:
-            yield stay, file
+            yield run, file
         finally:
             left.set()
-            self._config, self._extensions, self._reload = stay.config, stay.extensions, lambda: None
+            self._config, self._extensions, self._reload = run.config, run.extensions, lambda: None
 
     @contextmanager
     def _lobby(self, own: Report) -> Iterator[_Step | None]:
-        """Wait in the lobby for SeatActor's next step, or for another end of the stay. Leave it after this context."""
+        """Wait in the lobby for SeatActor's next step, or for another end of the run. Leave it after this context."""
         if own.state in {State.EMPTY, State.HELD}:
             self._logger.info("this seat is not a member", state=own.state.value)
         elif own.state is not State.STARTING or own.note:
@@ -255,13 +255,13 @@ class SeatProcess:
                 "this member stops serving, and keeps its data", state=own.state.value, reason=own.note
             )
         with (
-            self._stay(is_held=own.state is State.HELD) as (stay, file),
-            lobby(self._config, self._env(own, stay), file, stay, self._logger) as reloader,
+            self._actor_run(is_held=own.state is State.HELD) as (run, file),
+            lobby(self._config, self._env(own, run), file, run, self._logger) as reloader,
         ):
             if reloader is not None:
                 self._reload = lambda: reloader.tell(ReloadNow())
-            stay.wait()
-            yield None if stay.decided is None or self._stop.came() else stay.decided.step
+            run.wait()
+            yield None if run.decided is None or self._stop.came() else run.decided.step
 
     def _move_aside(self, own: Report, reason: str) -> None:
         if own.state is State.DAMAGED:
@@ -274,11 +274,11 @@ class SeatProcess:
 
     def _serve(self, begin: Begin | None) -> Report | None:
         """Run the member. Return the report of this seat if it must not start again."""
-        with self._stay() as (stay, file):
-            seat = self._env(self._report(State.MEMBER), stay, begin)
+        with self._actor_run() as (run, file):
+            seat = self._env(self._report(State.MEMBER), run, begin)
             try:
                 member = launch(
-                    self._config, self._logger, stay, self._stop.came, self._injector, self._extensions, file, seat
+                    self._config, self._logger, run, self._stop.came, self._injector, self._extensions, file, seat
                 )
             except Renamed as error:  # the leader removes that member, which is silent and not listed
                 member_id, cluster_id = MemberId(error.metadata.node_id), error.metadata.cluster_id
@@ -292,10 +292,10 @@ class SeatProcess:
                 self._folder.keep_seat(Seat(seat.own.name, str(self._config.clustering.initial_advertise_peer_urls[0])))
             own = seat.own._replace(id=member.member_id, cluster_id=member.cluster_id)
             try:
-                self._run_member(member, stay)
+                self._run_member(member, run)
             except (*REFUSALS, _Damaged) as error:
                 return self._damaged(error)._replace(id=own.id, cluster_id=own.cluster_id)
-        match stay.decided and stay.decided.step:
+        match run.decided and run.decided.step:
             case Become(state, note):
                 self._remember(state, note)
                 return own._replace(state=state, note=note)
@@ -303,16 +303,16 @@ class SeatProcess:
                 with closing(take(self._folder.path, self._folder.wal, self._logger)):
                     self._move_aside(own, reason)
                 return None
-        return own._replace(state=State.REMOVED) if stay.retired else None
+        return own._replace(state=State.REMOVED) if run.retired else None
 
-    def _run_member(self, member: RunningMember, stay: _Stay) -> None:
+    def _run_member(self, member: RunningMember, run: _ActorRun) -> None:
         try:
             try:
-                if member.open(lambda: self._stop.came() or stay.is_over):
+                if member.open(lambda: self._stop.came() or run.is_over):
                     notify_ready(self._logger)
-                stay.wait()
+                run.wait()
             finally:
-                stay.exit_if_crashed()
+                run.exit_if_crashed()
                 if self._stop.came():
                     notify_stopping(self._logger)
                 member.stop(signal=self._stop.name)

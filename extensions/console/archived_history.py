@@ -29,11 +29,12 @@ class ArchivedHistory(NamedTuple):
 def read_history(token: int, url: str, timeline: int, cluster_id: int, key: bytes, before: int) -> ArchivedHistory:
     """Return the changes of *key* before a revision (0: the latest ones). Blocks on the folder or bucket."""
     from actcd.archive.reading.archive import Archive
-    from actcd.archive.timelines.identity import claim  # most members have no archive
+    from actcd.archive.timelines.identity import ensure_archive  # most members have no archive
 
     try:
         archive = Archive(url, timeline=timeline)
-        claim(archive.objects, cluster_id, "", may_create=False)  # this cluster's roles do not apply to another's keys
+        # This cluster's roles do not apply to another's keys.
+        ensure_archive(archive.objects, cluster_id, "", may_create=False)
         found = list(islice(archive.history_before(key, before), CHANGES_MAX + 1))
     except ArchiveError as error:
         return ArchivedHistory(token, error=str(error))

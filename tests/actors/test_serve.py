@@ -260,7 +260,7 @@ def test_connections_are_accepted_when_the_member_is_ready(listener: Listener) -
 
 
 def test_an_engine_that_cannot_start_is_fatal() -> None:
-    """A member that claims to be ready but accepts no connection is useless."""
+    """A member that reports to be ready but accepts no connection is useless."""
     listener = Listener(fail_on="start")
     with pytest.raises(OSError, match="start"):
         listener.tell(StartServing())

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final, final
 from actcd.archive.errors import ArchiveError, ObjectExists, ObjectsError, OtherHistory
 from actcd.archive.format.catalog import Catalog, Timeline, changes_from
 from actcd.archive.format.joins import check_last_overlap
-from actcd.archive.timelines.identity import keep_claim
+from actcd.archive.timelines.identity import keep_archive
 from actcd.archive.timelines.lineage import Line, lines_of
 from actcd.archive.timelines.origin import origin_path
 from actcd.archive.timelines.writer_lock import RENEW_S, STALE_S, Progress, WriterLock, read_claim
@@ -149,7 +149,7 @@ class LockActor(Job):
         """Find the timeline of the store, and take its lock if that is free."""
         world, objects, before, self._tip = self.world, self.world.objects, self._tip, None
         cluster_id, _ = cluster_and_revision(world.source)
-        if keep_claim(objects, cluster_id, world.clocks().wall_ms, is_first=not self._cluster_id):
+        if keep_archive(objects, cluster_id, world.clocks().wall_ms, is_first=not self._cluster_id):
             world.logger.info("created an archive", url=objects.url, cluster_id=f"{cluster_id:x}")
         self._cluster_id = cluster_id
         lines = lines_of(objects, Catalog.of(objects.list()))

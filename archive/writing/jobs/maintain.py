@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Final, final
 from actcd.archive.errors import DamagedSegment, Denied
 from actcd.archive.format.base import auth_version_in
 from actcd.archive.format.catalog import AUTH, BASE, Catalog, NotCovered, Timeline, changes_from
-from actcd.archive.format.joins import agree, check, sound_cover
+from actcd.archive.format.joins import agree, check, intact_cover
 from actcd.archive.timelines import upkeep
 from actcd.archive.timelines.addresses import keep_peer_urls
-from actcd.archive.timelines.identity import keep_claim, set_owner
+from actcd.archive.timelines.identity import keep_archive, set_owner
 from actcd.archive.timelines.lineage import candidates, lines_of
 from actcd.archive.timelines.origin import keep_origin, read_origin
 from actcd.archive.timelines.writer_lock import read_claim
@@ -67,7 +67,7 @@ class UpkeepActor(Job):
         self._first_revision = 0
         """Changes before this revision are no longer listed: they are merged, and the last state does not need them."""
         self._read: dict[Entry, Segment] = {}
-        """Segments that were read back and are sound, the least recently read first."""
+        """Segments that were read back and are intact, the least recently read first."""
         self._reread_bytes = 0
         self._damaged: dict[Entry, str] = {}
         self._replaced: set[Entry] = set()
@@ -102,7 +102,7 @@ class UpkeepActor(Job):
             self.tell(CheckDue())
             return None
         world = self.world
-        if keep_claim(world.objects, self._cluster_id, order.time_ms):
+        if keep_archive(world.objects, self._cluster_id, order.time_ms):
             world.logger.warning("wrote the missing archive.json again", url=world.objects.url)
         self._origin = keep_origin(world.objects, self._timeline, self._origin)  # before the check, which can fail
         timeline = self._list(self._timeline, self._first_revision)
@@ -110,12 +110,12 @@ class UpkeepActor(Job):
         keep_peer_urls(world.objects, self._timeline, peer_urls(world.source))
         self._check_default()
         self._revision = max(self._revision, order.revision)
-        sound = timeline.without(self._damaged)
-        for group in upkeep.merges(sound, order.time_ms):
+        intact = timeline.without(self._damaged)
+        for group in upkeep.merges(intact, order.time_ms):
             self._merge(group)
         # If two stores have written, the wider segment may be that of the other one.
-        needed = set(cover.changes if cover else sound.changes)
-        self._delete({entry: wider for entry, wider in upkeep.superseded(sound).items() if entry not in needed})
+        needed = set(cover.changes if cover else intact.changes)
+        self._delete({entry: wider for entry, wider in upkeep.superseded(intact).items() if entry not in needed})
         self._forget(timeline, cover, order.time_ms)
         self._has_worked = True
         return ROUND_S
@@ -147,7 +147,7 @@ class UpkeepActor(Job):
         faults = dict(self._damaged)
         revision = max(order.revision, timeline.last_revision)
         try:
-            cover = sound_cover(timeline, revision, self._segment, faults)
+            cover = intact_cover(timeline, revision, self._segment, faults)
         except NotCovered as error:
             self._first_revision = 0
             self.tell(Checked(f"the last state cannot be restored: {next(iter(faults.values()), error)}", "", 0, False))
@@ -240,7 +240,7 @@ class UpkeepActor(Job):
                 self._damaged = {entry: fault for entry, fault in self._damaged.items() if entry.path != path}
 
     def _delete(self, superseded: dict[Entry, Entry]) -> None:
-        """Delete segments that were superseded a round ago, if their replacements are sound and of the same store."""
+        """Delete segments that were superseded a round ago, if their replacements are intact and of the same store."""
         due, self._replaced = sorted(superseded.keys() & self._replaced), set(superseded)
         if self._denied_s is not None and self.world.now_s() - self._denied_s < _DENIED_S:
             return

@@ -236,6 +236,6 @@ class Checked(NamedTuple):
 
 
 class Doubted(NamedTuple):
-    """Why a restore without --timeline does not take this timeline; empty if it does again."""
+    """Restores now need --timeline, for this reason. An empty reason clears the warning."""
 
     reason: str

@@ -11,7 +11,7 @@ from actcd import Client
 from actcd.archive.buckets.objects import Folder
 from actcd.archive.format.base import auth_version_of
 from actcd.archive.format.catalog import Catalog
-from actcd.archive.timelines.identity import claim
+from actcd.archive.timelines.identity import ensure_archive
 from actcd.proto import rpc_pb2 as rpc
 from tests.e2e.client import connect
 from tests.e2e.harness import wait_for
@@ -68,7 +68,7 @@ def test_the_console_shows_archived_keys_to_users_who_can_read_them(make_server,
 
 def test_the_log_says_that_the_archive_is_that_of_another_cluster(make_server, tmp_path):
     objects = Folder(tmp_path / "archive")
-    claim(objects, 7, "2024")
+    ensure_archive(objects, 7, "2024")
     server = make_server(settings=settings(objects))
     wait_for(lambda: "is the archive of cluster 7" in server.log_path.read_text(), WAIT_S, "the reason is logged")
     assert [path for path, _ in objects.list()] == ["archive.json"]

@@ -37,7 +37,7 @@ def empty(server):
     server.start()
 
 
-def test_the_base_of_a_store_that_is_compacted_at_its_last_revision_is_sound(make_server, objects):
+def test_the_base_of_a_store_that_is_compacted_at_its_last_revision_is_intact(make_server, objects):
     server = make_server(actcd())
     with Client(server.endpoint) as client:
         revision = [client.put("color", number) for number in range(5)][-1]

@@ -244,7 +244,7 @@ def test_a_renamed_seat_joins_by_itself(seats):
     assert seats.values("d") == values
 
 
-def test_a_copy_of_a_diverged_leader_does_not_outvote_the_sound_member(seats):
+def test_a_copy_of_a_diverged_leader_does_not_outvote_the_intact_member(seats):
     """41."""
     seats.settings["feature-gates"] = "InitialCorruptCheck=false"
     seats.found("abc")

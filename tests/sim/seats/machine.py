@@ -90,7 +90,7 @@ class Machine:
         self._world, self._schedule = world, world.schedule
         self._random = Random(f"machine {number} {world.seed}")
         self._lobby = None
-        self._stay = 0
+        self._run_number = 0
 
     @property
     def policy(self):
@@ -101,10 +101,10 @@ class Machine:
         return self.disk is not None and self.disk.running
 
     def report(self, state, note="", member_id=0, cluster_id=0):
-        member_id = self.ticket() if state is State.EMPTY else member_id
+        member_id = self.future_id() if state is State.EMPTY else member_id
         return Report(self.name, self.settings.members, state, member_id, SERVER_VERSION, cluster_id, note)
 
-    def ticket(self):
+    def future_id(self):
         return self._random.randrange(1, 1 << 64)
 
     def edit(self, listed):
@@ -120,7 +120,7 @@ class Machine:
 
     def stop(self, *, power=False):
         self.is_up = False
-        self._end_stay(power=power)
+        self._end_run(power=power)
 
     def fall(self, *, power):
         """Crash, and start again after a while."""
@@ -129,15 +129,15 @@ class Machine:
 
     def soon(self, act):
         """Call *act* when the main thread gets to it, unless this stay has ended by then."""
-        stay = self._stay
-        self._schedule.after(self._random.uniform(0.0, 0.4), lambda: act() if stay == self._stay else None)
+        run_number = self._run_number
+        self._schedule.after(self._random.uniform(0.0, 0.4), lambda: act() if run_number == self._run_number else None)
 
     def inbox(self):
         return _Inbox(lambda message: self.soon(lambda: self._take(message)) if isinstance(message, Decided) else None)
 
     def wait(self, state, note="", member_id=0, cluster_id=0):
         """Enter the lobby."""
-        self._end_stay()
+        self._end_run()
         self.state = state
         self._schedule.note(self.name, f"is {state.value} {note}")
         clock = SimClock(self._schedule, 1.0, self._random.uniform(0.0, 100.0))
@@ -157,8 +157,8 @@ class Machine:
         ticker.listen(actor)
         ticker.start()
 
-    def _end_stay(self, *, power=False):
-        self._stay += 1
+    def _end_run(self, *, power=False):
+        self._run_number += 1
         self.reporter = None
         if self._lobby is not None:
             self._lobby.end()
@@ -176,7 +176,7 @@ class Machine:
             self.wait(State.STARTING, cluster_id=disk.cluster_id)
 
     def _serve(self):
-        self._end_stay()
+        self._end_run()
         self.state, disk = State.MEMBER, self.disk
         is_new = disk.begin is not None
         if self._world.has_faults and self._random.random() < 0.15:
@@ -195,7 +195,7 @@ class Machine:
             self.fall(power=False)
 
     def _take(self, decided):
-        self._end_stay()
+        self._end_run()
         self._schedule.note(self.name, f"decides {type(decided.step).__name__}")
         match decided.step:
             case Begin() as begin:

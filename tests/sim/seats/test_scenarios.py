@@ -230,8 +230,8 @@ def test_random_faults(seed):
 
 
 def test_detects_an_id_that_starts_twice(monkeypatch):
-    """The planted bug: tickets follow from the name, like etcd's ids."""
-    monkeypatch.setattr(Machine, "ticket", lambda machine: machine.number)
+    """The planted bug: future ids follow from the name, like etcd's ids."""
+    monkeypatch.setattr(Machine, "future_id", lambda machine: machine.number)
     world = founded()
     world.wipe(2)
     with pytest.raises(Failure, match="a second time"):

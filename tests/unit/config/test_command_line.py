@@ -50,7 +50,7 @@ def test_version(arguments: list[str]) -> None:
     assert parse(arguments, {}, MACHINE) == ShowVersion()
 
 
-def test_version_needs_a_sound_command_line() -> None:
+def test_version_needs_a_valid_command_line() -> None:
     """As in etcd, invalid flags are reported first, and --version=false starts the server."""
     assert isinstance(parse(["--version", "--nope"], {}, MACHINE), Refused)
     assert isinstance(parse(["--version=false"], {}, MACHINE), RunServer)

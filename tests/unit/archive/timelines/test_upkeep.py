@@ -13,7 +13,7 @@ from actcd.archive.format.catalog import BASE, CHANGES, Entry, Timeline
 from actcd.archive.format.layout import ClockJump, LateChanges, Lease
 from actcd.archive.format.segment import Segment
 from actcd.archive.format.segment_writer import SegmentWriter
-from actcd.archive.timelines.identity import Refused, claim, read_identity
+from actcd.archive.timelines.identity import Refused, ensure_archive, read_identity
 from actcd.archive.timelines.upkeep import (
     GROWTH_BYTES_MIN,
     HOUR_MS,
@@ -112,19 +112,19 @@ def objects():
 
 def test_an_archive_belongs_to_one_cluster(objects):
     with pytest.raises(NoSuchObject):
-        claim(objects, 0xABC, "2026", may_create=False)
-    assert claim(objects, 0xABC, "2026")
-    assert not claim(objects, 0xABC, "2027")
+        ensure_archive(objects, 0xABC, "2026", may_create=False)
+    assert ensure_archive(objects, 0xABC, "2026")
+    assert not ensure_archive(objects, 0xABC, "2027")
     assert read_identity(objects) == (1, "abc", "2026")
     with pytest.raises(Refused, match="archive of cluster abc, and this is cluster def: choose another"):
-        claim(objects, 0xDEF, "2027")
+        ensure_archive(objects, 0xDEF, "2027")
 
 
 @pytest.mark.parametrize("data", [b"", b"[]", b'{"format": "x"}', b'{"format": 2, "cluster_id": "1", "created": ""}'])
 def test_an_unknown_archive_is_not_touched(objects, data):
     objects.put("archive.json", data)
     with pytest.raises(Refused, match=r"is damaged or not that|use a newer version"):
-        claim(objects, 1, "2026")
+        ensure_archive(objects, 1, "2026")
     assert objects.get("archive.json") == data
 
 

@@ -72,7 +72,7 @@ class Scene:
         self.memory.keep_hashes({ord(name): made for name, made in by_name.items()}, self.now_s, is_complete=True)
 
 
-def test_founding_needs_two_rounds_with_the_same_tickets():
+def test_founding_needs_two_rounds_with_the_same_future_ids():
     scene = Scene(voters="")
     earlier = scene.survey
     assert isinstance(scene.own("a"), Wait)
@@ -85,7 +85,7 @@ def test_founding_needs_two_rounds_with_the_same_tickets():
 
 
 @pytest.mark.parametrize("fields", [{"state": State.MEMBER}, {"listed": (seat("b"),)}], ids=["data", "another list"])
-def test_founding_waits_if_the_earlier_round_had_an_obstacle_and_the_same_tickets(fields):
+def test_founding_waits_if_the_earlier_round_had_an_obstacle_and_the_same_future_ids(fields):
     scene, earlier = Scene(voters=""), Scene(voters="")
     earlier.change("b", **fields)
     assert scene.own("a", earlier.survey) == Wait("a second answer of all seats")
