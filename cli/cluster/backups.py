@@ -103,7 +103,8 @@ def read_backup(given: Invocation, config: Config, seated: Predecessor, folder: 
     source_id = (origin and origin.cluster_id) or owner_id  # a restore or an adoption changes the id
     warn_if_foreign("the archive", source_id, own)
     known = f"{source_id:x}" if source_id else "not recorded"
-    text = f"the archive {archive.objects.url} (cluster {known}, {described(plan.point)})"
+    place = Path(local).absolute() if local else archive.objects.url
+    text = f"the archive {place} (cluster {known}, {described(plan.point)})"
     return Backup(snapshot, text, is_checked=True, cluster=cluster, warnings=tuple(warnings))
 
 

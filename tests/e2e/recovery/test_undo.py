@@ -4,9 +4,10 @@ import asyncio
 import shlex
 import signal
 import threading
-from contextlib import closing
+from contextlib import chdir, closing
 from datetime import UTC, datetime
 from http.client import HTTPConnection
+from pathlib import Path
 
 import pytest
 
@@ -103,7 +104,8 @@ def test_a_copy_to_staging_warns_and_all_members_log_its_source_and_ask_for_no_p
     wait_until_archived(seats, "order", 1)
     production = seats.status()["clusterID"]
     source = f"the archive {archive} (cluster {production}, revision 2 of "
-    own = seats["p"].command("restore", archive).stdout
+    with chdir(Path(archive).parent):
+        own = seats["p"].command("restore", Path(archive).name).stdout
     assert (source in own, "another cluster" in own) == (True, False), own
     (tmp_path / "staging").mkdir()
     with closing(Seats(tmp_path / "staging")) as staging:
