@@ -22,7 +22,7 @@ from actcd.cli.archive.common import (
     reported,
     time_in,
 )
-from actcd.cli.archive.points import noted_point
+from actcd.cli.archive.points import noted_points
 from actcd.cli.archive.showing import (
     change_fields,
     change_line,
@@ -105,7 +105,7 @@ def _get(given: Invocation) -> None:
         raise CommandError("print-value-only is only for `--write-out=simple`", EXIT_BAD_ARGUMENTS)
     with reported():
         archive = opened(url, given)
-        point = noted_point(archive, moment(given))
+        (point,) = noted_points(archive, moment(given))
         if given[_PREFIX]:
             items = archive.range(key, at=point)
         else:
@@ -144,7 +144,7 @@ def _diff(given: Invocation) -> None:
     url, _ = place(given)
     with reported():
         archive = opened(url, given)
-        first, last = (noted_point(archive, _moment(given[option])) for option in (_FROM, _TO))
+        first, last = noted_points(archive, _moment(given[_FROM]), _moment(given[_TO]))
         found = archive.diff(first, last, given[_BELOW])
     if given[_TEXT_OR_JSON] == "json":
         put_json([{"before": item_fields(each.before), "after": item_fields(each.after)} for each in found])

@@ -9,7 +9,7 @@ from __future__ import annotations
 import sys
 import time
 from contextlib import suppress
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from actcd.archive.errors import NoSuchObject
 from actcd.archive.moments import show_moment
@@ -20,12 +20,15 @@ from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
 from actcd.core.membership.succession import are_related
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Iterator
 
     from actcd.archive.reading.archive import Archive, Moment
     from actcd.archive.reading.points import Point
     from actcd.archive.timelines.lineage import Line
     from actcd.cli.tools.commands import Invocation
+
+_WAIT_S_MAX: Final = 120.0
+"""Limit of the wait for a writer with a long `every-s`. It may be dead, and a restore is urgent."""
 
 
 def owner_of(archive: Archive) -> int:
@@ -51,35 +54,47 @@ def chosen_point(archive: Archive, given: Invocation, cluster_revision: int = 0)
             raise CommandError("--before-delete excludes --at and --revision", EXIT_BAD_ARGUMENTS)
         return _before_delete(archive, given, cluster_revision)
     at = moment(given)
-    if isinstance(at, int) and at <= cluster_revision:
-        _await_revision(archive, at)
-    while (point := archive.point(at)).revision < cluster_revision and (point.complete_ms or point.unsure_until):
-        if not _await_writer(archive, point.complete_ms):
+    if isinstance(at, int):
+        if at <= cluster_revision:
+            _await_revision(archive, at)
+    elif at and cluster_revision:
+        if archive.point(at).complete_ms:
+            _await_revision(archive, cluster_revision)
+        point = archive.point(at)
+        if point.revision < cluster_revision and (point.complete_ms or point.unsure_until):
             raise _refusal(given, point, _not_reached(point, cluster_revision), "state before that moment")
-    return noted_point(archive, point if at else None)
+    return noted_points(archive, at)[0]
 
 
-def noted_point(archive: Archive, at: Moment | None) -> Point:
-    """Return the state *at* a moment, or the last one. Print a note if the cluster may have had another state then."""
-    point = archive.point(at)
-    if at is None and _is_stale(complete_ms := archive.listing.line(point.timeline).complete_ms):
-        point = point._replace(complete_ms=complete_ms)
+def noted_points(archive: Archive, *moments: Moment | None) -> list[Point]:
+    """Return the state at each moment; None is the last one. Print a note if the cluster may have had another state."""
+    points = []
+    for at in moments:
+        point = archive.point(at)
+        if at is None and _age_s(line := archive.listing.line(point.timeline)) > STALE_S:
+            point = point._replace(complete_ms=line.complete_ms)
+        points.append(point)
+    for doubt in dict.fromkeys(doubt for point in points for doubt in _doubts(point)):
+        _note(doubt)
+    return points
+
+
+def _doubts(point: Point) -> Iterator[str]:
     if point.complete_ms:
-        _note(
+        yield (
             f"timeline {point.timeline} is known to be complete only until {show_moment(point.complete_ms)}. "
             "This is its last state: the cluster may have had later changes"
         )
     if point.clock_jump_ms:
-        _note(
+        yield (
             f"the writer's clock jumped by {point.clock_jump_ms / 1000:+.0f} s after revision {point.revision}, "
             "so times around it are inexact: prefer --revision"
         )
     if point.unsure_until:
-        _note(
+        yield (
             f"the archive was interrupted at that time: revisions {point.revision + 1} to {point.unsure_until} "
             "may have been made before, too"
         )
-    return point
 
 
 def _before_delete(archive: Archive, given: Invocation, cluster_revision: int) -> Point:
@@ -108,33 +123,31 @@ def _lack_after(line: Line, revision: int, cluster_revision: int) -> str:
     timeline = line.timeline
     if lost := [gap for gap in timeline.gaps if gap[0] > revision]:
         return f"timeline {line.number} lacks the revisions {lost[-1][0]} to {lost[-1][1]}"
-    if timeline.latest() < max(cluster_revision, timeline.last_revision):
-        last = max(cluster_revision, timeline.last_revision)
-        return f"timeline {line.number} lacks the newest changes, the revisions {timeline.latest() + 1} to {last}"
+    if timeline.latest() < (last := max(cluster_revision, timeline.last_revision)):
+        return f"timeline {line.number} lacks the newest changes, after revision {timeline.latest()} and up to {last}"
     if cluster_revision:
         return ""
     return f"timeline {line.number} is known to be complete only until {show_moment(line.complete_ms)}"
 
 
 def _await_revision(archive: Archive, revision: int) -> None:
-    """Wait while a writer is about to archive *revision*. One that has passed the present archives another store."""
-    asked_ms = time.time() * 1000
+    """Wait until the archive has *revision*, unless its writer is overdue."""
+    asked_ms, is_noted = time.time() * 1000, False
     while (line := archive.listing.candidates[-1]).timeline.last_revision < revision:
-        if line.complete_ms > asked_ms + STALE_S * 1000 or not _await_writer(archive, line.complete_ms):
+        interval_s = line.claim.within_s if line.claim and not line.claim.is_released else 0
+        left_s = min(max(interval_s, STALE_S), _WAIT_S_MAX) - _age_s(line)
+        # A writer that has passed the time of the request without this revision archives another store.
+        if left_s < 0 or line.complete_ms > asked_ms + STALE_S * 1000:
             return
+        if not is_noted:
+            _note(f"waiting for the writer to archive revision {revision}; the last is {line.timeline.last_revision}")
+            is_noted = True
+        time.sleep(1.0)
+        archive.listing.refresh()
 
 
-def _await_writer(archive: Archive, complete_ms: int) -> bool:
-    """List the archive again after a pause. Return False at once if no writer has advanced it lately."""
-    if _is_stale(complete_ms):
-        return False
-    time.sleep(1.0)
-    archive.listing.refresh()
-    return True
-
-
-def _is_stale(complete_ms: int) -> bool:
-    return time.time() > complete_ms / 1000 + STALE_S
+def _age_s(line: Line) -> float:
+    return time.time() - line.complete_ms / 1000
 
 
 def _not_reached(point: Point, cluster_revision: int) -> str:

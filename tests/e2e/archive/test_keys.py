@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import shlex
+import time
+from types import SimpleNamespace
 from typing import TYPE_CHECKING
 
 import pytest
 
 from actcd import Client
 from actcd.archive.buckets.objects import Folder
+from actcd.archive.timelines.writer_lock import Progress, WriterLock
+from actcd.cli.archive import points
 from actcd.cli.client import program
 from actcd.proto.rpc_pb2 import LeaseGrantRequest, StatusRequest
 from actcd.testing import Node
@@ -111,6 +115,29 @@ def test_a_moment_that_the_archive_may_lack_is_refused_with_a_command_that_works
         assert ("Nothing was changed" in refusal, node.dump()) == (True, {})
         assert program.run(shlex.split(refusal.splitlines()[-1])[1:], {}) == 0
         assert node.dump() == ({} if moment == "--at=now" else {"/k": "older"})
+
+
+@pytest.mark.parametrize("moment", ["--before-delete=/k", "--at=now", "--revision=4"])
+@pytest.mark.parametrize(("every_s", "age_s", "code"), [(60, 40, 0), (1, 40, 1), (3600, 200, 1)])
+def test_a_writer_is_awaited_with_a_note_until_it_is_overdue(
+    tmp_path, capsys, monkeypatch, moment, every_s, age_s, code
+):
+    with Node() as node:
+        source = archive_of(node, tmp_path)
+        for value in (b"older", b"newer"):
+            node.client.put("/k", value)
+            node.client.delete("/k")
+            source.write((b"/k", value))
+            source.write(deletes=[b"/k"])
+            if not source.archived:
+                source.save()
+        lock = WriterLock(source.objects, 1, "writer", "process", every_s)
+        lock.keep(0, Progress(3, int((time.time() - age_s) * 1000)))
+        monkeypatch.setattr(points, "time", SimpleNamespace(time=time.time, sleep=lambda _: source.save_changes()))
+        command = ["archive", "restore-keys", str(tmp_path), f"--endpoints={node.endpoint}", "--prefix=/", "--yes"]
+        assert program.run([*command, moment], {}) == code
+        assert ("note: waiting for the writer" in capsys.readouterr().err) == (code == 0)
+        assert node.dump() == ({} if code or moment == "--at=now" else {"/k": "newer"})
 
 
 def test_a_value_that_a_schema_refuses_is_listed_and_the_others_are_written(tmp_path, capsys):

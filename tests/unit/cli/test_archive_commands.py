@@ -207,6 +207,11 @@ def test_the_last_state_and_the_last_deletion_get_a_note_if_the_archive_has_ende
         assert f"complete only until {show_moment(time_of(8))}" in capsys.readouterr().err
 
 
+def test_a_diff_prints_the_same_note_only_once(source, tmp_path, capsys):
+    run("diff", tmp_path / "archive", "--from=now")
+    assert capsys.readouterr().err.count("complete only until") == 1
+
+
 def test_a_gap_after_the_last_archived_deletion_is_named(source, tmp_path, capsys):
     source.write((b"b", b"3"))
     source.write(deletes=[b"b"])
