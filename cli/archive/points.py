@@ -74,8 +74,8 @@ def noted_points(archive: Archive, *moments: Moment | None) -> list[Point]:
         if at is None and _age_s(line := archive.listing.line(point.timeline)) > STALE_S:
             point = point._replace(complete_ms=line.complete_ms)
         points.append(point)
-    for doubt in dict.fromkeys(doubt for point in points for doubt in _doubts(point)):
-        _note(doubt)
+    for uncertainty in dict.fromkeys(uncertainty for point in points for uncertainty in _doubts(point)):
+        _note(uncertainty)
     return points
 
 
@@ -111,10 +111,10 @@ def _before_delete(archive: Archive, given: Invocation, cluster_revision: int) -
         raise CommandError(f"the archive contains no deletion of {key!r}{hints and f': {hints}'}")
     point = archive.point(deleted - 1)
     if lack:
-        doubt = f"{key!r} may have been deleted again after revision {deleted}: {lack}"
+        uncertainty = f"{key!r} may have been deleted again after revision {deleted}: {lack}"
         if cluster_revision > deleted:
-            raise _refusal(given, point, doubt, "state before a deletion of that key")
-        _note(doubt)
+            raise _refusal(given, point, uncertainty, "state before a deletion of that key")
+        _note(uncertainty)
     return point
 
 
