@@ -80,10 +80,11 @@ class Machine:
         folders = dict.fromkeys(("/usr", "/bin", "/lib", "/lib64", "/etc/ssl", sys.base_prefix, sys.prefix, str(ROOT)))
         words = [*self._enter, "bwrap", "--unshare-user", "--unshare-uts", "--unshare-pid", "--as-pid-1"]
         words += [*self._identity, "--proc", "/proc", "--dev", "/dev", "--clearenv", "--chdir", "/", *options]
-        for folder in folders:
-            words += ["--ro-bind-try", folder, folder]
+        binds = [("--ro-bind-try", folder, folder) for folder in folders]
         for source, target, is_read_only in self.mounts:
-            words += ["--ro-bind" if is_read_only else "--bind", str(source), target]
+            binds.append(("--ro-bind" if is_read_only else "--bind", str(source), target))
+        for bind in sorted(binds, key=lambda it: it[2]):  # parents first, or /tmp would hide a checkout in it
+            words += bind
         for name, value in {"PATH": f"{Path(sys.executable).parent}:/usr/bin", **self.environment}.items():
             words += ["--setenv", name, value]
         return [*words, "--remount-ro", "/", "--", *command]
