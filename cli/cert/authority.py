@@ -46,6 +46,10 @@ class Authority:
         if not own:
             raise ValueError("the key does not belong to the certificate")
         self._certificate = own[0]
+        extensions = [it.value for it in self._certificate.extensions]
+        if any(isinstance(it, x509.BasicConstraints) and not it.ca for it in extensions):
+            raise ValueError("the certificate is not a CA's")
+        self.has_key_usage = any(isinstance(it, x509.KeyUsage) for it in extensions)
         self.until = self._certificate.not_valid_after_utc
 
     def sign(self, holder: Holder, key: bytes, days: int) -> bytes:

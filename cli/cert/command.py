@@ -49,26 +49,31 @@ def _run(given: Invocation) -> None:
     config = _config(given[CONFIG_FILE] or os.environ.get(variable_of(CONFIG_FILE.name), ""))
     members_names = config.security.peer_cert_allowed_cn or (MEMBERS_NAME,)
     users = [_user(name, members_names) for name in _listed(given[_USER])]
-    further = [_host(each) for each in (*_LOOPBACK, *_client_hosts(config), *_listed(given[_HOST]))]
     machines: dict[str, list[str]] = {}
     for seat in config.seats.members:
         machines.setdefault(_host(parse_url(seat.url).host), []).append(seat.name)
+    advertised = (_host(url.host) for url in config.clustering.advertise_client_urls if url.secure and not url.is_unix)
+    # A member's own file advertises its host, which the other machines must not get.
+    further = [*_LOOPBACK, *(it for it in advertised if it not in machines), *map(_host, _listed(given[_HOST]))]
     if not given[_DAYS]:
         raise BadArguments("--days must be at least 1")
 
-    folder = Folder(Path(given[_DIR]))
+    folder = Folder(Path(given[_DIR]), renews=given[_RENEW])
     further += folder.shared_hosts()
     lines = list(report.authority_lines(folder.own))
     for host, seats in machines.items():
         holder = Holder(members_names[0], list(dict.fromkeys((host, *further))))
-        files = folder.provide(f"{host.replace(':', '_')}/member", holder, given[_DAYS], renews=given[_RENEW])
+        files = folder.provide(f"{host.replace(':', '_')}/member", holder, given[_DAYS])
         lines += report.machine_lines(f"The machine {host} ({', '.join(seats)})", files, folder.own, config)
     for name in users:
-        files = folder.provide(f"users/{name}", Holder(name), given[_DAYS], renews=given[_RENEW])
+        files = folder.provide(f"users/{name}", Holder(name), given[_DAYS])
         lines += report.user_lines(name, files, folder.own)
     put_line("\n".join(map(printable, lines)))
     sys.stdout.flush()
-    for warning in report.warnings(config, folder, members_names[0]):
+    warnings = [*report.authority_warnings(folder, given[_DAYS]), *report.warnings(config, folder, members_names[0])]
+    if given[_RENEW] and (left_out := [name for name in folder.users() if name not in users]):
+        warnings.append(f"users' certificates are renewed only with --user. Not renewed: {', '.join(left_out)}")
+    for warning in warnings:
         sys.stderr.write(f"Warning: {printable(warning)}.\n")
 
 
@@ -85,13 +90,6 @@ def _config(path: str) -> Config:
     return config
 
 
-def _client_hosts(config: Config) -> list[str]:
-    """Return the hosts that the file advertises to clients. With the setting `name`, they are one member's own."""
-    is_shared = config.member.name not in {seat.name for seat in config.seats.members}
-    urls = config.clustering.advertise_client_urls if is_shared or len(config.seats.members) == 1 else ()
-    return [url.host for url in urls if url.secure and not url.is_unix]
-
-
 def _listed(text: str) -> list[str]:
     return list(dict.fromkeys(filter(None, map(str.strip, text.split(",")))))
 
@@ -99,7 +97,7 @@ def _listed(text: str) -> list[str]:
 def _host(text: str) -> str:
     """Return a host name or an address in the form that it has in a certificate."""
     try:
-        return str(ipaddress.ip_address(text.partition("%")[0]))
+        return str(ipaddress.ip_address(text.strip("[]").partition("%")[0]))
     except ValueError:
         name = text.lower().removesuffix(".")
     if not _HOST_NAME.fullmatch(name):

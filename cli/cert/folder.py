@@ -36,15 +36,19 @@ class Files(NamedTuple):
 class Folder:
     """The methods raise NotUsable and OSError."""
 
-    def __init__(self, path: Path) -> None:
-        """Read the CA in *path*, or create one if the folder has no certificates yet."""
+    def __init__(self, path: Path, *, renews: bool) -> None:
+        """Read the CA in *path*, or create one if the folder has no certificates yet. A renewal needs the old CA."""
+        self._renews = renews
         self._path = path
         certificate, key = path / "ca.pem", path / "ca.key"
         is_new = not any(map(os.path.lexists, (certificate, key, *path.glob("*/member.pem"))))
+        if is_new and renews:
+            raise NotUsable(f"{path} has no CA. To renew, give the folder of the cluster's CA with --dir")
         if is_new:
             private = new_key()
             _write(key, private, _PRIVATE)
-            _write(certificate, new_authority(private), _PUBLIC)
+            with _removed_on_failure(key):  # a key alone would block the next run
+                _write(certificate, new_authority(private), _PUBLIC)
         for missing in (each for each in (key, certificate) if not each.exists()):
             raise NotUsable(f"{missing} is missing. Put it back, or give another --dir for a new CA")
         with _content_of(certificate, key):
@@ -59,7 +63,11 @@ class Folder:
             with _content_of(certificate):
                 yield from holder_of(certificate.read_bytes()).hosts[1:]
 
-    def provide(self, stem: str, holder: Holder, days: int, *, renews: bool) -> Files:
+    def users(self) -> list[str]:
+        """Return the names of the users that have a certificate here."""
+        return sorted(it.name.removesuffix(".pem") for it in self._path.glob("users/*.pem"))
+
+    def provide(self, stem: str, holder: Holder, days: int) -> Files:
         """Sign STEM.pem for *holder*, unless it is valid already.
 
         A renewal keeps the key, so that only one file has to be replaced.
@@ -74,8 +82,10 @@ class Folder:
                 if not self.authority.has_signed(old):
                     raise NotUsable(f"{certificate} is not signed by {self.own.certificate}. Move it away, and repeat")
                 had, until = holder_of(old), validity_of(old)[1]
+                if not holder.hosts and holder.common_name != had.common_name:  # on macOS, Ann.pem is ann.pem
+                    raise NotUsable(f"{certificate} belongs to another user. Move it and its key away, and repeat")
                 has_names = holder.common_name == had.common_name and set(holder.hosts) <= set(had.hosts)
-                if not renews and has_names and is_pair(old, private) and dt.datetime.now(dt.UTC) < until:
+                if not self._renews and has_names and is_pair(old, private) and dt.datetime.now(dt.UTC) < until:
                     return Files(certificate, key, "unchanged", until)
                 state = "renewed"
             signed = self.authority.sign(holder, private, days)
@@ -91,6 +101,15 @@ def _content_of(*files: Path) -> Iterator[None]:
         raise NotUsable(f"cannot use {' with '.join(map(str, files))}: {error}") from error
 
 
+@contextmanager
+def _removed_on_failure(path: Path) -> Iterator[None]:
+    try:
+        yield
+    except BaseException:  # also Ctrl-C
+        path.unlink()
+        raise
+
+
 def _write(path: Path, content: bytes, mode: int, *, replaces: bool = False) -> None:
     """Write a file durably. A replacement is atomic, because a member may be using the file."""
     path.parent.mkdir(0o700, parents=True, exist_ok=True)
@@ -98,14 +117,10 @@ def _write(path: Path, content: bytes, mode: int, *, replaces: bool = False) -> 
         descriptor, written = tempfile.mkstemp(dir=path.parent, prefix=".")
     else:
         descriptor, written = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, _PRIVATE), str(path)
-    try:
-        with os.fdopen(descriptor, "wb") as file:
-            os.fchmod(descriptor, mode)
-            file.write(content)
-            file.flush()
-            full_sync(descriptor)
-    except OSError:
-        Path(written).unlink()
-        raise
+    with _removed_on_failure(Path(written)), os.fdopen(descriptor, "wb") as file:
+        os.fchmod(descriptor, mode)
+        file.write(content)
+        file.flush()
+        full_sync(descriptor)
     Path(written).replace(path)
     sync_path(path.parent)

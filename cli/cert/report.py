@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import datetime as dt
+import shlex
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -32,7 +34,17 @@ def machine_lines(title: str, files: Files, own: Files, config: Config) -> Itera
 
 def user_lines(name: str, files: Files, own: Files) -> Iterator[str]:
     yield _title(f"The user {name}", files)
-    yield f"  connects with --cacert {own.certificate} --cert {files.certificate} --key {files.key}"
+    flags = ("--cacert", own.certificate, "--cert", files.certificate, "--key", files.key)
+    yield f"  connects with {shlex.join(map(str, flags))}"
+
+
+def authority_warnings(folder: Folder, days: int) -> Iterator[str]:
+    """Yield the reasons to replace the CA. *days* is the validity that certificates should have."""
+    own = folder.own
+    if own.state != "new" and (own.until - dt.datetime.now(dt.UTC)).days < days:
+        yield f"the CA expires on {own.until:%Y-%m-%d}, and all its certificates with it. Rotate the CA before then"
+    if not folder.authority.has_key_usage:
+        yield f"{own.certificate} has no key usage, so strict clients such as Python 3.13 reject it. Rotate the CA"
 
 
 def warnings(config: Config, folder: Folder, common_name: str) -> Iterator[str]:

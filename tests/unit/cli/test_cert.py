@@ -4,7 +4,9 @@ import datetime as dt
 import shutil
 import ssl
 import subprocess
+from contextlib import suppress
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -174,3 +176,72 @@ def test_missing_settings_and_another_installed_ca_are_pointed_out(cert):
     output = cert()
     for text in ("named by no setting", "begin with https://", "needs cert-file", "allowed-cn", "has another CA"):
         assert text in output
+
+
+def test_a_renewal_in_the_wrong_folder_creates_no_ca(cert):
+    assert "has no CA" in cert("--renew", code=1)
+    assert not Path("certs").exists()
+
+
+def test_a_renewal_names_the_users_that_it_leaves_out(cert):
+    cert("--user", "root,ann")
+    assert "Not renewed: ann.\n" in cert("--renew", "--user", "root")
+
+
+def test_a_ca_that_shortens_certificates_is_pointed_out(cert, monkeypatch):
+    monkeypatch.setattr(authority, "AUTHORITY_DAYS", 5)
+    cert()
+    assert "Warning: the CA expires on" in cert("--renew")
+
+
+@pytest.mark.skipif(not shutil.which("openssl"), reason="openssl is not installed")
+def test_a_ca_without_key_usage_is_pointed_out(cert):
+    Path("certs").mkdir()
+    recipe = "openssl req -x509 -newkey rsa:2048 -nodes -days 3650 -subj /CN=ca -keyout certs/ca.key -out certs/ca.pem"
+    subprocess.run(recipe.split(), check=True, capture_output=True)
+    assert "has no key usage" in cert()
+
+
+def test_a_members_certificate_is_rejected_as_a_ca(cert):
+    cert()
+    Path("other").mkdir()
+    shutil.copy(A, "other/ca.pem")
+    shutil.copy(A.with_suffix(".key"), "other/ca.key")
+    assert "is not a CA's" in cert("--dir", "other", code=1)
+
+
+@pytest.mark.parametrize("written_count", range(4))
+def test_a_run_can_be_repeated_after_ctrl_c(cert, monkeypatch, written_count):
+    with monkeypatch.context() as patch, suppress(KeyboardInterrupt):
+        patch.setattr("os.fchmod", Mock(side_effect=[*[None] * written_count, KeyboardInterrupt]))
+        run(TOOLS["cert"], ())
+    assert not A.exists()
+    cert("--user", "root")
+    handshake("a.example.org", ROOTS)
+
+
+def test_a_user_does_not_overwrite_another_whose_name_differs_in_case(cert):
+    cert("--user", "root")
+    for end in ("pem", "key"):
+        with suppress(FileExistsError):  # the file system ignores case
+            Path(f"certs/users/Root.{end}").symlink_to(f"root.{end}")
+    assert "belongs to another user" in cert("--user", "Root", code=1)
+
+
+def test_the_flags_of_a_user_are_quoted_for_the_shell(cert):
+    assert "--key 'certs/users/Ann Lee.key'\n" in cert("--user", "Ann Lee")
+
+
+def test_a_members_own_file_adds_its_advertised_name_but_not_its_host_to_the_others(cert):
+    urls = "https://b.example.org:2379,https://Public.example.org:2379"
+    Path("actcd.yaml").write_text(f"{SHIPPED}name: b\nadvertise-client-urls: {urls}\n")
+    cert("--host", "[fd00::9]")
+    assert holder(A).hosts == ["a.example.org", "localhost", "127.0.0.1", "::1", "public.example.org", "fd00::9"]
+
+
+def test_a_host_is_removed_by_deleting_the_members_certificates(cert):
+    cert("--host", "typo.example.org")
+    for path in Path("certs").glob("*/member.pem"):
+        path.unlink()
+    cert()
+    assert "typo.example.org" not in holder(A).hosts
