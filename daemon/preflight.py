@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import stat
 from random import SystemRandom
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 import structlog
 
@@ -38,6 +38,8 @@ if TYPE_CHECKING:
     from actcd.config.schema import Config
     from actcd.daemon.wiring.extension_loader import Extension
 
+_INHERITED: Final = ("/dev/stdin", "/dev/tty", "/dev/fd/", "/proc/self/fd/")
+
 
 class Checked(NamedTuple):
     """The result of checking a configuration file. A start fails with either kind of fault."""
@@ -59,7 +61,7 @@ class _Resource(NamedTuple):
 
 
 def check_file(path: str, machine: SystemInfo, running: Sequence[Extension] = ()) -> Checked:
-    """Check the file at *path*, and all that its settings name. Unchanged extensions are taken from *running*."""
+    """Check the file at *path*, and the files that its settings name. Unchanged extensions are taken from *running*."""
     try:
         loaded = load_file(path, machine)
     except ConfigError as refused:
@@ -93,7 +95,7 @@ def seat_fault(config: Config) -> str:
 def resource_faults(config: Config) -> Iterator[str]:
     """Yield the faults of the certificates, password, keys, variables and packages that the settings refer to."""
     for load, paths in _resources(config):
-        if any(map(_is_pipe, paths)):
+        if any(map(_is_stream, paths)):
             continue  # reading would block, or take the content that a start needs
         try:
             load()
@@ -131,6 +133,8 @@ def _data_faults(config: Config) -> Iterator[str]:
 
 def _log_faults(config: Config) -> Iterator[str]:
     settings = config.logging
+    # check-config may run as another user or on another machine, where permissions say nothing about the member's.
+    is_members_user = "\0" not in config.member.data_dir and os.access(config.member.data_dir, os.W_OK)
     is_folder, exists = os.path.isdir, os.path.exists  # unlike the methods of Path, they raise no errors
     for output in () if "/dev/null" in settings.log_outputs else sorted(set(settings.log_outputs) - NOT_FILES):
         folder = os.path.split(output)[0] or "."
@@ -139,7 +143,7 @@ def _log_faults(config: Config) -> Iterator[str]:
         elif not is_folder(folder):
             if not settings.enable_log_rotation:
                 yield f"log-outputs: the folder of {output} does not exist"
-        elif "\0" in output or not os.access(output if exists(output) else folder, os.W_OK):
+        elif "\0" in output or (is_members_user and not os.access(output if exists(output) else folder, os.W_OK)):
             yield f"log-outputs: {output} cannot be written"
 
 
@@ -151,9 +155,12 @@ def _status(path: str) -> os.stat_result | None:
 
 
 def _stamp(path: str) -> object:
-    found = _status(path)
+    found = None if _is_stream(path) else _status(path)  # a stream's times change with its traffic
     return found and (found.st_ino, found.st_size, found.st_ctime_ns)
 
 
-def _is_pipe(path: str) -> bool:
+def _is_stream(path: str) -> bool:
+    """Whether *path* can be read only once: a pipe, a terminal, or a descriptor that the process has inherited."""
+    if path.startswith(_INHERITED):
+        return True
     return (found := _status(path)) is not None and stat.S_ISFIFO(found.st_mode)

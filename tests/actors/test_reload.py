@@ -231,3 +231,29 @@ def test_a_password_from_a_pipe_is_not_read_again(file):
     os.mkfifo(pipe := file.folder / "pipe")
     file.rename(f"{FIRST}initial-root-password-file: {pipe}")
     assert [line["event"] for line in file.poll(6)] == [NEEDS_RESTART]
+
+
+def test_a_password_from_an_inherited_descriptor_is_not_read_again(file):
+    with (file.folder / "consumed").open("w+") as consumed:
+        file.rename(f"{FIRST}initial-root-password-file: /dev/fd/{consumed.fileno()}")
+        assert [line["event"] for line in file.poll(6)] == [NEEDS_RESTART]
+
+
+def test_traffic_in_a_named_pipe_does_not_delay_a_reload(file):
+    os.mkfifo(pipe := file.folder / "pipe")
+    file.rename(text := f"{FIRST}initial-root-password-file: {pipe}\n")
+    file.poll(6)
+    file.rename(text + "limits: [{prefix: a, keys: 1}]")
+    for _ in range(3):
+        pipe.unlink()
+        os.mkfifo(pipe)
+        os.link(pipe, file.folder / f"kept{_}")  # so that each pipe has another inode
+        file.poll(1)
+    assert file.observer.take()[-1].config.own.limits
+
+
+@pytest.mark.parametrize("is_members_user", [False, True])
+def test_an_unwritable_log_is_a_fault_only_for_the_members_user(file, monkeypatch, is_members_user):
+    monkeypatch.setattr(os, "access", lambda path, _mode: is_members_user and path == "data")
+    file.rename(f"{FIRST}log-outputs: [{file.folder}/log]")
+    assert bool(errors_of_check_config(file)) == is_members_user
