@@ -151,13 +151,17 @@ class ReloadActor(NodeActor[PollFile | ReloadNow]):
                 self._publish()
             return
         start_fault = "; ".join(checked.start_faults)
-        is_news, self._start_fault = is_news or start_fault != self._start_fault, start_fault
-        self._adopt(checked.loaded, checked.extensions, is_news=is_news)
-        self._newest = checked.loaded.config
-        if start_fault and is_news:
+        has_fault_changed, self._start_fault = start_fault != self._start_fault, start_fault
+        changed = self._adopt(checked.loaded, checked.extensions, is_news=is_news)
+        if changed or is_news or has_fault_changed:
+            self._publish()
+        if changed or is_news or (has_fault_changed and not start_fault):
+            self._logger.info("reloaded the configuration file", path=self._path, changed=list(changed))
+        if start_fault and (is_news or has_fault_changed):
             self._logger.warning("this member could not start again", path=self._path, error=start_fault)
 
-    def _adopt(self, loaded: Loaded, extensions: Sequence[Extension], *, is_news: bool) -> None:
+    def _adopt(self, loaded: Loaded, extensions: Sequence[Extension], *, is_news: bool) -> Sequence[str]:
+        """Take over the settings that a running member can change. Return the keys of those that have changed."""
         known = (*self._notes, *notes_of(self._extensions))
         write_notes(self._logger, [note for note in (*loaded.notes, *notes_of(extensions)) if note not in known])
         self._config, changed, need_restart = reload(self._config, loaded.config)
@@ -166,9 +170,8 @@ class ReloadActor(NodeActor[PollFile | ReloadNow]):
         self._notes, self._extensions = loaded.notes, extensions
         if need_restart and (is_news or loaded.config != self._newest):
             self._logger.warning("changed settings take effect at the next start", keys=list(need_restart))
-        if changed or is_news:
-            self._publish()
-            self._logger.info("reloaded the configuration file", path=self._path, changed=list(changed))
+        self._newest = loaded.config
+        return changed
 
     def _publish(self) -> None:
         fault = shortened(self._refusal or self._start_fault, REFUSAL_CHARACTERS_MAX)

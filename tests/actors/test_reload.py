@@ -224,7 +224,9 @@ def test_a_password_file_that_is_deleted_later_is_a_fault(file):
     file.rename(f"{FIRST}initial-root-password-file: {password}")
     file.poll(6)
     password.unlink()
-    assert [line["event"] for line in file.poll(2)][-1] == CANNOT_START
+    assert [line["event"] for line in file.poll(12)] == [CANNOT_START]
+    password.write_text("sesame")
+    assert [line["event"] for line in file.poll(12)] == ["reloaded the configuration file"]
 
 
 def test_a_password_from_a_pipe_is_not_read_again(file):
