@@ -114,7 +114,10 @@ def _write(path: Path, content: bytes, mode: int, *, replaces: bool = False) -> 
     """Write a file durably. A replacement is atomic, because a member may be using the file."""
     path.parent.mkdir(0o700, parents=True, exist_ok=True)
     if replaces:
-        descriptor, written = tempfile.mkstemp(dir=path.parent, prefix=".")
+        try:
+            descriptor, written = tempfile.mkstemp(dir=path.parent, prefix=".")
+        except OSError as error:
+            raise OSError(error.errno, error.strerror, str(path)) from error  # not the temporary name
     else:
         descriptor, written = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, _PRIVATE), str(path)
     with _removed_on_failure(Path(written)), os.fdopen(descriptor, "wb") as file:

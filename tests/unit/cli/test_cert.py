@@ -245,3 +245,9 @@ def test_a_host_is_removed_by_deleting_the_members_certificates(cert):
         path.unlink()
     cert()
     assert "typo.example.org" not in holder(A).hosts
+
+
+def test_a_read_only_folder_is_reported_with_the_certificates_name(cert, monkeypatch):
+    cert()
+    monkeypatch.setattr("tempfile.mkstemp", Mock(side_effect=PermissionError(13, "Permission denied", ".x1")))
+    assert f"{A}: Permission denied" in cert("--renew", code=1)
