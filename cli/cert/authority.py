@@ -7,7 +7,6 @@ Invalid data raises ValueError. The extensions are those that RFC 5280 requires,
 from __future__ import annotations
 
 import datetime as dt
-import ipaddress
 import secrets
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -17,7 +16,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from actcd.daemon.tls.x509 import CLOCK_ERROR, DAYS_A_YEAR
+from actcd.daemon.tls.x509 import DAYS_A_YEAR, key_usage, new_builder
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -56,10 +55,9 @@ class Authority:
         """Return a certificate for *key*, which expires with the CA at the latest."""
         now, uses = dt.datetime.now(dt.UTC), [ExtendedKeyUsageOID.CLIENT_AUTH]
         until = now + dt.timedelta(days=days) if days <= (self.until - now).days else self.until
-        builder = _builder(_subject(holder.common_name), _read_key(key), until, is_authority=False)
+        builder = _builder(holder, _read_key(key), until, is_authority=False)
         if holder.hosts:
             uses.append(ExtendedKeyUsageOID.SERVER_AUTH)
-            builder = builder.add_extension(x509.SubjectAlternativeName(map(_host, holder.hosts)), critical=False)
         builder = builder.add_extension(x509.ExtendedKeyUsage(uses), critical=False)
         builder = builder.add_extension(self._identifier(), critical=False).issuer_name(self._certificate.subject)
         return builder.sign(self._key, hashes.SHA256()).public_bytes(_PEM)
@@ -89,9 +87,9 @@ def new_key() -> bytes:
 
 def new_authority(key: bytes) -> bytes:
     """Return the certificate of a new CA. Its name is unique, because two CAs share a file during a rotation."""
-    name, private = _subject(f"actcd CA {secrets.token_hex(4)}"), _read_key(key)
+    holder, private = Holder(f"actcd CA {secrets.token_hex(4)}"), _read_key(key)
     until = dt.datetime.now(dt.UTC) + dt.timedelta(days=AUTHORITY_DAYS)
-    builder = _builder(name, private, until, is_authority=True).issuer_name(name)
+    builder = _builder(holder, private, until, is_authority=True).issuer_name(_subject(holder))
     return builder.sign(private, hashes.SHA256()).public_bytes(_PEM)
 
 
@@ -106,26 +104,13 @@ def is_pair(certificate: bytes, key: bytes) -> bool:
     return x509.load_pem_x509_certificate(certificate).public_key() == _read_key(key).public_key()
 
 
-def _builder(subject: x509.Name, key: _Key, until: dt.datetime, *, is_authority: bool) -> x509.CertificateBuilder:
-    usage = x509.KeyUsage(
-        digital_signature=not is_authority,
-        key_encipherment=not is_authority and isinstance(key, rsa.RSAPrivateKey),
-        key_cert_sign=is_authority,
-        crl_sign=is_authority,
-        content_commitment=False,
-        data_encipherment=False,
-        key_agreement=False,
-        encipher_only=False,
-        decipher_only=False,
-    )
+def _builder(holder: Holder, key: _Key, until: dt.datetime, *, is_authority: bool) -> x509.CertificateBuilder:
+    if is_authority:
+        usage = key_usage(signs_certificates=True, signs_crls=True)
+    else:
+        usage = key_usage(signs_data=True, enciphers_keys=isinstance(key, rsa.RSAPrivateKey))
     return (
-        x509.CertificateBuilder()
-        .subject_name(subject)
-        .public_key(key.public_key())
-        .serial_number(x509.random_serial_number())
-        .not_valid_before(dt.datetime.now(dt.UTC) - CLOCK_ERROR)
-        .not_valid_after(until)
-        .add_extension(x509.BasicConstraints(ca=is_authority, path_length=None), critical=True)
+        new_builder(_subject(holder), key.public_key(), until, holder.hosts, is_authority=is_authority)
         .add_extension(usage, critical=True)
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
     )
@@ -141,12 +126,5 @@ def _read_key(key: bytes) -> _Key:
     return read
 
 
-def _subject(common_name: str) -> x509.Name:
-    return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
-
-
-def _host(host: str) -> x509.GeneralName:
-    try:
-        return x509.IPAddress(ipaddress.ip_address(host))
-    except ValueError:
-        return x509.DNSName(host)
+def _subject(holder: Holder) -> x509.Name:
+    return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, holder.common_name)])
