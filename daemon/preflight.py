@@ -133,9 +133,9 @@ def _data_faults(config: Config) -> Iterator[str]:
 
 def _log_faults(config: Config) -> Iterator[str]:
     settings = config.logging
-    # check-config may run as another user or on another machine, where permissions say nothing about the member's.
-    is_members_user = "\0" not in config.member.data_dir and os.access(config.member.data_dir, os.W_OK)
     is_folder, exists = os.path.isdir, os.path.exists  # unlike the methods of Path, they raise no errors
+    # check-config may run as another user or on another machine, where permissions say nothing about the member's.
+    is_members_user = is_folder(config.member.data_dir) and os.access(config.member.data_dir, os.W_OK)
     for output in () if "/dev/null" in settings.log_outputs else sorted(set(settings.log_outputs) - NOT_FILES):
         folder = os.path.split(output)[0] or "."
         if is_folder(output):

@@ -256,6 +256,7 @@ def test_traffic_in_a_named_pipe_does_not_delay_a_reload(file):
 
 @pytest.mark.parametrize("is_members_user", [False, True])
 def test_an_unwritable_log_is_a_fault_only_for_the_members_user(file, monkeypatch, is_members_user):
-    monkeypatch.setattr(os, "access", lambda path, _mode: is_members_user and path == "data")
-    file.rename(f"{FIRST}log-outputs: [{file.folder}/log]")
+    (data := file.folder / "data").mkdir()
+    monkeypatch.setattr(os, "access", lambda path, _mode: is_members_user and path == str(data))
+    file.rename(f"data-dir: {data}\nlog-outputs: [{file.folder}/log]")
     assert bool(errors_of_check_config(file)) == is_members_user
