@@ -127,8 +127,8 @@ def test_a_malformed_record_is_no_downgrade(text: bytes) -> None:
 
 def called(action: int, version: str = "", *, on: bool = False) -> tuple[FakeNode, FakeCall]:
     node, call = FakeNode(), FakeCall()
-    node.cluster_version = "3.5.0"
-    node.downgrade = ON if on else OFF
+    node.status.cluster_version = "3.5.0"
+    node.status.downgrade = ON if on else OFF
     MaintenanceService(node).downgrade(call, DowngradeRequest(action=action, version=version).SerializeToString())
     node.run_reads()
     return node, call
