@@ -60,7 +60,7 @@ def _tool_arguments(name: str, arguments: list[str]) -> list[str]:
     command, rest = completed(arguments[at], _COMMANDS_OF[name]), [*arguments[:at], *arguments[at + 1 :]]
     match command:
         case "version":
-            # It imports a compiled module, which at the top would keep a member from using the library.
+            # It imports a compiled module.  Before actcd.daemon, that would make a member run as plain Python.
             from actcd.core.version import CLUSTER_VERSION, SERVER_VERSION
 
             _finish(f"{name} version: {SERVER_VERSION}\nAPI version: {CLUSTER_VERSION.rpartition('.')[0]}")

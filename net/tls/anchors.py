@@ -44,11 +44,17 @@ class Anchor(NamedTuple):
 
 
 def anchor_of(chain: Chain, use: Use) -> Anchor:
-    """Return the issuer if OpenSSL accepts the leaf with it, and otherwise the leaf."""
+    """Return the issuer if OpenSSL accepts the leaf with it, and otherwise the leaf.
+
+    A server that sends only its leaf is trusted by that leaf.  OpenSSL would append a trusted issuer to the client's
+    own certificate, and the server would look up the issuer's serial in its revocation list.
+    """
     leaf, *above = chain.certificates
     has_intermediates = len(chain.shown) > 1
-    if above and _is_plain(leaf, use, above[0]) and (has_intermediates or _is_usual(leaf, above[0])):
-        return Anchor(above[0].der)
+    if above and _is_plain(leaf, use, above[0]):
+        issuer = above[0]
+        if has_intermediates or (use == "client" and _is_usual(leaf, issuer)):
+            return Anchor(issuer.der)
     return Anchor(leaf.der, ignores_purposes=has_intermediates)
 
 

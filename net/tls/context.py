@@ -198,7 +198,10 @@ class ServerTls:
 
         A resumed session would bypass checks that have changed in between.  Clients get no tickets.  But OpenSSL keeps
         the sessions of TLS 1.2 in the context in which they began, and Python cannot turn that off, so such a context
-        is replaced.  Handshake rejects a client that delays its hello until an older context has a session.
+        is replaced.
+
+        Call this after the client's first bytes have arrived.  A later hello could name a session that the context has
+        gained meanwhile, and Handshake would reject that client.
         """
         server = self._current.value()
         if server.first.session_stats()["number"]:

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from actcd.net.tls.chains import Use
 
 ANCHORS_MAX: Final = 200
-"""Contexts that are kept, each of which trusts one certificate.  The usual certificates of an authority share one."""
+"""Contexts that are kept, each of which trusts one certificate.  Most clients of one authority share a context."""
 
 _MESSAGE: Final = 11
 """Type of the handshake message with certificates."""
@@ -75,7 +75,7 @@ class Decision:
 
     def _inspect(
         self, connection: Any, direction: str, version: int, _content: int, kind: int, data: bytes
-    ) -> None:  # connection: a Session of session.py
+    ) -> None:  # connection: a TlsSession
         if kind != _MESSAGE or direction != "read":
             return
         shown = certificates_in(data, version)

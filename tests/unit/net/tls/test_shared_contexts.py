@@ -5,10 +5,11 @@ from contextlib import suppress
 
 import pytest
 import structlog
+from cryptography import x509
 
-from actcd.net.tls.context import ServerTls, TlsFiles, trusting_context
+from actcd.net.tls.context import ClientTls, ServerTls, TlsFiles, trusting_context
 from actcd.net.tls.pem import Pair
-from tests.pki import Authority, replace
+from tests.pki import Authority, Issued, replace
 
 VERSIONS = [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3]
 
@@ -102,3 +103,13 @@ def test_a_client_with_the_session_of_an_open_connection_gets_a_new_one(tls, aut
 def test_a_name_that_openssl_takes_for_the_authoritys_is_accepted(tls, authority, common_name):
     issued = authority.issue("client", common_name=common_name, key_id=False)
     Connection(tls).shake_hands(client_of(authority, issued, VERSIONS[1]))
+
+
+@pytest.mark.parametrize("version", ["TLS1.2", "TLS1.3"])
+def test_a_client_does_not_send_its_authority(tls, authority, version):
+    """Servers look up every certificate that was sent in their list, where a leaf may have the authority's serial."""
+    serial = x509.load_pem_x509_certificate(authority.pem.read_bytes()).serial_number
+    own = authority.issue("client")
+    authority.revoke(tls.files.revoked, Issued(own.pem, own.key, serial))
+    files = TlsFiles(own.pem, own.key, trusted_ca=authority.pem, version_max=version)
+    Connection(tls).shake_hands(ClientTls(files, structlog.get_logger()).context())
