@@ -78,7 +78,7 @@ def place(given: Invocation, others: int = 0) -> tuple[str, tuple[str, ...]]:
 
 
 def checked_url(text: str) -> str:
-    """Return the URL that *text* means, and print what is doubtful about it. Raises CommandError."""
+    """Return the URL that *text* means, and print warnings about it. Raises CommandError."""
     try:
         found = read_place(text)
     except ArchiveError as error:

@@ -74,12 +74,12 @@ def noted_points(archive: Archive, *moments: Moment | None) -> list[Point]:
         if at is None and _age_s(line := archive.listing.line(point.timeline)) > STALE_S:
             point = point._replace(complete_ms=line.complete_ms)
         points.append(point)
-    for uncertainty in dict.fromkeys(uncertainty for point in points for uncertainty in _doubts(point)):
+    for uncertainty in dict.fromkeys(uncertainty for point in points for uncertainty in _uncertainties(point)):
         _note(uncertainty)
     return points
 
 
-def _doubts(point: Point) -> Iterator[str]:
+def _uncertainties(point: Point) -> Iterator[str]:
     if point.complete_ms:
         yield (
             f"timeline {point.timeline} is known to be complete only until {show_moment(point.complete_ms)}. "
