@@ -15,8 +15,6 @@ from google.protobuf.message import DecodeError
 from actcd.client.call import CALL_WINDOW_BYTES
 from actcd.client.outcome import DEADLINE_EXCEEDED, UNAVAILABLE, Outcome, WireError
 from actcd.core.watch_position import ALL_WATCHERS
-from actcd.core.wire import tags
-from actcd.core.wire.varint import read_varint
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
@@ -31,8 +29,9 @@ RESUME: Final = Outcome(1, "the watcher was removed from its stream")
 _UNANSWERED: Final = Outcome(DEADLINE_EXCEEDED, "no answer to the creation of a watch", lost=True)
 
 _PROGRESS_REQUEST: Final = rpc.WatchRequest(progress_request=rpc.WatchProgressRequest()).SerializeToString()
-_HEADER, _WATCH_ID, _EVENT = tags.RESPONSE_HEADER + tags.WATCH_RESPONSE_WATCH_ID + tags.WATCH_RESPONSE_EVENTS
-"""Tags of the fields of a WatchResponse."""
+_HEADER, _WATCH_ID, _EVENT = 0x0A, 0x10, 0x5A
+"""Tags of the fields of a WatchResponse.  The client must not import core/wire: a member that the same program starts
+later could then not load its compiled modules."""
 
 
 class Watcher:
@@ -247,10 +246,15 @@ def _id_of_events(message: bytes) -> int:
         position = message[1] + 2
         if message[0] != _HEADER or message[1] >= 0x80 or message[position] != _WATCH_ID:
             return ALL_WATCHERS
-        watch_id, position = read_varint(message, position + 1)
-        return watch_id if message[position] == _EVENT else ALL_WATCHERS
+        watch_id = 0
+        for shift in range(0, 64, 7):  # a varint
+            position += 1
+            watch_id |= (message[position] & 0x7F) << shift
+            if message[position] < 0x80:
+                return watch_id if message[position + 1] == _EVENT else ALL_WATCHERS
     except IndexError:
-        return ALL_WATCHERS
+        pass
+    return ALL_WATCHERS
 
 
 def orders_progress(version: str) -> bool:

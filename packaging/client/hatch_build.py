@@ -19,7 +19,6 @@ MODULES: Final = (
     "client/**/*.py",
     "core/__init__.py",
     "core/watch_position.py",
-    "core/wire/*.py",
     "net/__init__.py",
     "net/dialing.py",
     "net/dns_srv.py",

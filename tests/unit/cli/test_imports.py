@@ -52,3 +52,12 @@ def test_the_library_is_loaded_before_the_first_compiled_module(command):
     """Otherwise the command runs as plain Python. The image's programs import the most before they choose one."""
     names = imports_of(*command.split(), "--help")
     assert next(each for each in names if each in {*COMPILED, "actcd.daemon.process.compiled"}) not in COMPILED
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("earlier", ["from actcd import AsyncClient, Client", "import actcd.extension"])
+def test_an_embedded_node_gets_the_library_whatever_its_program_has_imported_before(earlier):
+    program = PROGRAM.partition("from actcd.cli")[0] + f"{earlier}; from actcd import Node"
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=60, check=True)
+    names = done.stdout.split()
+    assert next(each for each in names if each in {*COMPILED, "actcd.daemon.process.compiled"}) not in COMPILED
