@@ -147,7 +147,7 @@ def held(listeners):
             "proposals": len(each._proposals.calls()),
             "reads": len(each.reads.waiting()) + each._dispatcher.scheduler.counts[READING],
             "places of reads": len(each.reads._long.pages.running + each.reads._long.scans.running),
-            "jobs": each.reads._jobs_bytes + each._hashes_waiting,
+            "jobs": each.reads._jobs_bytes + each._hashing._waiting_count,
             "exports": len(each.exports),
             "watches": len(each.watches._outlets),
             "streams": len(each._long_running._open),
