@@ -1,7 +1,8 @@
 """Stand-ins for containers and machines: processes with their own address, host name, user and files.
 
-Each machine has a network namespace with an address in 127.9.0.0/16, so that listeners on all addresses and the check
-of a peer's address work unchanged. bubblewrap provides the rest. The "image" is this checkout's virtual environment.
+Each machine has a network namespace with an address in 10.9.0.0/16, so that listeners on all addresses and the check
+of a peer's address work unchanged. On loopback addresses, that check would take all of them for one machine.
+bubblewrap provides the rest. The "image" is this checkout's virtual environment.
 """
 
 import json
@@ -22,8 +23,6 @@ from tests.e2e.harness import ROOT
 PATIENCE_S = 240.0
 PATIENT_COMMANDS = ("--setenv", "ETCDCTL_DIAL_TIMEOUT", "60s", "--setenv", "ETCDCTL_COMMAND_TIMEOUT", "60s")
 HOSTS_BYTES = 4096
-OWN_ADDRESS = "sysctl -q net.ipv4.conf.all.route_localnet=1; ip link set lo up; ip addr flush dev lo; "
-OWN_ADDRESS += "ip addr add 127.0.0.1/32 dev lo"
 CONTAINERFILE = (ROOT / "Containerfile").read_text()
 IMAGE_ENVIRONMENT = dict(re.findall(r"(ACTCD_\w+)=(\S+)", CONTAINERFILE))
 IMAGE_USER = int(re.search(r"^USER (\d+)", CONTAINERFILE, re.MULTILINE)[1])
@@ -43,8 +42,8 @@ class Network:
     def __init__(self, folder):
         assert [name for _, name in socket.if_nameindex() if name.startswith("e")] == [], "run `make test-deploy`"
         assert os.getpid() == 1, "run `make test-deploy`, which gives the tests their own namespaces"
-        bridge = "ip link add pods address 02:00:00:00:00:01 type bridge; ip addr add 127.9.0.1/16 dev pods"
-        run("sh", "-ec", f"{OWN_ADDRESS}; {bridge}; ip link set pods up")
+        bridge = "ip link add pods address 02:00:00:00:00:01 type bridge; ip addr add 10.9.0.1/16 dev pods"
+        run("sh", "-ec", f"ip link set lo up; {bridge}; ip link set pods up")
         self.numbers = count(2)
         self.hosts = folder / "hosts"
         self.hosts.touch()
@@ -62,7 +61,7 @@ class Machine:
 
     def __init__(self, network, host_name, log, user=IMAGE_USER):
         number = next(network.numbers)
-        self.address, self.log = f"127.9.0.{number}", log
+        self.address, self.log = f"10.9.0.{number}", log
         self.mounts, self.environment = [], {}
         """Mounts are triples of source, target, and whether it is read-only."""
         self.process = self._first_pid = None
@@ -74,7 +73,9 @@ class Machine:
         self._enter = ("nsenter", f"--net=/proc/{self._holder.pid}/ns/net")
         cable = f"ip link add pod{number} master pods up type veth peer name eth0 netns {self._holder.pid}"
         run(*cable.split())
-        run(*self._enter, "sh", "-ec", f"{OWN_ADDRESS}; ip addr add {self.address}/16 dev eth0; ip link set eth0 up")
+        run(
+            *self._enter, "sh", "-ec", f"ip link set lo up; ip addr add {self.address}/16 dev eth0; ip link set eth0 up"
+        )
 
     def _command(self, command, *options):
         folders = dict.fromkeys(("/usr", "/bin", "/lib", "/lib64", "/etc/ssl", sys.base_prefix, sys.prefix, str(ROOT)))

@@ -169,7 +169,7 @@ def assert_peer_certificate_works_only_in_pods(release):
         http.request("GET", "/version")
         http.getresponse()
     log = release.folder / "actcd-1.log"
-    wait_for(lambda: "127.9.0.1" in log.read_text(), PATIENCE_S, "the member logs the address that it has rejected")
+    wait_for(lambda: "10.9.0.1" in log.read_text(), PATIENCE_S, "the member logs the address that it has rejected")
 
 
 def test_the_manual_deploys_a_module_a_schema_and_a_secret(release, tmp_path):
@@ -177,7 +177,7 @@ def test_the_manual_deploys_a_module_a_schema_and_a_secret(release, tmp_path):
         return release.execute("actcd", f"--user=root:{release.password}", "put", key, value, check=False).stderr
 
     manual = (ROOT / "docs/deploying-extensions.md").read_text()
-    with receiving(tmp_path, "/orders/", "127.9.0.1") as receiver:
+    with receiving(tmp_path, "/orders/", "10.9.0.1") as receiver:
         text = manual.split("```yaml")[1].split("```")[0]
         values = yaml.safe_load(text.replace("https://shop.example.org/hook", receiver.entry["options"]["url"]))
         release.kubectl("create", "secret", "generic", "webhook", f"--from-file=webhook-secret={tmp_path}/secret")
