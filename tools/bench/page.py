@@ -38,6 +38,9 @@ TOPICS: Final = (
         "actcd gains by handling requests in batches. A request that arrives alone bears the fixed costs of a batch.",
     ),
     Topic("^memory, empty", "the memory of an empty member", "It includes Python and its libraries."),
+    Topic(
+        "^dispatcher", "puts with `dispatcher: threads`", "Under the GIL, each message then costs a switch of threads."
+    ),
 )
 
 
