@@ -11,7 +11,6 @@ from __future__ import annotations
 import asyncio
 import socket
 import ssl
-import sys
 from asyncio.sslproto import SSLProtocol
 from contextlib import suppress
 from functools import partial
@@ -310,9 +309,10 @@ def _acknowledge(transport: asyncio.Transport) -> None:
 
     A client with Nagle's algorithm would hold back its request until the delayed acknowledgement, for 40 ms.
     """
-    if sys.platform == "linux" and (connected := transport.get_extra_info("socket")) is not None:
+    option = getattr(socket, "TCP_QUICKACK", None)  # only Linux has it
+    if option is not None and (connected := transport.get_extra_info("socket")) is not None:
         with suppress(OSError):  # a unix socket, or a closed one
-            connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 1)
+            connected.setsockopt(socket.IPPROTO_TCP, option, 1)
 
 
 def addresses_of(name: str) -> list[str]:
