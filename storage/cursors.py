@@ -1,8 +1,8 @@
 """The iterators of the open snapshots, and how they outlast the closing of LevelDB.
 
-After a failed write, LevelDB has to be closed and opened again, which ends its iterators. A snapshot from after the
-failure shows the same rows as the reopened database, and gets a new iterator. The rows of an older one are copied to a
-file first.
+LevelDB is closed and opened again after a failed write, and to shorten its bookkeeping. That ends its iterators. A
+snapshot from after the last write shows the same rows as the reopened database, and gets a new iterator. An older one
+has to end first, or its rows are copied to a file.
 """
 
 from __future__ import annotations
@@ -27,21 +27,20 @@ BLOCK_BYTES: Final = 16 << 10
 class Cursor:
     """The iterator of one snapshot."""
 
-    __slots__ = ("__weakref__", "copy", "is_current", "moving", "rows")
+    __slots__ = ("__weakref__", "copy", "moving", "rows", "writes_count")
 
-    def __init__(self, rows: Any, *, is_current: bool) -> None:
+    def __init__(self, rows: Any, writes_count: int) -> None:
         self.rows = rows
         self.moving = Lock()
         """Guards *rows*, whose position each read moves."""
-        self.is_current = is_current
-        """Whether the database accepts no writes any more, and has exactly these rows."""
+        self.writes_count = writes_count
+        """The number of writes that had ended before the iterator was created."""
         self.copy: RowFile | None = None
         """The rows that are copied so far. It becomes *rows* when it has all."""
 
-    @property
-    def needs_copy(self) -> bool:
-        """Whether its rows would be lost if the database were closed."""
-        return not self.is_current and self.rows is not self.copy
+    def needs_copy(self, writes_count: int) -> bool:
+        """Whether its rows would be lost if the database were closed after this many writes."""
+        return self.writes_count < writes_count and self.rows is not self.copy
 
     def copy_block(self, folder: Path) -> None:
         """Copy the next rows to a file in *folder*. After an OSError, it can be called again."""
@@ -68,35 +67,36 @@ class Cursors:
         self._folder = folder
         self._gate = gate
         self._open: WeakValueDictionary[int, Cursor] = WeakValueDictionary()
+        self._copying = Lock()
+        """Lets one thread at a time copy a block."""
 
-    def add(self, rows: Any, *, is_current: bool) -> Cursor:
+    def add(self, rows: Any, writes_count: int) -> Cursor:
         """Return a cursor for the iterator *rows*. Call it on the thread that reopens the database."""
-        cursor = Cursor(rows, is_current=is_current)
+        cursor = Cursor(rows, writes_count)
         self._open[id(cursor)] = cursor
         return cursor
 
-    @property
-    def need_copies(self) -> bool:
-        """Whether the database has to stay open for any of them."""
-        return any(cursor.needs_copy for cursor in self._each())
+    def need_copies(self, writes_count: int) -> bool:
+        """Whether the database has to stay open for any of them after this many writes."""
+        return any(cursor.needs_copy(writes_count) for cursor in self._each())
 
-    def copy_older(self, check: Callable[[], None]) -> None:
-        """Copy the rows that only the iterators have. Slow; reads continue.
+    def copy_older(self, writes_count: int, check: Callable[[], None]) -> None:
+        """Copy the rows of the iterators from before this many writes. Slow; reads continue.
 
         *check* is called before each block, and may raise an exception. The next call continues there.
         """
         for reference in self._open.valuerefs():
-            while (cursor := reference()) is not None and cursor.needs_copy:
+            while (cursor := reference()) is not None and cursor.needs_copy(writes_count):
                 check()
-                with self._gate:
+                with self._gate, self._copying:
                     cursor.copy_block(self._folder)
                 del cursor  # its snapshot may end during the copy
 
     def renew(self, iterator: Callable[[], Any]) -> None:
-        """Give the current cursors an *iterator* of the reopened database. No thread may read at this time."""
+        """Give each cursor without a complete copy a new *iterator*. No thread may read at this time."""
         for cursor in self._each():
-            if cursor.is_current:
-                cursor.rows, cursor.is_current = iterator(), False
+            if cursor.rows is not cursor.copy:
+                cursor.rows = iterator()
 
     def _each(self) -> Iterator[Cursor]:
         return filter(None, [reference() for reference in self._open.valuerefs()])

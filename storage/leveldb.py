@@ -16,27 +16,21 @@ from __future__ import annotations
 
 from collections import deque
 from contextlib import suppress
-from functools import partial
 from itertools import islice, pairwise, takewhile
 from threading import Lock
 from time import monotonic, sleep
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.key_encoding import CURRENT, DEAD, HISTORY, LAYOUT, RECORDS, after, record_start
 from actcd.core.mvcc.record import POINTER_TAG
 from actcd.core.mvcc.upkeep.revived_rows import needs_check
-from actcd.files.datasync import sync_path
-from actcd.files.errors import finds_space
 from actcd.files.filesystem import DISK
-from actcd.files.preallocation import can_allocate
 from actcd.storage import plyvel
-from actcd.storage.cursors import Cursors
 from actcd.storage.force_compaction import compaction_markers
 from actcd.storage.hard_links import HardLinks
-from actcd.storage.leveldb_reader import LevelDbSnapshot
-from actcd.storage.leveldb_repair import repair
-from actcd.storage.leveldb_writer import BEHIND_LAST_KEY, SPARE_BYTES_MIN, LevelDbWriter, disk_full, is_disk_full
-from actcd.storage.listing import Listing
+from actcd.storage.leveldb_opening import ReopeningWriter
+from actcd.storage.leveldb_writer import BEHIND_LAST_KEY, SPARE_BYTES_MIN
+from actcd.storage.listing import TABLE_SUFFIX
 from actcd.storage.original_files import OriginalFiles
 from actcd.storage.pace import Pace
 from actcd.storage.records.cleaning import GARBAGE_SHARE_MIN, LATE_SHARE, choose, rewrite
@@ -59,18 +53,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator
     from pathlib import Path
 
-    from actcd.core.mvcc.backend import Reader
     from actcd.storage.records.segment import RecordSegment
 
-WRITE_BUFFER_SIZE_BYTES: Final = 16 << 20
-"""Size of LevelDB's table in memory. It also limits the log that is read when the store is opened after a crash."""
-BLOCK_CACHE_SIZE_BYTES: Final = 32 << 20
-BLOCK_SIZE_BYTES: Final = 2 << 10
-"""Size of a table's blocks: half of LevelDB's default. LevelDB does not cache blocks of mapped tables, so each lookup
-verifies a whole block."""
-BLOOM_FILTER_BITS_PER_KEY: Final = 10
-"""These bits give one false positive in a hundred, so that most puts of new keys read no table."""
-OPEN_FILES_MAX: Final = 512
 RECORDS_FOLDER: Final = "records"
 
 _MERGED_MAX_BYTES: Final = 26 << 20
@@ -95,27 +79,20 @@ _SLOW_GROWTH_BYTES: Final = 512 << 10
 _SLOW_GROWTH_CALLS: Final = 5
 """The log grows slowly if it gains less than _SLOW_GROWTH_BYTES in this many calls of collect_garbage(), which span a
 second. Smaller tables would slow down a bulk load."""
-_REOPEN_BYTES: Final = 2 << 20
-"""Free space needed to open LevelDB again, beside that for turning its logs into a table."""
-_REOPEN_FILES: Final = 8
-"""Number of files that opening LevelDB again may create: a table for each log, a log, the MANIFEST, CURRENT and LOG."""
-_REOPEN_PAUSE_S: Final = 0.5
 _SNAPSHOTS_WAIT_S: Final = 1.0
 """Time that a defragmentation waits for snapshots from before its end. Published views are replaced on each tick."""
 _ROLL_TIMEOUT_S: Final = 2.0
 """Timeout of a defragmentation's wait for pending writes to the last record file. These normally take 0.1 s."""
 
 
-class LevelDbBackend(LevelDbWriter):
+class LevelDbBackend(ReopeningWriter):
     """The store in one directory. Create it with open_leveldb()."""
 
     def __init__(
         self, directory: Path, original: OriginalFiles, make_room: Callable[[], None], *, durable: bool
     ) -> None:
-        super().__init__(_open_database(directory, durable=durable), directory, make_room, durable=durable)
+        super().__init__(directory, make_room, durable=durable)
         self._original: OriginalFiles | None = original
-        self._files = Listing(directory)
-        self._cursors = Cursors(directory, self._gate)
         self._hard_links = HardLinks(directory)
         self._log_sizes: deque[int] = deque(maxlen=_SLOW_GROWTH_CALLS + 1)
         """Sizes of LevelDB's log at the last collections of garbage."""
@@ -147,56 +124,6 @@ class LevelDbBackend(LevelDbWriter):
             self._original.release()
             self._original = None
             self.log.tidy()
-
-    def prepare_reopen(self) -> None:
-        """See Backend. The copies (storage/cursors.py) leave the space that LevelDB needs to open."""
-        if self.has_failed:
-            self._cursors.copy_older(partial(self._expect_spare, self._reopen_bytes()))
-
-    def _expect_spare(self, size_bytes: int) -> None:
-        self.check_cancelled()
-        if not self._has_room(size_bytes):
-            raise disk_full(self._directory)
-
-    def reopen(self) -> None:
-        """See Backend. A trial allocation comes first, because the free space ignores inodes and some quotas."""
-        if self.has_failed and not self._cursors.need_copies:
-            size_bytes = self._reopen_bytes()
-            if self._has_room(size_bytes) and can_allocate(self._directory, size_bytes, _REOPEN_FILES):
-                self._gate.run_alone(self._reopen)
-
-    def _reopen_bytes(self) -> int:
-        return 2 * self._files.size_bytes(".log") + _REOPEN_BYTES
-
-    def _reopen(self) -> None:
-        """Close and open LevelDB. If another program has taken the space, block all reads until there is some."""
-        self._source.close()
-        while not finds_space(self._open_again):
-            if self._is_cancelled:
-                raise disk_full(self._directory)
-            sleep(_REOPEN_PAUSE_S)
-        for batch in self._unwritten:
-            batch.move(self._source.write_batch())
-        self._cursors.renew(self._iterator)
-        self.openings_count += 1
-        self.has_failed = False
-
-    def _open_again(self) -> None:
-        try:
-            self._source = _open_database(self._directory, durable=self._durable)
-        except plyvel.IOError as error:
-            if not is_disk_full(error):
-                raise
-            raise disk_full(self._directory) from error
-
-    def snapshot(self) -> Reader:
-        """Return a snapshot of the store. Its contents use disk space until it is dropped."""
-        is_current = self.has_failed  # before the iterator, because another thread writes
-        cursor = self._cursors.add(self._iterator(), is_current=is_current)
-        return LevelDbSnapshot(cursor, self.log_start, self.log.snapshot(), self.open_snapshots.add(), self._gate)
-
-    def _iterator(self) -> Any:
-        return self._source.iterator(verify_checksums=True)
 
     def _delete_rows(self, keys: Iterator[bytes], pace: Pace | None = None) -> None:
         while some := list(islice(keys, _REMOVED_PER_BATCH)):
@@ -236,8 +163,8 @@ class LevelDbBackend(LevelDbWriter):
             self._delete_rows(self._row_keys(_LIVE_END_KEY + b"\x00", _LAST_KEY))
 
     def size_bytes(self) -> int:
-        """Return the total size of all files, without those that only our hard links keep."""
-        return self._files.size_bytes() + self.log.size_bytes()
+        """Return the total size of the files with data, without those that only our hard links keep."""
+        return self._files.size_bytes((TABLE_SUFFIX, ".log")) + self.log.size_bytes()
 
     def size_in_use_bytes(self) -> int:
         """See Backend. Data that is not in tables yet counts completely."""
@@ -269,8 +196,7 @@ class LevelDbBackend(LevelDbWriter):
             for first, end in pairwise([start, *markers[_MARKERS_PER_MERGE::_MARKERS_PER_MERGE], stop]):
                 self.check_cancelled()
                 self._merge(first, end)
-                with self._writing:
-                    self._write_rows(self._source.write_batch())  # raises the error of the merge
+                self._check_merges()
             if is_whole:
                 self._outwait_snapshots()
             self._write_tables()
@@ -347,8 +273,8 @@ class LevelDbBackend(LevelDbWriter):
         self._hard_links.update()
 
     def collect_garbage(self) -> None:
-        """Clean a part of the record log, drop deleted history rows, and keep LevelDB's log short."""
-        if self.has_failed:  # the result could not be written, and reopen() would have to wait
+        """Clean a part of the record log, drop deleted history rows, and keep LevelDB's own files short."""
+        if self.has_failed or self.wants_renewal:  # reopen() would have to wait
             return
         with self._writing:
             dying, self._dying = self._dying, set()
@@ -362,6 +288,7 @@ class LevelDbBackend(LevelDbWriter):
                     self._unmerged_count = 0
                 self.compact(HISTORY, after(HISTORY))
             self._shorten_log()
+        self._check_bookkeeping()
 
     def _shorten_log(self) -> None:
         sizes = self._log_sizes
@@ -375,15 +302,15 @@ class LevelDbBackend(LevelDbWriter):
         self.cancel_jobs()
         self._gate.close()
         if self._original is not None:
-            self._source.close()
+            self._close_database()
             self._original.restore()
             self._original = None
-        elif not self._source.closed:
+        elif self._source is not None:
             self.log.close()
             with suppress(OSError, plyvel.Error):  # then the next start reads the log
-                if self._files.size_bytes(".log") > _REPLAYED_BYTES_MAX:
+                if not self._source.closed and self._files.size_bytes(".log") > _REPLAYED_BYTES_MAX:
                     self._source.compact_range(start=BEHIND_LAST_KEY, stop=BEHIND_LAST_KEY)
-            self._source.close()
+            self._close_database()
             self._hard_links.clear()
 
 
@@ -404,9 +331,13 @@ def open_leveldb(
         reason = b" ".join(error.args).decode(errors="replace")
         if "LOCK" not in reason:  # with that error, the files belong to another process
             original.restore()
+        original.close()
         raise StorageError(f"the store in {directory} cannot be opened: {reason}") from error
     except StorageError:
         original.restore()
+        raise
+    except OSError:
+        original.close()
         raise
     try:
         backend.load()
@@ -420,32 +351,6 @@ def open_leveldb(
     if not on_trial:
         backend.accept()
     return backend
-
-
-def _open_database(directory: Path, *, durable: bool) -> plyvel.DB:
-    """Open LevelDB, after repairing its logs if a power loss or a full disk has torn them."""
-    repair(directory)
-    database = plyvel.DB(
-        str(directory),
-        create_if_missing=True,
-        paranoid_checks=True,
-        write_buffer_size=WRITE_BUFFER_SIZE_BYTES,
-        lru_cache_size=BLOCK_CACHE_SIZE_BYTES,
-        block_size=BLOCK_SIZE_BYTES,
-        bloom_filter_bits=BLOOM_FILTER_BITS_PER_KEY,
-        max_open_files=OPEN_FILES_MAX,
-        compression=None,  # pointers do not compress, and trying it takes a third of the time of a bulk load
-    )
-    if durable:
-        # When LevelDB opens, it writes the contents of its logs to synced tables, but does not sync their names or that
-        # of the directory, nor the list of tables of a new database.
-        try:
-            for path in [*directory.glob("MANIFEST-*"), directory, directory.parent]:
-                sync_path(path)
-        except OSError:
-            database.close()
-            raise
-    return database
 
 
 def _garbage_in(run: list[RecordSegment]) -> Garbage:

@@ -1,4 +1,4 @@
-"""Read LevelDB's logs and its MANIFEST without opening the database, which would change them.
+"""The format of LevelDB's logs and its MANIFEST, for use without opening the database, which would change them.
 
 Format (LevelDB's doc/log_format.md): blocks of 32 KiB. A fragment consists of crc (4 bytes, masked CRC-32C of type and
 data), length (2), type (1: full, 2: first, 3: middle, 4: last) and data. Numbers are little-endian. If the rest of a
@@ -8,8 +8,9 @@ fields, which change the set of files.
 
 from __future__ import annotations
 
+from io import BytesIO
 from struct import Struct
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, BinaryIO, Final
 
 import google_crc32c
 
@@ -26,21 +27,47 @@ _BLOCK_SIZE_BYTES: Final = 32768
 _HEADER_SIZE_BYTES: Final = 7
 _FULL, _FIRST, _MIDDLE, _LAST = 1, 2, 3, 4
 _MASK_DELTA: Final = 0xA282EAD8
+_HEADER: Final = Struct("<IHB")
 
-_LOG_NUMBER, _DELETED_TABLE, _NEW_TABLE = 2, 6, 7
+_LOG_NUMBER: Final = 2
+_MERGE_POSITION: Final = 5
+_DELETED_TABLE: Final = 6
+_NEW_TABLE: Final = 7
 _FIELDS: Final = {1: "s", 2: "n", 3: "n", 4: "n", 5: "ns", 6: "nn", 7: "nnnss", 9: "n"}
 """The parts of each field of the MANIFEST: numbers and strings."""
 
 
-class LiveFiles(NamedTuple):
-    """The files that a MANIFEST names."""
+class LiveFiles:
+    """The state of the database after some records of its MANIFEST."""
 
-    log_number: int
-    """The oldest log whose batches are not in tables."""
-    table_sizes: dict[int, int]
-    """The size of each table by its number."""
-    last_change_at: int
-    """The offset of the MANIFEST's last record."""
+    def __init__(self) -> None:
+        self.log_number = 0
+        """The oldest log whose batches are not in tables."""
+        self.table_sizes: dict[int, int] = {}
+        """The size of each table by its number."""
+        self._fields: dict[tuple[int, int], bytes] = {}
+        """The encoded fields that are still in effect, by their tag and their table or level."""
+
+    def apply(self, record: bytes) -> None:
+        """Add the changes of a *record*. Raises LookupError for an unknown field."""
+        at = 0
+        while at < len(record):
+            start, tag = at, record[at]
+            numbers, at = _numbers(record, at + 1, _FIELDS[tag])
+            if tag == _DELETED_TABLE:
+                self.table_sizes.pop(numbers[1], None)
+                self._fields.pop((_NEW_TABLE, numbers[1]), None)
+            elif tag == _NEW_TABLE:
+                self.table_sizes[numbers[1]] = numbers[2]
+                self._fields[tag, numbers[1]] = record[start:at]
+            else:
+                self._fields[tag, numbers[0] if tag == _MERGE_POSITION else 0] = record[start:at]
+                if tag == _LOG_NUMBER:
+                    self.log_number = numbers[0]
+
+    def record(self) -> bytes:
+        """Return one record with the effect of all that were applied."""
+        return b"".join(self._fields.values())
 
 
 def logs_in(directory: Path) -> list[Path]:
@@ -50,56 +77,65 @@ def logs_in(directory: Path) -> list[Path]:
 
 def intact_records(log: bytes) -> Iterator[tuple[bytes, int]]:
     """Yield each complete record with the offset of its end, up to the first invalid fragment."""
-    at = 0
+    return _read_records(BytesIO(log))
+
+
+def _read_records(file: BinaryIO) -> Iterator[tuple[bytes, int]]:
+    offset = 0
     fragments: list[bytes] = []
-    while True:
-        left = _BLOCK_SIZE_BYTES - at % _BLOCK_SIZE_BYTES
-        if left < _HEADER_SIZE_BYTES:
-            at, left = at + left, _BLOCK_SIZE_BYTES
-        end = at + _HEADER_SIZE_BYTES + int.from_bytes(log[at + 4 : at + 6], "little")
-        if end > min(len(log), at + left):
-            return
-        kind = log[at + 6]
-        if kind not in ((_MIDDLE, _LAST) if fragments else (_FULL, _FIRST)):
-            return
-        if _masked(google_crc32c.value(log[at + 6 : end])) != int.from_bytes(log[at : at + 4], "little"):
-            return
-        fragments.append(log[at + _HEADER_SIZE_BYTES : end])
-        at = end
-        if kind in {_FULL, _LAST}:
-            yield b"".join(fragments), end
-            fragments = []
+    while block := file.read(_BLOCK_SIZE_BYTES):
+        at = 0
+        while at + _HEADER_SIZE_BYTES <= len(block):
+            crc, size, kind = _HEADER.unpack_from(block, at)
+            end = at + _HEADER_SIZE_BYTES + size
+            if end > len(block) or kind not in ((_MIDDLE, _LAST) if fragments else (_FULL, _FIRST)):
+                return
+            if _masked(google_crc32c.value(block[at + _HEADER_SIZE_BYTES - 1 : end])) != crc:
+                return
+            fragments.append(block[at + _HEADER_SIZE_BYTES : end])
+            at = end
+            if kind in {_FULL, _LAST}:
+                yield b"".join(fragments), offset + end
+                fragments = []
+        offset += len(block)
 
 
-def live_files(manifest: bytes) -> LiveFiles:
-    """Return the files after all complete records of a MANIFEST. Raises LookupError for an unknown field."""
-    log_number = start = end = 0
-    table_sizes: dict[int, int] = {}
-    for record, record_end in intact_records(manifest):
-        start, end = end, record_end
-        for tag, numbers in _fields(record):
-            if tag == _LOG_NUMBER:
-                log_number = numbers[0]
-            elif tag == _DELETED_TABLE:
-                table_sizes.pop(numbers[1], None)
-            elif tag == _NEW_TABLE:
-                table_sizes[numbers[1]] = numbers[2]
-    return LiveFiles(log_number, table_sizes, start)
+def as_log(record: bytes) -> bytes:
+    """Return the contents of a file with this one *record*."""
+    size = _BLOCK_SIZE_BYTES - _HEADER_SIZE_BYTES
+    blocks: list[bytes] = []
+    for at in range(0, len(record), size):
+        fragment, is_last = record[at : at + size], at + size >= len(record)
+        kind = (_LAST if is_last else _MIDDLE) if at else (_FULL if is_last else _FIRST)
+        crc = _masked(google_crc32c.value(bytes([kind]) + fragment))
+        blocks.append(_HEADER.pack(crc, len(fragment), kind) + fragment)
+    return b"".join(blocks)
 
 
-def _fields(record: bytes) -> Iterator[tuple[int, list[int]]]:
-    """Yield the tag and the numbers of each field."""
-    at = 0
-    while at < len(record):
-        tag, at = read_varint(record, at)
-        numbers = []
-        for part in _FIELDS[tag]:
-            number, at = read_varint(record, at)
-            if part == "n":
-                numbers.append(number)
-            else:
-                at += number
-        yield tag, numbers
+def live_files(manifest: Path) -> tuple[LiveFiles, LiveFiles]:
+    """Return the states before and after the last complete record. Raises OSError, or LookupError for an unknown field.
+
+    The memory needed depends on the number of live tables, not on the length of the file.
+    """
+    before, after, last = LiveFiles(), LiveFiles(), b""
+    with manifest.open("rb") as file:
+        for record, _ in _read_records(file):
+            before.apply(last)
+            last = record
+    after.apply(before.record() + last)
+    return before, after
+
+
+def _numbers(record: bytes, at: int, parts: str) -> tuple[list[int], int]:
+    """Return the numbers of the field whose *parts* begin at *at*, and its end."""
+    numbers: list[int] = []
+    for part in parts:
+        number, at = read_varint(record, at)
+        if part == "n":
+            numbers.append(number)
+        else:
+            at += number
+    return numbers, at
 
 
 def _masked(crc: int) -> int:

@@ -11,21 +11,27 @@ is cut off, too. The files that it has replaced still exist then.
 At each start, LevelDB writes a new MANIFEST, names it in CURRENT, and deletes the replaced files before that is synced.
 So a complete later MANIFEST counts, whatever CURRENT says. The first MANIFEST of a database is not synced at all. It
 names no data, so the database is created again.
+
+LevelDB needs memory for each table that its MANIFEST has ever named. A long one is therefore replaced by its result.
 """
 
 from __future__ import annotations
 
 import os
+import shutil
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final, NamedTuple
+from io import BytesIO
+from typing import TYPE_CHECKING, BinaryIO, Final, NamedTuple
 
 from actcd.files.datasync import full_sync, sync_path
-from actcd.storage.leveldb_files import BATCH_HEADER, LiveFiles, intact_records, live_files, logs_in
+from actcd.storage.leveldb_files import BATCH_HEADER, LiveFiles, as_log, intact_records, live_files, logs_in
 from actcd.storage.schema import DamagedStore, StorageError
 
 if TYPE_CHECKING:
     from pathlib import Path
 
+MANIFEST_BYTES_MAX = 16 << 20
+"""A longer MANIFEST is condensed. Earlier versions of actcd let it grow for as long as they ran."""
 _FIRST_MANIFEST: Final = "MANIFEST-000001"
 
 
@@ -55,20 +61,22 @@ def repair(directory: Path) -> None:
         current.unlink()
         return
     manifest = _successor(named) or named
-    files, cut_at = _checked_files(manifest)
-    if cut_at is not None:
-        _truncate(manifest, cut_at)
+    files, is_torn = _checked_files(manifest)
+    if is_torn or manifest.stat().st_size > MANIFEST_BYTES_MAX:
+        sync_path(directory)  # after a kill, the names of its tables may be only in the page cache
+        replace_file(manifest, BytesIO(as_log(files.record())))
     if manifest != named:
         sync_path(manifest)  # after a kill, it may be only in the page cache
         sync_path(directory)
-        replace_file(current, f"{manifest.name}\n".encode())
+        replace_file(current, BytesIO(f"{manifest.name}\n".encode()))
     cut_torn_logs(directory, files.log_number)
 
 
-def replace_file(path: Path, content: bytes) -> None:
+def replace_file(path: Path, content: BinaryIO) -> None:
     """Replace one of LevelDB's files atomically and durably."""
     unfinished = path.with_name("000000.dbtmp")  # LevelDB deletes it after a crash
-    unfinished.write_bytes(content)
+    with unfinished.open("wb") as file:
+        shutil.copyfileobj(content, file)
     sync_path(unfinished)
     unfinished.replace(path)
     sync_path(path.parent)
@@ -85,12 +93,11 @@ def _successor(manifest: Path) -> Path | None:
     return None
 
 
-def _checked_files(manifest: Path) -> tuple[LiveFiles, int | None]:
-    """Return the files of *manifest*, and the offset of its last change if that is torn. Raises StorageError."""
-    directory, cut_at = manifest.parent, None
+def _checked_files(manifest: Path) -> tuple[LiveFiles, bool]:
+    """Return the files of *manifest*, and whether its last change is torn, and so left out. Raises StorageError."""
+    directory = manifest.parent
     try:
-        content = manifest.read_bytes()
-        files = live_files(content)
+        earlier, files = live_files(manifest)
     except FileNotFoundError:
         raise _damaged(manifest, "is missing") from None
     except LookupError:
@@ -98,12 +105,12 @@ def _checked_files(manifest: Path) -> tuple[LiveFiles, int | None]:
     logs = [int(path.stem) for path in logs_in(directory)]
     fault = _table_fault(directory, files)
     if fault is not None:
-        cut_at, files = files.last_change_at, live_files(content[: files.last_change_at])
+        files = earlier
         if files.log_number not in logs or _table_fault(directory, files) is not None:
             raise fault
     if files.log_number not in logs and files.log_number < max(logs, default=0) and _has_data(directory):
         raise _damaged(manifest, "has lost its end, or the log that it names is missing")
-    return files, cut_at
+    return files, fault is not None
 
 
 def cut_torn_logs(directory: Path, first_number: int = 0) -> list[Cut]:

@@ -58,8 +58,8 @@ class LevelDbBatch:
         self.removed: list[tuple[int, int]] = []
         """The places of removed records."""
         self._backend = backend
-        self.rows = rows
-        self._put_row = rows.put
+        self.rows: Any = rows
+        self._put_row: Any = rows.put
 
     def put(self, key: bytes, value: bytes) -> None:
         """Set *key*."""
@@ -85,6 +85,7 @@ class LevelDbBatch:
         if not self.written:
             self._backend.write_batch(self)
             self.written = True
+            self.release()
         if sync:
             self._backend.sync()
 
@@ -92,6 +93,10 @@ class LevelDbBatch:
         """Continue in the empty batch *rows* of a database that was opened again."""
         rows.append(self.rows)
         self.rows, self._put_row = rows, rows.put
+
+    def release(self) -> None:
+        """Drop LevelDB's batch, which keeps its memory and its database."""
+        self.rows = self._put_row = None
 
 
 class LevelDbWriter(LevelDbReader):
@@ -102,6 +107,8 @@ class LevelDbWriter(LevelDbReader):
         self.has_failed = False
         """Whether a write of LevelDB has found the disk full, so that it has to be opened again."""
         self.openings_count = 1
+        self._writes_count = 0
+        """Number of completed writes that may have changed rows. Guarded by _writing."""
         self.open_snapshots = OpenSnapshots()
         self._durable = durable
         self._directory = directory
@@ -175,7 +182,7 @@ class LevelDbWriter(LevelDbReader):
             logs = logs_in(self._directory)
             if any(_is_empty(log) for log in logs[:-1]):  # a start would drop the later ones
                 self._write_tables()
-                self._write_rows(self._source.write_batch())  # raises the error of that write
+                self._check_merges()
             for log in logs:
                 with suppress(FileNotFoundError):  # its contents are in a table now, which LevelDB has synced
                     sync_path(log)
@@ -214,6 +221,15 @@ class LevelDbWriter(LevelDbReader):
             return self.log.write(frames)
 
     def _write_rows(self, rows: Any) -> None:
+        self._submit(rows)
+        self._writes_count += 1
+
+    def _check_merges(self) -> None:
+        """Raise the error of a failed merge, which LevelDB reports only to the next write."""
+        with self._writing:
+            self._submit(self._source.write_batch())
+
+    def _submit(self, rows: Any) -> None:
         if self.has_failed:  # the log may end with a part of a batch, after which nothing could be read
             raise disk_full(self._directory)
         try:

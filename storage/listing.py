@@ -61,8 +61,8 @@ class Listing:
         self._last = _Names(changed_ns, since_s, now_s - since_s > CLOCK_STEP_S, names)
         return names
 
-    def size_bytes(self, suffix: str = "") -> int:
-        """Return the total size of the files whose names end with *suffix*."""
+    def size_bytes(self, suffix: str | tuple[str, ...] = "") -> int:
+        """Return the total size of the files whose names end with *suffix*, or with one of several."""
         names, now_s, before = self.names(), time.monotonic(), self._sizes
         complete: dict[str, int] = {}
         total_bytes = 0

@@ -10,6 +10,7 @@ from __future__ import annotations
 import os
 import shutil
 from contextlib import suppress
+from io import BytesIO
 from typing import TYPE_CHECKING, Final
 
 from actcd.files.datasync import sync_path
@@ -25,7 +26,10 @@ _WITHOUT_DATA: Final = frozenset({"LOCK", "LOG", "LOG.old", FOLDER_NAME})
 
 
 class OriginalFiles:
-    """Tables never change, and are kept by hard links. The other files are small, and are kept in memory."""
+    """Tables are kept by hard links, and a MANIFEST as an open file, because neither is changed in place.
+
+    The other files are small, and are kept in memory.
+    """
 
     def __init__(self, directory: Path) -> None:
         """Keep the files that are in *directory* now, and create it if it is missing. Raises OSError."""
@@ -36,18 +40,23 @@ class OriginalFiles:
         self._names = self._names_now()
         self._tables = [name for name in self._names if name.endswith(TABLE_SUFFIX)]
         self._contents = {
-            name: (directory / name).read_bytes()
-            for name in self._names
-            if name == _CURRENT or name.startswith("MANIFEST-") or name.endswith(".log")
+            name: (directory / name).read_bytes() for name in self._names if name == _CURRENT or name.endswith(".log")
         }
-        self.release()
+        self._manifests = {path: path.open("rb") for path in directory.glob("MANIFEST-*")}
+        shutil.rmtree(self._links, ignore_errors=True)  # those of earlier processes
         with suppress(OSError):  # without hard links, restore() fails if LevelDB has merged tables by then
             self._links.mkdir(mode=0o700)
             for name in self._tables:
                 os.link(directory / name, self._links / name)
 
+    def close(self) -> None:
+        """Close the open files, and leave the directory as it is."""
+        for file in self._manifests.values():
+            file.close()
+
     def release(self) -> None:
-        """Delete all hard links, including those of earlier processes."""
+        """Drop the backup."""
+        self.close()
         shutil.rmtree(self._links, ignore_errors=True)
 
     def restore(self) -> None:
@@ -64,10 +73,13 @@ class OriginalFiles:
         for name in self._tables:
             if not (directory / name).exists():
                 os.link(self._links / name, directory / name)
+        for path, file in self._manifests.items():
+            if not path.exists() or not os.path.samestat(path.stat(), os.fstat(file.fileno())):
+                replace_file(path, file)
         for name in sorted(self._contents, key=lambda name: name == _CURRENT):  # CURRENT switches to all others
             path, content = directory / name, self._contents[name]
             if not path.exists() or path.read_bytes() != content:
-                replace_file(path, content)
+                replace_file(path, BytesIO(content))
         for name in self._names_now() - self._names:
             if (directory / name).is_dir():
                 (directory / name).rmdir()

@@ -66,7 +66,7 @@ MODULES: Final = {
     "services/gateway": "json_codec",
     "services/interceptors": "admission availability request_duration",
     "services/rpc": "kv watch",
-    "storage": "gate leveldb leveldb_reader leveldb_writer",
+    "storage": "gate leveldb leveldb_files leveldb_opening leveldb_reader leveldb_writer",
     "storage/bbolt": "builder",
     "storage/records": "cache cleaning frame log omitted places reader segment",
     "wal": "codec log record segment write_scheduler",

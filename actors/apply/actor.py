@@ -224,6 +224,7 @@ class ApplyActor(NodeActor[_Message]):
                 self._resume()
             case Tick():
                 self._maintenance.tick(message.now_s)
+                self._writer.tick()
                 if self._subscribers.pins_views:
                     self._subscribers.renew_views()
             case CaughtUp():

@@ -88,6 +88,8 @@ class StoreWriter:
         """Whether a write is running, or waits for space."""
         self._postponed: Callable[[], None] | None = None
         """The write that is tried again next."""
+        self._is_renewing = False
+        """Whether the backend's renewal is being prepared, or waits for the end of an entry. Batches follow it."""
         self._is_overdue = False
         """Whether a write waits for the end of an entry."""
         self._syncs: list[Callable[[], None]] = []
@@ -111,6 +113,11 @@ class StoreWriter:
             elif not self._scheduled:
                 self._scheduled = True
                 self._write_after(GATHER_S)
+
+    def tick(self) -> None:
+        """Renew the backend if it asks for that, even without any changes."""
+        if self._applier.store.backend.wants_renewal:
+            self.write()
 
     def due(self) -> None:
         """Write the accumulated changes."""
@@ -140,7 +147,16 @@ class StoreWriter:
         """Write all unwritten changes. If a write or an entry is in progress, they are written at its end instead."""
         store = self._applier.store
         self._is_overdue = self._applier.unfinished is not None
-        if (store.unsealed or self._syncs) and not self._is_busy and not self._is_overdue:
+        if self._is_busy or self._is_overdue:
+            return
+        if self._is_renewing:
+            self._is_renewing = False
+            store.backend.renew()
+        if store.backend.wants_renewal:
+            self._is_busy = self._is_renewing = True
+            prepare = partial(finds_space, store.backend.prepare_renewal)
+            self._replies.run_in_worker(self._worker, prepare, self._end_preparation)
+        elif store.unsealed or self._syncs:
             self._syncing, self._syncs = self._syncs, []
             emptied, store.emptied = store.emptied, []
             # After a sync, a snapshot may replace the store, so no merge may follow it.
@@ -148,6 +164,10 @@ class StoreWriter:
             before, after = (emptied, []) if merges_first else ([], emptied)
             write = partial(_write, store.seal(), store.backend, before, sync=bool(self._syncing))
             self.persist(self._worker, write, partial(self._end_batch, after))
+
+    def _end_preparation(self, _: bool) -> None:
+        self._is_busy = False
+        self.write()
 
     def persist(self, worker: Address[Work], write: Callable[[], None], then: Callable[[float], None]) -> None:
         """Call *write* on *worker* until the disk has space for it, and then call *then* with its duration.

@@ -114,7 +114,9 @@ class Backend(Reader, Protocol):
     open_snapshots: OpenSnapshots
     """The snapshots that are still in use."""
     openings_count: int
-    """Rises when reopen() has ended the scans that do not belong to a snapshot."""
+    """Rises when reopen() or renew() has ended the scans that do not belong to a snapshot."""
+    wants_renewal: bool
+    """Whether the backend's own bookkeeping has grown, so that prepare_renewal() and renew() should be called."""
 
     def accept(self) -> None:
         """Confirm the start on this store. Until then, no record may be written, and close() undoes all changes."""
@@ -127,6 +129,15 @@ class Backend(Reader, Protocol):
 
         This may need free space, prepare_reopen(), and that no job is running. It ends scans, except those of
         snapshots.
+        """
+
+    def prepare_renewal(self) -> None:
+        """Make all writes durable, and wait briefly for the end of older snapshots. Slow. Raises OSError."""
+
+    def renew(self) -> None:
+        """Try to shorten the bookkeeping. It ends scans like reopen().
+
+        This needs prepare_renewal() after the last write, and that no job is running. Otherwise it is requested again.
         """
 
     def cancel_jobs(self) -> None:
@@ -282,6 +293,7 @@ class MemoryBackend(MemoryReader, Backend):
         self._durable: SortedDict[bytes, bytes] = SortedDict()
         self._shared = False
         self.openings_count = 1
+        self.wants_renewal = False
         self.open_snapshots = OpenSnapshots()
 
     @override
@@ -295,6 +307,14 @@ class MemoryBackend(MemoryReader, Backend):
     @override
     def reopen(self) -> None:
         pass
+
+    @override
+    def prepare_renewal(self) -> None:
+        pass
+
+    @override
+    def renew(self) -> None:
+        self.wants_renewal = False
 
     @override
     def cancel_jobs(self) -> None:

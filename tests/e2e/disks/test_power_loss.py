@@ -18,7 +18,7 @@ from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
 from actcd.core.steps import finish
 from actcd.files import piecewise_delete
-from actcd.storage import leveldb
+from actcd.storage import leveldb, leveldb_opening, leveldb_repair
 from actcd.storage.records import cleaning, log, segment
 from tests.power_loss import Disk, can_record, record_calls
 
@@ -38,7 +38,8 @@ def changes_of(index):
 
 def run_load(folder, seed):
     """Apply the entries, with all kinds of upkeep. Print the index of each sync after it."""
-    leveldb.WRITE_BUFFER_SIZE_BYTES = 64 << 10
+    leveldb_opening.WRITE_BUFFER_SIZE_BYTES = 64 << 10
+    leveldb_repair.MANIFEST_BYTES_MAX = 5000
     segment.SEGMENT_SIZE_BYTES = log.SEGMENT_SIZE_BYTES = cleaning.SEGMENT_SIZE_BYTES = 60_000
     cleaning.SMALL_SIZE_BYTES = piecewise_delete.PIECE_BYTES = 20_000
     random = Random(seed)
@@ -64,6 +65,9 @@ def run_load(folder, seed):
         elif upkeep == 11:
             store.close()
             store = Store.open(leveldb.open_leveldb(folder))
+        elif upkeep in {12, 13, 14}:
+            store.backend.prepare_renewal()
+            store.backend.renew()
     store.close()
 
 

@@ -73,7 +73,7 @@ def test_without_hard_links_the_store_still_works(tmp_path: Path, monkeypatch: p
 
 
 def test_the_files_of_an_open_store_have_hard_links(tmp_path: Path) -> None:
-    """LevelDB must find no unknown files in its folder, and the store's size is that of LevelDB's own files."""
+    """LevelDB must find no unknown files in its folder, and the store's size is that of its tables and logs."""
     backend = open_leveldb(tmp_path)
     for number in range(3):
         backend.write([(b"c%d" % number, bytes(1000))])
@@ -82,7 +82,7 @@ def test_the_files_of_an_open_store_have_hard_links(tmp_path: Path) -> None:
     files = [path for path in tmp_path.iterdir() if path.is_file()]
     backend.purge_obsolete_files()
     assert _names(tmp_path / FOLDER_NAME) == {path.name for path in files if path.suffix in {".ldb", ".log"}}
-    assert backend.size_bytes() == sum(path.stat().st_size for path in files)
+    assert backend.size_bytes() == sum(path.stat().st_size for path in files if path.suffix in {".ldb", ".log"})
     backend.close()
     assert not (tmp_path / FOLDER_NAME).exists()
     again = open_leveldb(tmp_path)

@@ -9,7 +9,7 @@ import pytest
 
 from actcd.core.mvcc.key_encoding import record_key
 from actcd.files.filesystem import DISK
-from actcd.storage import leveldb, plyvel
+from actcd.storage import leveldb_opening, plyvel
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.row_file import RowFile
 
@@ -90,7 +90,7 @@ def test_an_opening_that_finds_the_disk_full_is_repeated(backend, monkeypatch):
         return real(*arguments, **options)
 
     monkeypatch.setattr(plyvel, "DB", open_later)
-    monkeypatch.setattr(leveldb, "sleep", lambda _: None)
+    monkeypatch.setattr(leveldb_opening, "sleep", lambda _: None)
     backend.has_failed = True
     backend.reopen()
     assert (errors, backend.has_failed, contents(backend)) == ([], False, rows(10, b"old"))
@@ -125,7 +125,7 @@ def test_a_stop_ends_the_wait_for_the_opening(backend, monkeypatch):
         raise plyvel.IOError(b"IO error: 000007.ldb: No space left on device")
 
     monkeypatch.setattr(plyvel, "DB", refuse)
-    monkeypatch.setattr(leveldb, "sleep", lambda _: backend.cancel_jobs())
+    monkeypatch.setattr(leveldb_opening, "sleep", lambda _: backend.cancel_jobs())
     backend.has_failed = True
     with pytest.raises(OSError, match="No space"):
         backend.reopen()

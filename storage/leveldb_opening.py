@@ -1,0 +1,187 @@
+"""Opens LevelDB at the start, and again while the store is in use.
+
+There are two reasons to open it again: it accepts no writes after one has failed, and only a *renewal* shortens its
+bookkeeping (storage/bookkeeping.py). Unwritten batches and open snapshots (storage/cursors.py) outlast both.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from time import monotonic, sleep
+from typing import TYPE_CHECKING, Any, Final
+
+from actcd.files.datasync import sync_path
+from actcd.files.errors import finds_space
+from actcd.files.preallocation import can_allocate
+from actcd.storage import plyvel
+from actcd.storage.bookkeeping import Bookkeeping
+from actcd.storage.cursors import Cursors
+from actcd.storage.leveldb_reader import LevelDbSnapshot
+from actcd.storage.leveldb_repair import repair
+from actcd.storage.leveldb_writer import LevelDbWriter, disk_full, is_disk_full
+from actcd.storage.listing import Listing
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+
+    from actcd.core.mvcc.backend import Reader
+
+WRITE_BUFFER_SIZE_BYTES: Final = 16 << 20
+"""Size of LevelDB's table in memory. It also limits the log that is read when the store is opened after a crash."""
+BLOCK_CACHE_SIZE_BYTES: Final = 32 << 20
+BLOCK_SIZE_BYTES: Final = 2 << 10
+"""Size of a table's blocks: half of LevelDB's default. LevelDB does not cache blocks of mapped tables, so each lookup
+verifies a whole block."""
+BLOOM_FILTER_BITS_PER_KEY: Final = 10
+"""These bits give one false positive in a hundred, so that most puts of new keys read no table."""
+OPEN_FILES_MAX: Final = 512
+
+_REOPEN_BYTES: Final = 2 << 20
+"""Free space needed to open LevelDB again, beside that for turning its logs into a table."""
+_REOPEN_FILES: Final = 8
+"""Number of files that opening LevelDB again may create: a table for each log, a log, the MANIFEST, CURRENT and LOG."""
+_REOPEN_PAUSE_S: Final = 0.5
+_POLL_S: Final = 0.01
+_COPYING_FULLNESS: Final = 2
+"""From this multiple of the bookkeeping's limit on, snapshots that have prevented a renewal are copied."""
+_COPYING_SPARE_BYTES: Final = 256 << 20
+"""These copies leave this much of the disk to the writes that continue meanwhile."""
+
+
+class ReopeningWriter(LevelDbWriter):
+    """Opens and writes the database in *directory*."""
+
+    def __init__(self, directory: Path, make_room: Callable[[], None], *, durable: bool) -> None:
+        super().__init__(_recover_database(directory, durable=durable), directory, make_room, durable=durable)
+        self._files = Listing(directory)
+        self._cursors = Cursors(directory, self._gate)
+        self._bookkeeping = Bookkeeping(directory)
+        self.wants_renewal = False
+        self._prepared_count = -1
+        """The number of writes that the last prepare_renewal() has made durable."""
+
+    def snapshot(self) -> Reader:
+        """Return a snapshot of the store. Its contents use disk space until it is dropped."""
+        writes_count = self._writes_count  # before the iterator, because another thread writes
+        cursor = self._cursors.add(self._iterator(), writes_count)
+        return LevelDbSnapshot(cursor, self.log_start, self.log.snapshot(), self.open_snapshots.add(), self._gate)
+
+    def _iterator(self) -> Any:
+        return self._source.iterator(verify_checksums=True)
+
+    def _check_bookkeeping(self) -> None:
+        """Ask for a renewal if one is due. Slow. Raises OSError."""
+        bookkeeping = self._bookkeeping
+        bookkeeping.delete_long_log()
+        if bookkeeping.is_attempt_due() and self._can_reopen():
+            if bookkeeping.fullness() >= _COPYING_FULLNESS:
+                self._cursors.copy_older(self._prepared_count, partial(self._expect_spare, _COPYING_SPARE_BYTES))
+            self.wants_renewal = True
+
+    def prepare_renewal(self) -> None:
+        """See Backend. With an empty log, the opening is short, and a power loss during it cannot lose a row."""
+        wait_s, writes_count = self._bookkeeping.begin_attempt(), self._writes_count
+        with self._gate:
+            self._write_tables()
+            self._check_merges()
+            self.sync()
+        self._prepared_count, until_s = writes_count, monotonic() + wait_s
+        while self._cursors.need_copies(writes_count) and monotonic() < until_s and not self._is_cancelled:
+            sleep(_POLL_S)
+
+    def renew(self) -> None:
+        """Open LevelDB again if nothing was written since prepare_renewal()."""
+        self._gate.run_alone(self._renew)
+        self.wants_renewal = False
+
+    def _renew(self) -> None:
+        if self._prepared_count == self._writes_count and not self.has_failed and self._has_room(self._reopen_bytes()):
+            self._reopen()
+
+    def prepare_reopen(self) -> None:
+        """See Backend. The copies leave the space that LevelDB needs to open."""
+        if self.has_failed:
+            self._cursors.copy_older(self._writes_count, partial(self._expect_spare, self._reopen_bytes()))
+
+    def _expect_spare(self, size_bytes: int) -> None:
+        self.check_cancelled()
+        if not self._has_room(size_bytes):
+            raise disk_full(self._directory)
+
+    def reopen(self) -> None:
+        """Open LevelDB again if a write has failed, and the disk has room now."""
+        if self.has_failed and self._can_reopen():
+            self._gate.run_alone(self._reopen)
+
+    def _can_reopen(self) -> bool:
+        """Try an allocation, because the free space ignores inodes and some quotas."""
+        size_bytes = self._reopen_bytes()
+        return self._has_room(size_bytes) and can_allocate(self._directory, size_bytes, _REOPEN_FILES)
+
+    def _reopen_bytes(self) -> int:
+        return 2 * self._files.size_bytes(".log") + _REOPEN_BYTES
+
+    def _reopen(self) -> None:
+        """Close and open LevelDB. If another program has taken the space, block all reads until there is some."""
+        if self._cursors.need_copies(self._writes_count):
+            return
+        self._source.close()
+        while not finds_space(self._open_again):
+            self.has_failed = True
+            if self._is_cancelled:
+                raise disk_full(self._directory)
+            sleep(_REOPEN_PAUSE_S)
+        for batch in self._unwritten:
+            batch.move(self._source.write_batch())
+        self._cursors.renew(self._iterator)
+        self._bookkeeping = Bookkeeping(self._directory)
+        self.openings_count += 1
+        self.has_failed = False
+
+    def _open_again(self) -> None:
+        folder = self._directory
+        try:
+            self._source = _recover_database(folder, durable=self._durable) if self.has_failed else _open(folder)
+        except plyvel.IOError as error:
+            if not is_disk_full(error):
+                raise
+            raise disk_full(folder) from error
+
+    def _close_database(self) -> None:
+        """Close LevelDB, and drop all of its objects: freeing them at the interpreter's exit can raise an error."""
+        self._source.close()
+        self._source = None
+        self._cursors.renew(lambda: None)
+        while self._unwritten:
+            self._unwritten.pop().release()
+
+
+def _open(directory: Path, *, may_create: bool = False) -> plyvel.DB:
+    return plyvel.DB(
+        str(directory),
+        create_if_missing=may_create,
+        paranoid_checks=True,
+        write_buffer_size=WRITE_BUFFER_SIZE_BYTES,
+        lru_cache_size=BLOCK_CACHE_SIZE_BYTES,
+        block_size=BLOCK_SIZE_BYTES,
+        bloom_filter_bits=BLOOM_FILTER_BITS_PER_KEY,
+        max_open_files=OPEN_FILES_MAX,
+        compression=None,  # pointers do not compress, and trying it takes a third of the time of a bulk load
+    )
+
+
+def _recover_database(directory: Path, *, durable: bool) -> plyvel.DB:
+    """Open LevelDB, after repairing its logs if a power loss or a full disk has torn them."""
+    repair(directory)
+    database = _open(directory, may_create=True)
+    if durable:
+        # When LevelDB opens, it writes the contents of its logs to synced tables, but does not sync their names or that
+        # of the directory, nor the list of tables of a new database.
+        try:
+            for path in [*directory.glob("MANIFEST-*"), directory, directory.parent]:
+                sync_path(path)
+        except OSError:
+            database.close()
+            raise
+    return database
