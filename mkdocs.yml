@@ -117,6 +117,7 @@ nav:
       - internals/source-map.md
       - internals/actors.md
       - internals/requests.md
+      - internals/overload.md
       - internals/mvcc.md
       - internals/raft-loop.md
       - internals/failover.md

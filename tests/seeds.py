@@ -62,7 +62,7 @@ def run_seats(seed, lines_max, _plant):
 
 def run_overload(seed, _lines_max, _plant):
     failure, mix, innocents_count = overload.run(seed)
-    return Outcome(failure, f"{innocents_count} of {len(mix.writers)} clients are innocent", [str(mix)])
+    return Outcome(failure, f"{innocents_count} innocent clients", [str(mix)])
 
 
 def run_archive(seed, lines_max, _plant):

@@ -82,9 +82,6 @@ class _WriteDue:
 
 _Message = ApplyMessage | _Step | _WriteDue | CaughtUp
 
-SHARE_S: Final = 1.0
-"""Time over which the share of this member's own requests is averaged."""
-
 _HANDLED_DURING_INSTALL: Final = (Reply, Tick, _WriteDue, LocalQuery, ReportStoreSize, Collect)
 """Messages that are handled while a snapshot replaces the store, which may take hours on a full disk. Questions are
 answered from the state before the snapshot."""
@@ -274,7 +271,7 @@ class ApplyActor(NodeActor[_Message]):
             entry = entries.popleft()
             if not self._unannounced:
                 self._began_s = self._clock.monotonic_s()
-            is_large, began_s = False, self._clock.monotonic_s() if entries else 0.0
+            is_large = False
             try:
                 steps = self._applier.begin(entry, self._latest.term)
                 if steps is not None:
@@ -285,9 +282,6 @@ class ApplyActor(NodeActor[_Message]):
             except Exception as error:
                 raise EntryFailed(entry, error) from error
             self._unannounced.append(entry)
-            if began_s:  # the share of own requests matters only with a backlog
-                weight = min((self._clock.monotonic_s() - began_s) / SHARE_S, 1.0)
-                self._subscribers.own_share += weight * (int(self._applier.is_last_own) - self._subscribers.own_share)
             if is_large:
                 return
             if entries:

@@ -84,7 +84,6 @@ class Subscribers:
         self._auth: list[Address[AuthEvent]] = []
         self._cluster: list[Address[MembershipUpdate]] = []
         self._full_store: list[Address[StoreFull]] = []
-        self.own_share = 1.0
         self.pins_views = False
         """Whether an observer of views or changes has another thread."""
         self._unconfirmed_count = 0
@@ -279,7 +278,7 @@ class Subscribers:
 
     def _published(self, view: View) -> Published:
         allocated_bytes, unwritten_bytes = self._applier.allocated_bytes, self._applier.store.staging.unwritten_bytes
-        return make_tuple(Published, (view, self.term, self.commit, allocated_bytes, unwritten_bytes, self.own_share))
+        return make_tuple(Published, (view, self.term, self.commit, allocated_bytes, unwritten_bytes))
 
     def _introduce_leases(self, observer: Address[LeaseEvent]) -> None:
         stored = self._applier.stored_leases()

@@ -56,8 +56,7 @@ class LagUpdate(NamedTuple):
 
     level: LagLevel
     backlog_s: float = 0.0
-    """How long synced entries wait to be applied: on this member, or on a majority if that is longer. The majority
-    counts so that the fastest member does not leave the others behind."""
+    """How long the oldest committed entry has waited to be applied since its sync."""
 
 
 class ReadIndexResult(NamedTuple):
@@ -77,8 +76,6 @@ class Published(NamedTuple):
     """Size of the store's files at the last measurement."""
     unwritten_bytes: int
     """Memory of applied changes that the store has not written."""
-    own_share: float = 1.0
-    """The share of the recent time for applying that went to the requests of this member's clients."""
 
 
 class AuthUpdate(NamedTuple):

@@ -283,8 +283,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
             self._node.transfer_leader(self._node.id)
         if self._history is not None:
             self._history.tick()
-        backlog_ticks = max(self._node.lag.backlog_ticks, self._node.lag.majority_backlog_ticks)
-        lag = LagUpdate(self._node.lag.level, backlog_ticks * self._tick_s)
+        lag = LagUpdate(self._node.lag.level, self._node.lag.backlog_ticks * self._tick_s)
         if lag != self._lag:
             self._notice_lag(lag)
 

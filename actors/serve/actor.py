@@ -260,8 +260,8 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
                 self._engine.flush()
             case Published():
                 status = self.status
-                view, status.term, status.commit_index, allocated_bytes, unwritten_bytes, own_share = message
-                self._proposals.follow_store(unwritten_bytes, own_share)
+                view, status.term, status.commit_index, allocated_bytes, unwritten_bytes = message
+                self._proposals.admission.unwritten_bytes = unwritten_bytes
                 self.writes.set_store_bytes(allocated_bytes, unwritten_bytes)
                 self.reads.publish(view)
                 self._authenticator.set_applied(view.applied_index)
@@ -444,7 +444,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
 
     def _notice_lag(self, message: LagUpdate) -> None:
         self.reads.lag_level = message.level
-        self._proposals.admission.overload.backlog_s = message.backlog_s
+        self._proposals.follow_backlog(message.backlog_s)
         if self.is_behind:
             self._leader_requirement.end_delayed_watches()
 

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.actors.messages.raft import Propose
 from actcd.actors.serve.queued_writes import QueuedWrites
-from actcd.core.apply.write_admission import IN_FLIGHT_BYTES_MAX, Decision, WriteAdmission
+from actcd.core.apply.overload import Hold
+from actcd.core.apply.write_admission import Decision, WriteAdmission
 from actcd.core.errors import LeaderChanged, TooManyRequests
 from actcd.core.metrics import Sample
 from actcd.core.tuples import make_tuple
@@ -88,7 +89,7 @@ class ProposalQueue:
         if self._decide(write, write.since_s) is Decision.PROPOSE:
             self._propose(write, write.since_s)
         else:
-            self._queued.add(write, is_paced=self._is_paced(write))
+            self._queued.add(write, self._hold_of(write, write.since_s))
 
     def propose_as_leader(self, write: PendingWrite, term: Term) -> None:
         """Send a proposal that raft rejects unless this member leads *term*. It is never forwarded or repeated."""
@@ -100,10 +101,9 @@ class ProposalQueue:
         self.admission.has_leader = self._leadership.leader != 0
         self.flush()
 
-    def follow_store(self, unwritten_bytes: int, own_share: float) -> None:
-        """Pass the figures of a new view (the message Published) to the admission."""
-        self.admission.unwritten_bytes = unwritten_bytes
-        self.admission.overload.is_cause = 2 * own_share * len(self._leadership.voters) >= 1.0
+    def follow_backlog(self, backlog_s: float) -> None:
+        self.admission.overload.backlog_s = backlog_s
+        self._review(self._now_s(), lambda _write: False)
 
     def flush(self) -> None:
         """Send the batch to raft, with all queued writes that are admitted now."""
@@ -134,12 +134,29 @@ class ProposalQueue:
     def _decide_again(self, write: PendingWrite, now_s: float) -> Decision:
         return Decision.REJECT if write.call.done else self._decide(write, now_s)
 
-    def _is_paced(self, write: PendingWrite) -> bool:
-        return write.changes_keys and self.admission.overload.paces(write.timeout_s)
+    def _hold_of(self, write: PendingWrite, now_s: float) -> Hold:
+        if not write.changes_keys:
+            return Hold.NONE
+        return self.admission.overload.hold_of(write.timeout_s, now_s - write.since_s)
+
+    def _review(self, now_s: float, has_stalled: Callable[[PendingWrite], bool]) -> None:
+        """Fail the queued writes that cannot succeed any more, and queue the others by their present holds."""
+        writes = self._queued.take_all()
+        self.admission.overload.follow_held(
+            [write.timeout_s for write in writes if self._hold_of(write, now_s) is not Hold.NONE]
+        )
+        for write in writes:
+            if self._decide_again(write, now_s) is Decision.REJECT:
+                self._reject(write, now_s)
+            elif has_stalled(write):
+                self._time_out(write, now_s)
+            else:
+                self._queued.add(write, self._hold_of(write, now_s))
+        self.flush()
 
     def _propose(self, write: PendingWrite, now_s: float) -> None:
-        if self._is_paced(write):
-            self.admission.overload.spend(now_s)
+        if self._hold_of(write, now_s) is Hold.PACED:
+            self.admission.overload.credit -= 1.0
         self._register(write, now_s)
         self._batch.append((write.request_id, write.data))
 
@@ -159,10 +176,8 @@ class ProposalQueue:
 
     def complete(self, outcomes: Sequence[tuple[RequestId, bytes | EtcdError]], now_s: float) -> None:
         """Respond to the calls of applied writes. As in etcd's metrics, even an error counts as a success."""
-        overload, slow_before_s = self.admission.overload, now_s - self._slow.threshold_s
-        is_busy = overload.backlog_s > 0.0 or self.admission.in_flight_bytes >= IN_FLIGHT_BYTES_MAX
+        slow_before_s = now_s - self._slow.threshold_s
         answered: list[PendingWrite] = []
-        wasted_timeouts_s: list[float] = []
         for request_id, outcome in outcomes:
             write = self._take(request_id)
             if write is None:
@@ -170,10 +185,6 @@ class ProposalQueue:
                     self._failed_bids.pop(request_id)(outcome)
                 continue
             call = write.call
-            if is_busy and write.changes_keys and call.done:
-                wasted_timeouts_s.append(write.timeout_s)
-            if self._is_paced(write) and not call.done:
-                overload.earn(write.timeout_s)
             if isinstance(outcome, bytes):
                 supervision.run(write.owner, call.reply, outcome)
             elif isinstance(call, InnerCall):
@@ -184,7 +195,7 @@ class ProposalQueue:
                 answered.append(write)
                 if write.since_s < slow_before_s:
                     self._note_slow(write, now_s, len(outcome) if isinstance(outcome, bytes) else 0)
-        overload.weigh(now_s - self._applied_s, len(outcomes), wasted_timeouts_s, now_s)
+        self.admission.overload.earn(len(outcomes))
         self._applied_s = now_s
         self._durations.written(answered, now_s)
         if self._queued.count:
@@ -198,7 +209,7 @@ class ProposalQueue:
                 continue
             if isinstance(error, LeaderChanged) and write.state is WriteState.PROPOSED:
                 write.state = WriteState.QUEUED
-                self._queued.add(write, is_paced=self._is_paced(write))
+                self._queued.add(write, self._hold_of(write, now_s))
             else:
                 self._fail(write, error, now_s)
                 self._remember_bid(write)
@@ -236,14 +247,7 @@ class ProposalQueue:
             if not is_delayed:
                 self._take(write.request_id)
                 self._remember_bid(write)
-        self.admission.overload.tick(now_s)
-        if self._queued.count:
-            for write in self._queued.take_all(lambda each: self._decide_again(each, now_s) is Decision.REJECT):
-                self._reject(write, now_s)
-            if self._applied_s < before_s:
-                for write in self._queued.take_all(lambda each: self._has_stalled(each, before_s, is_delayed)):
-                    self._time_out(write, now_s)
-            self.flush()
+        self._review(now_s, lambda each: self._has_stalled(each, before_s, is_delayed))
 
     def _has_stalled(self, write: PendingWrite, before_s: float, is_delayed: bool) -> bool:
         """Whether *write* has waited since *before_s* without any progress, and has no deadline to wait for."""
@@ -251,9 +255,8 @@ class ProposalQueue:
 
     def _reject(self, write: PendingWrite, now_s: float) -> None:
         """Drop a queued write that is too late, or whose client has left."""
-        if self._is_paced(write):
+        if self._hold_of(write, now_s) is not Hold.NONE:
             self._dropped_count += 1
-            self.admission.overload.note_dropped(write.timeout_s)
         self._fail(write, TooManyRequests(), now_s)
 
     def _fail(self, write: PendingWrite, error: EtcdError, now_s: float) -> None:

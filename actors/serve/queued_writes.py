@@ -1,14 +1,17 @@
 """The writes of one listener that wait before they are proposed.
 
-They leave in their order of arrival, except those that an overload paces. Paced writes leave round-robin by connection,
-so that a light client does not wait for a heavy one. Within a connection the newest is first, because it has the most
-time left. As in etcd, concurrent calls have no order.
+They leave in their order of arrival, except those that an overload holds (core/apply/overload.py). Hopeless writes
+wait apart, so that they block no other. Paced writes leave round-robin by connection, so that a light client does not
+wait for a heavy one. Within a connection the newest is first, because it has the most time left. As in etcd, concurrent
+calls have no order.
 """
 
 from __future__ import annotations
 
 from collections import OrderedDict, deque
 from typing import TYPE_CHECKING
+
+from actcd.core.apply.overload import Hold
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -22,9 +25,13 @@ class QueuedWrites:
         self.size_bytes = 0
         self._lanes: OrderedDict[str | None, deque[PendingWrite]] = OrderedDict()
         """Paced writes by their client's address, and the others under None. The last lane is served next."""
+        self._hopeless: list[PendingWrite] = []
 
-    def add(self, write: PendingWrite, *, is_paced: bool) -> None:
-        self._lanes.setdefault(write.call.peer if is_paced else None, deque()).append(write)
+    def add(self, write: PendingWrite, hold: Hold) -> None:
+        if hold is Hold.HOPELESS:
+            self._hopeless.append(write)
+        else:
+            self._lanes.setdefault(write.call.peer if hold is Hold.PACED else None, deque()).append(write)
         self.count += 1
         self.size_bytes += len(write.data)
 
@@ -42,21 +49,11 @@ class QueuedWrites:
                 return write
         return None
 
-    def take_all(self, is_chosen: Callable[[PendingWrite], bool]) -> list[PendingWrite]:
-        """Remove and return the chosen writes."""
-        taken: list[PendingWrite] = []
-        for lane, writes in list(self._lanes.items()):
-            for _ in range(len(writes)):
-                write = writes.popleft()
-                if is_chosen(write):
-                    taken.append(write)
-                else:
-                    writes.append(write)
-            if not writes:
-                del self._lanes[lane]
-        self.count -= len(taken)
-        self.size_bytes -= sum([len(write.data) for write in taken])
-        return taken
+    def take_all(self) -> list[PendingWrite]:
+        """Remove and return all writes. Adding them again in this order keeps the order of the lanes."""
+        writes = self.all()
+        self._lanes, self._hopeless, self.count, self.size_bytes = OrderedDict(), [], 0, 0
+        return writes
 
     def all(self) -> list[PendingWrite]:
-        return [write for writes in self._lanes.values() for write in writes]
+        return self._hopeless + [write for writes in self._lanes.values() for write in writes]

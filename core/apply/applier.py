@@ -204,12 +204,6 @@ class Applier:
         self._allocated_bytes = size_bytes
         self._fits_bytes = surely_fits_bytes(self._quota.room_bytes(size_bytes))
 
-    @property
-    def is_last_own(self) -> bool:
-        """Whether the last request in the effects came from this member."""
-        outcomes = self._effects.outcomes
-        return len(outcomes) > 0 and owner_of(outcomes[-1][0], self.headers.member_id) is not None
-
     def take_effects(self) -> Effects:
         """Return the effects since the last call."""
         effects, self._effects = self._effects, Effects()

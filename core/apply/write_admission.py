@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import Enum
 from typing import Final
 
-from actcd.core.apply.overload import TARGET_S_MAX, Overload
+from actcd.core.apply.overload import Hold, Overload
 
 IN_FLIGHT_BYTES_MAX: Final = 32 << 20
 """Changes of keys wait while the proposals without a result have this size. A follower would lose what its connection
@@ -17,6 +17,10 @@ limit of memory at full speed, and then wait for seconds."""
 SLOWED_MOST_BYTES: Final = 128 << 20
 PAUSE_S_MAX: Final = 0.1
 """Longest pause of a write. The pause grows from zero at SLOWED_FROM_BYTES to this value at SLOWED_MOST_BYTES."""
+
+MARGIN_S_MAX: Final = 0.5
+"""A held write is rejected when only this time is left, or half of a shorter timeout. Its client then knows that it
+has no effect."""
 
 
 class Decision(Enum):
@@ -47,10 +51,11 @@ class WriteAdmission:
             return Decision.WAIT
         if not changes_keys:
             return Decision.PROPOSE
-        if self.overload.paces(timeout_s):
-            if now_s - since_s > timeout_s - min(timeout_s / 2, TARGET_S_MAX):  # it could no longer be applied in time
+        hold = self.overload.hold_of(timeout_s, now_s - since_s)
+        if hold is not Hold.NONE:
+            if now_s - since_s > timeout_s - min(timeout_s / 2, MARGIN_S_MAX):
                 return Decision.REJECT
-            if self.overload.credit < 1.0:
+            if hold is Hold.HOPELESS or self.overload.credit < 1.0:
                 return Decision.WAIT
         is_pausing = self.unwritten_bytes > SLOWED_FROM_BYTES and since_s > self.pause_ended_s
         return Decision.WAIT if is_pausing or self.in_flight_bytes >= IN_FLIGHT_BYTES_MAX else Decision.PROPOSE

@@ -135,7 +135,7 @@ class Follower(RoleBehaviour):
     def _on_heartbeat(self, message: Message) -> None:
         node = self.node
         node.record_leader_message(message.sender)
-        node.lag.best_applied, node.lag.majority_backlog_ticks = message.index, message.reject_hint
+        node.lag.best_applied = message.index
         node.lag.note_commit(message.index)
         if message.commit > node.log.last:
             node.emit(events.CommitBeyondLog(message.commit, node.log.last))
@@ -148,7 +148,6 @@ class Follower(RoleBehaviour):
                 node.id,
                 term=node.term,
                 index=node.applied,
-                reject_hint=Index(node.lag.backlog_ticks),
                 context=message.context,
             )
         )

@@ -45,8 +45,6 @@ class Lag:
         """The highest applied index of the voters that respond; 0 if one does not report it, as etcd does not."""
         self.backlog_ticks = 0
         """The age of the oldest committed entry that this member has synced and not applied."""
-        self.majority_backlog_ticks = 0
-        """The backlog that a majority of the voters has at least. Voters that report none count with 0."""
         self._election_ticks = election_ticks
         self._request_timeouts = request_ticks / election_ticks
         length = max(APPLY_TIMEOUTS_MAX * election_ticks, request_ticks) + 1

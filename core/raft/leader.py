@@ -107,7 +107,6 @@ class Leader(RoleBehaviour):
                 self.disk_filled()
         self._check_fitness()
         node.lag.best_applied = self._replication.best_applied()
-        node.lag.majority_backlog_ticks = self._replication.majority_backlog_ticks()
         if self._heartbeat_elapsed >= node.config.heartbeat_ticks:
             self._heartbeat_elapsed = 0
             self._replication.owes_heartbeats = True
@@ -213,7 +212,7 @@ class Leader(RoleBehaviour):
         if progress is None:
             return
         progress.active = True
-        progress.applied, progress.backlog_ticks = message.index, message.reject_hint
+        progress.applied = message.index
         self._replication.answered_heartbeat(message.sender, progress)
         if message.context:
             self._reads.answered(message.sender, message.context)

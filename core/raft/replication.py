@@ -53,12 +53,6 @@ class Replication:
         indexes = [self._node.applied, *[each.applied for each in self._responding_voters()]]
         return max(indexes) if all(indexes) else 0
 
-    def majority_backlog_ticks(self) -> int:
-        """Return the longest backlog that a majority of the voters has, so that a slow minority slows no writes."""
-        backlogs = [self._node.lag.backlog_ticks, *[each.backlog_ticks for each in self._responding_voters()]]
-        majority = len(self._node.conf_state.voters) // 2 + 1
-        return sorted(backlogs)[-majority] if len(backlogs) >= majority else 0
-
     def _responding_voters(self) -> list[Progress]:
         others = [self.progress[voter] for voter in self._node.conf_state.voters if voter != self._node.id]
         return [each for each in others if each.active or each.was_active]
@@ -132,7 +126,6 @@ class Replication:
                         term=node.term,
                         index=Index(node.lag.best_applied),
                         commit=commit,
-                        reject_hint=Index(node.lag.majority_backlog_ticks),
                         context=context,
                     )
                 )

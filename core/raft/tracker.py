@@ -26,7 +26,6 @@ class Progress:
     __slots__ = (
         "active",
         "applied",
-        "backlog_ticks",
         "commit_sent",
         "in_flight",
         "match",
@@ -52,8 +51,6 @@ class Progress:
         """Whether the member responded in the period before the last quorum check."""
         self.applied = Index(0)
         """The applied index in its last response to a heartbeat; 0 if it reports none."""
-        self.backlog_ticks = 0
-        """The backlog in that response (lag.py)."""
         self.snapshot_index = Index(0)
         """The index of the snapshot on its way. Invariant: it is 0 outside SNAPSHOT."""
         self.commit_sent = Index(0)

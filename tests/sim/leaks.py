@@ -30,6 +30,8 @@ GONE_S = 25.0
 PARTS = ("actcd.actors.serve.", "actcd.actors.apply.", "actcd.actors.read_index", "actcd.actors.pending_replies")
 """Modules with the parts of actors.  Each part belongs to one actor."""
 
+Collection = list | dict | set | deque
+
 GROWTH_MAX = CALLS // 4
 """Collections about members or times may grow slightly in the meantime."""
 
@@ -69,10 +71,16 @@ def sizes(member: SimMember) -> dict[str, int]:
 def collections(owner: object, above: tuple[object, ...] = ()) -> Iterator[tuple[str, int]]:
     """Yield the name and size of each collection of *owner*, an actor, and of its parts."""
     for name, value in attributes(owner):
-        if isinstance(value, list | dict | set | deque):
-            yield name, len(value)
+        if isinstance(value, Collection):
+            yield name, size_of(value)
         elif type(value).__module__.startswith(PARTS) and not any(value is each for each in above):
             yield from ((f"{name}.{inner}", size) for inner, size in collections(value, (*above, owner)))
+
+
+def size_of(collection) -> int:
+    """Return the number of items, with those of nested collections, such as a queue for each connection."""
+    items = collection.values() if isinstance(collection, dict) else collection
+    return len(collection) + sum(size_of(item) for item in items if isinstance(item, Collection))
 
 
 def attributes(actor: object) -> Iterator[tuple[str, object]]:

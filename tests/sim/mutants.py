@@ -15,6 +15,7 @@ from actcd.actors.messages.wal import Append, SaveSnapshot
 from actcd.actors.raft.actor import RaftActor
 from actcd.actors.serve.actor import ServeActor
 from actcd.actors.wal import WalActor
+from actcd.core.apply.overload import Hold
 from actcd.core.lease.lease_events import Checkpointed
 from actcd.core.mvcc.key_encoding import CURRENT
 from actcd.core.raft.role import Role
@@ -178,17 +179,17 @@ class KeepWrites:
         self._listener = actor
 
     def tell(self, message: Any) -> None:
-        """Forward all messages, and hide the abandoned writes from the actor during its ticks."""
+        """Forward all messages, and hide the queued writes from the actor during its ticks."""
         listener, inbox = self._listener, self._listener.actor_inbox
         if listener.leader or not isinstance(message, Tick):
             listener.actor_ref.tell(message)
             return
         assert isinstance(inbox, SimInbox), inbox
         queued = listener._proposals._queued
-        kept = queued.take_all(lambda write: write.call.done)
+        kept = queued.take_all()
         inbox.dispatcher.run(lambda: inbox.hand_over(message))
         for write in kept:
-            queued.add(write, is_paced=False)
+            queued.add(write, Hold.HOPELESS)  # elsewhere, the next request would drop it
 
 
 class KeepView(SimBackend):

@@ -2,10 +2,10 @@
 
 import pytest
 
-from actcd.core.apply.overload import Overload
+from actcd.core.apply.overload import Hold, Overload
 from tests.samples import sampled
-from tests.sim.overload.mixes import Mix, Writer
-from tests.sim.overload.run import harm_of, run, writes_of
+from tests.sim.overload.mixes import Mix, Writer, with_trouble
+from tests.sim.overload.run import aftermath_of, harm_of, run, writes_of
 
 FAST = 0.002
 PUTS = {"cost_s": 0.0005, "timeout_s": 5.0, "size_bytes": 4000, "lasts_s": 8.0}
@@ -18,6 +18,7 @@ INNOCENT_MIXES = {
         (Writer(0, 0.015, 60.0, 14_000, workers=64, lasts_s=8.0), Writer(2, per_s=80, **PUTS)), syncs_s=(FAST,) * 3
     ),
     "a burst that outlasts the server's timeout": Mix((Writer(0, 0.02, 60.0, workers=600, lasts_s=0.0),)),
+    "a long backlog of clients without a deadline": Mix((Writer(0, 0.1, None, workers=120, lasts_s=40.0),)),
 }
 
 
@@ -39,18 +40,24 @@ def test_a_flood_of_impatient_writes_does_not_hold_back_patient_ones():
     assert harm_of(mix) == ("", 1)
 
 
-def test_pacing_without_evidence_is_detected(monkeypatch):
+def test_holding_writes_that_would_succeed_is_detected(monkeypatch):
     """The planted bug takes every backlog for an overload."""
-    weigh = Overload.weigh
-    monkeypatch.setattr(Overload, "weigh", lambda self, took_s, _, __, now_s: weigh(self, took_s, 1, [60.0], now_s))
+    monkeypatch.setattr(
+        Overload, "hold_of", lambda self, timeout_s, _: Hold.HOPELESS if self.backlog_s > timeout_s / 20 else Hold.NONE
+    )
     assert harm_of(INNOCENT_MIXES["short, costly transactions"])[0]
+
+
+@pytest.mark.extended
+def test_pacing_that_outlasts_its_cause_is_detected(monkeypatch):
+    monkeypatch.setattr(Overload, "earn", lambda *_: None)
+    assert any(aftermath_of(*with_trouble(seed), seed) for seed in range(30))
 
 
 CAPACITY = 50
 OVERLOADS = {
     "one member": ([0], {}, {}),
     "a connection for each write": ([0], {"connections": 10_000}, {}),
-    "clients that send no deadline": ([0], {"connections": 10_000, "hides_timeout": True}, {}),
     "a slow disk": ([0], {}, {"syncs_s": (0.2,)}),
     "three members": ([0, 1, 2], {}, {"syncs_s": (FAST,) * 3}),
     "one follower of three members": ([2], {}, {"syncs_s": (FAST,) * 3}),
@@ -70,9 +77,9 @@ def overload(members, clients, cluster, *, is_protected=True):
 
 
 @pytest.mark.parametrize("name", sampled(list(OVERLOADS), "one member"))
-def test_most_of_the_capacity_is_answered_in_an_overload_and_nothing_fails_after_it(name):
+def test_writes_are_answered_in_an_overload_and_nothing_fails_after_it(name):
     during, after = overload(*OVERLOADS[name])
-    assert sum(not write.error for write in during) >= 0.6 * 20 * CAPACITY
+    assert sum(not write.error for write in during) >= 0.2 * 20 * CAPACITY, "twice the share without the protection"
     assert {write.error for write in after} == {""}
 
 
@@ -81,6 +88,14 @@ def test_without_the_protection_an_overload_outlasts_its_cause():
     during, after = overload(*OVERLOADS["one member"], is_protected=False)
     assert sum(not write.error for write in during) < 0.1 * 20 * CAPACITY
     assert all(write.error for write in after)
+
+
+@pytest.mark.extended
+def test_clients_that_leave_without_a_deadline_cause_a_bounded_backlog():
+    """Without the protection, the last write would wait for 120 s."""
+    flood = Writer(0, 0.1, 1.0, per_s=30, lasts_s=60.0, hides_timeout=True)
+    _, writes = writes_of(Mix((flood, Writer(0, 0.0, 200.0, per_s=1, lasts_s=60.0))))
+    assert max(write.took_s for write in writes) < 30.0
 
 
 @pytest.mark.extended

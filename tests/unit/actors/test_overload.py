@@ -30,7 +30,7 @@ class Member:
         self.queue = ProposalQueue(self.raft, None, leadership, durations, slow, lambda: self.now_s, None)
         self.queue.follow_leader()
         self.calls, self.syncing, self.committed, self.applied = [], [], deque(), []
-        self.is_applying, self.majority_backlog_s = True, 0.0
+        self.is_applying = True
         self._waiting = []
 
     @property
@@ -63,7 +63,7 @@ class Member:
 
     def _tick(self):
         backlog_s = (self.now_s - self.calls[self.committed[0]].committed_s) // 0.1 / 10 if self.committed else 0.0
-        self.queue.admission.overload.backlog_s = max(backlog_s, self.majority_backlog_s)
+        self.queue.follow_backlog(backlog_s)
         self.queue.tick(self.now_s, 7.0, is_delayed=backlog_s > 1.0)
 
     def _leave(self):
@@ -88,7 +88,7 @@ class Member:
 
 
 def overloaded(sync_s=0.005):
-    """Return a member that has worked off the backlog from before its evidence."""
+    """Return a member that has worked off the backlog from before it held writes."""
     member = Member(sync_s)
     member.offer(3, 7)
     assert member.is_overloaded
@@ -117,6 +117,7 @@ def test_an_overload_ends_soon_after_its_last_failure():
     member = overloaded()
     member.offer(0.45, 4)
     assert not member.is_overloaded
+    assert member.queue.admission.overload.credit == 0
     assert member.metric("actcd_writes_queued") == 0
 
 
@@ -136,20 +137,20 @@ def test_a_slow_disk_alone_drops_nothing(sync_s):
     assert all(call.is_in_time for call in calls)
 
 
-def test_clients_that_are_too_impatient_for_the_disk_are_no_evidence():
+def test_clients_that_are_too_impatient_for_the_disk_are_not_held():
     member = Member(0.5)
     calls = member.offer(0.3, 5, 0.05)
     assert not any(call.is_in_time for call in calls)
     assert not member.is_overloaded
 
 
-def test_a_few_impatient_clients_beside_a_backlog_are_no_evidence():
+def test_a_few_impatient_clients_beside_a_backlog_hold_no_patient_write():
     member = Member()
     member.offer(400, 1 / CAPACITY, 60.0)
     for _ in range(40):
         member.write(0.1, "impatient")
         member.offer(1, 0.05, 60.0)
-    assert not member.is_overloaded
+        assert {write.call.peer for write in member.queue._queued.all()} <= {"impatient"}
 
 
 def test_a_stall_drops_only_the_writes_that_expire_in_it():
@@ -184,12 +185,14 @@ def test_large_writes_wait_in_order_and_fit_into_the_connection_to_the_leader():
     assert member.applied == sorted(member.applied)
 
 
-def test_an_overload_of_the_disk_is_recognized_too():
+def test_an_overload_of_the_disk_ends_with_its_cause():
     """The limit on bytes in flight allows about 80 large writes per second."""
     member = Member(0.2)
     member.offer(0.6, 6, 2.0, LARGE)
-    calls = member.offer(0.6, 10, 2.0, LARGE)
-    assert sum(call.is_in_time for call in calls) > 0.6 * 10 * 80
+    member.offer(0.09, 2, 2.0, LARGE)
+    calls = member.offer(0.09, 2, 2.0, LARGE)
+    member.offer(0, 2)
+    assert all(call.is_in_time for call in calls)
 
 
 def test_while_nothing_is_applied_writes_time_out_and_the_log_stays_bounded():
@@ -206,16 +209,23 @@ def test_while_nothing_is_applied_writes_time_out_and_the_log_stays_bounded():
     assert all(call.is_in_time for call in later)
 
 
-def test_in_an_overload_the_fastest_member_waits_for_a_majority():
-    member = overloaded(0.05)
-    member.majority_backlog_s = 1.5
-    calls = member.offer(3, 3)
-    assert sum(call.is_in_time for call in calls) < CAPACITY / 4
-    member.majority_backlog_s = 0.0
-    member.offer(0.45, 2)
-    calls = member.offer(0.45, 1)
-    member.offer(0, 1)
-    assert all(call.is_in_time for call in calls)
+def test_hopeless_writes_block_no_paced_write_of_their_connection():
+    member = Member()
+    member.queue.follow_backlog(6.0)
+    patient = member.write(5.0)
+    member.queue.follow_backlog(6.1)
+    member.write(0.5)
+    member.queue.follow_backlog(1.0)
+    assert [member.calls[number] for message in member.raft.take() for number, _ in message.proposals] == [patient]
+
+
+def test_paced_writes_do_not_extend_the_pacing_to_ever_longer_timeouts():
+    member = overloaded()
+    for step in range(30):
+        member.offer(3, 0.1, 1.05**step)
+        if not member.is_overloaded:
+            break
+    assert step < 15
 
 
 @pytest.mark.parametrize("data", [DATA, tags.ENTRY_LEASE_GRANT], ids=["patient write", "lease"])
@@ -229,14 +239,13 @@ def test_what_is_not_paced_does_not_wait_behind_paced_writes_after_an_election(d
     assert call.is_in_time
 
 
-def test_in_an_overload_of_the_disk_patient_writes_keep_their_order_and_their_turn():
+def test_in_an_overload_of_the_disk_patient_writes_keep_their_order():
     member = Member(0.2)
     member.offer(0.6, 10, 2.0, LARGE)
-    assert member.is_overloaded
     calls = []
     for _ in range(20):
         calls.append(member.write(None, data=LARGE))
         member.offer(0.6, 0.1, 2.0, LARGE)
-    member.offer(0.6, 1, 2.0, LARGE)
+    member.offer(0.6, 3, 2.0, LARGE)
     assert all(call.is_in_time for call in calls)
     assert [member.calls[number] for number in member.applied if member.calls[number] in calls] == calls

@@ -1,10 +1,7 @@
 """When a member counts as behind its cluster."""
 
-import pytest
-
 from actcd.core.raft.lag import Lag, LagLevel
-from actcd.core.raft.messages import MessageType
-from tests.unit.core.raft.nodes import drain, make_leader, make_node, message
+from tests.unit.core.raft.nodes import drain, make_node
 
 
 def levels(commit, synced, applied, received=None, best=lambda _tick: 0):
@@ -62,17 +59,6 @@ def test_a_member_is_far_behind_after_the_timeout_of_a_request():
     assert levels(steady, stalled(10, 90), stalled(10, 90), best=steady).index(LagLevel.FAR_BEHIND) == 81
 
 
-@pytest.mark.parametrize(
-    ("reports", "expected"), [({2: 9, 3: 4}, 4), ({2: 9, 3: 0}, 0), ({2: 9}, 0), ({2: 9, 4: 9}, 0)]
-)
-def test_heartbeats_carry_the_backlog_of_a_majority_of_the_voters(reports, expected):
-    leader = make_leader(learners=[4])
-    for sender, ticks in reports.items():
-        leader.step(message(MessageType.HEARTBEAT_RESPONSE, sender, term=leader.term, reject_hint=ticks))
-    leader.tick()
-    assert {each.reject_hint for each in drain(leader).of(MessageType.HEARTBEAT)} == {expected}
-
-
 def test_entries_that_wait_for_the_members_own_disk_are_no_backlog():
     lag = Lag(election_ticks=10, request_ticks=70)
     for _ in range(5):
@@ -80,12 +66,11 @@ def test_entries_that_wait_for_the_members_own_disk_are_no_backlog():
     assert lag.backlog_ticks == 0
 
 
-def test_a_follower_reports_its_backlog_and_learns_that_of_the_majority():
+def test_the_backlog_is_the_age_of_the_oldest_unapplied_entry():
     follower = make_node([1, 1], commit=2)
     for _ in range(4):
         follower.tick()
-    follower.step(message(MessageType.HEARTBEAT, term=1, reject_hint=7))
-    (response,) = drain(follower).of(MessageType.HEARTBEAT_RESPONSE)
-    assert (response.reject_hint, follower.lag.majority_backlog_ticks) == (3, 7)
+    assert follower.lag.backlog_ticks == 3
+    drain(follower)
     follower.tick()
     assert follower.lag.backlog_ticks == 0
