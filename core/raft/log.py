@@ -21,6 +21,9 @@ if TYPE_CHECKING:
 ENTRY_OVERHEAD_BYTES: Final = 16
 """Approximate size of an entry in a message without its data. It makes byte limits effective for tiny entries."""
 
+ENTRY_MEMORY_BYTES: Final = 200
+"""Approximate size of the Python objects of an entry."""
+
 _term_of: Final = itemgetter(0)
 
 
@@ -72,6 +75,11 @@ class RaftLog:
     def bytes_after(self, index: Index) -> int:
         """Return the total size of the entries after *index*, which may be beyond the end."""
         return self._ends[-1] - self._ends[max(index - self._offset, 0)] if index < self.last else 0
+
+    def memory_bytes(self, after: int, up_to: int) -> int:
+        """Return the memory of the log's entries with ``after < index <= up_to``."""
+        low, high = max(after - self._offset, 0), up_to - self._offset
+        return self._ends[high] - self._ends[low] + (high - low) * ENTRY_MEMORY_BYTES if low < high else 0
 
     def append_data(self, term: Term, datas: Sequence[bytes]) -> None:
         """Append normal entries of *term* with these *datas*."""

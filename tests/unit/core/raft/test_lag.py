@@ -1,7 +1,10 @@
 """When a member counts as behind its cluster."""
 
+import pytest
+
 from actcd.core.raft.lag import Lag, LagLevel
-from tests.unit.core.raft.nodes import drain, make_node
+from actcd.core.raft.messages import MessageType
+from tests.unit.core.raft.nodes import drain, make_node, message
 
 
 def levels(commit, synced, applied, received=None, best=lambda _tick: 0):
@@ -74,3 +77,12 @@ def test_the_backlog_is_the_age_of_the_oldest_unapplied_entry():
     drain(follower)
     follower.tick()
     assert follower.lag.backlog_ticks == 0
+
+
+@pytest.mark.parametrize(("best_applied", "is_outpaced"), [(0, True), (1, False), (3, True), (9, True)])
+def test_a_follower_withholds_acknowledgements_only_until_it_has_applied_enough(best_applied, is_outpaced):
+    follower = make_node([1, 1, 1], commit=3, unapplied_bytes_max=500)
+    follower.step(message(MessageType.HEARTBEAT, term=1, index=best_applied))
+    for expected in (not is_outpaced, True):
+        follower.step(message(MessageType.APPEND, term=1, index=3, log_term=1, commit=3))
+        assert bool(drain(follower).of(MessageType.APPEND_RESPONSE)) is expected
