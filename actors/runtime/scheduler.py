@@ -86,10 +86,15 @@ class Scheduler:
         self._woken_s = 0.0
         self._is_woken = False
         self._is_behind = False
-        """Whether new jobs have used up their time since the last turn. Later ones then get a single step."""
+        """Whether a new job was queued or the scheduler is exhausted. Further ones in this turn get a single step."""
         self._new_s = 0.0
         self._rest_turns = 0
         self._rest_until_s = 0.0
+
+    @property
+    def is_exhausted(self) -> bool:
+        """Whether new jobs have used up their time since the last turn."""
+        return self._new_s > NEW_SLICES_MAX * self._slice_s
 
     def run(
         self,
@@ -116,7 +121,7 @@ class Scheduler:
             self._add(job, priority)
         if priority != APPLYING:  # applying has only one job at a time
             self._new_s += self._now_s() - began_s
-        if not has_ended or self._new_s > NEW_SLICES_MAX * self._slice_s:
+        if not has_ended or self.is_exhausted:
             self._is_behind = True
             self._wake_once()
 

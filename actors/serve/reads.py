@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections import deque
 from typing import TYPE_CHECKING, Final
 
 from actcd.actors.read_index import ReadIndexQueue
+from actcd.actors.runtime.scheduler import READING, SLICE_S
 from actcd.actors.serve.long_reads import LongReads, answer
 from actcd.core.errors import EtcdError, MemberBehind, RequestTimeout, TooManyRequests
 from actcd.core.metrics import Sample
@@ -15,7 +17,7 @@ from actcd.services.http.health import CheckRead
 from actcd.services.interceptors.request_duration import RequestDurations
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterable
 
     from google.protobuf.message import Message
 
@@ -36,7 +38,7 @@ if TYPE_CHECKING:
     """A pending read: its client, the function that answers it, the time at which it started, and its owner."""
 
 WAITING_READS_MAX: Final = 50_000
-"""Maximum number of this listener's reads that wait for a ReadIndex round."""
+"""Maximum number of this listener's reads that wait for a ReadIndex round, or for a slice."""
 
 JOBS_WAITING_MAX: Final = 1000
 LARGE_JOB_BYTES: Final = 1 << 20
@@ -65,6 +67,11 @@ class ServerReads:
         self._queue: ReadIndexQueue[Read] = ReadIndexQueue(raft, listener)
         self._long = LongReads(scheduler, lambda: self.view)
         self.congested = self._long.congested
+        self._deferred: deque[Read] = deque()
+        """Reads that could be answered, but found no time in their turn. A job runs while there are any."""
+        self._has_job = False
+        self._scheduler = scheduler
+        self._now_s = now_s
         self._workers = workers
         self._replies = replies
         self._slow = slow
@@ -78,14 +85,17 @@ class ServerReads:
 
     def read(self, asker: ReadWaiter, then: Callable[[View], None]) -> None:
         is_far_behind = self.lag_level is LagLevel.FAR_BEHIND
-        if is_far_behind or len(self._queue.next) >= WAITING_READS_MAX:
+        if is_far_behind or len(self._queue.next) + len(self._deferred) >= WAITING_READS_MAX:
             asker.fail(status_of(MemberBehind() if is_far_behind else TooManyRequests()))
             return
         since_s = self._schedule_flush()
         self._queue.next.append((asker, then, since_s, supervision.owner()))
 
     def run(self, call: LongCall, read: Callable[[View], Steps[bytes]], *, at_once: bool = True) -> None:
-        self._long.run(call, read, at_once)
+        if at_once and self._scheduler.is_exhausted and len(self._deferred) < WAITING_READS_MAX:
+            self._defer([(call, lambda _view: self._long.run(call, read, True), self._now_s(), supervision.owner())])
+        else:
+            self._long.run(call, read, at_once and not self._scheduler.is_exhausted)
 
     def run_in_worker(self, call: ReplyTarget, job: Callable[[], bytes], size_bytes: int = LARGE_JOB_BYTES) -> None:
         if self._jobs_bytes >= JOBS_WAITING_MAX * LARGE_JOB_BYTES:
@@ -139,7 +149,7 @@ class ServerReads:
         self._queue.begin_round(now_s)
 
     def fail_all(self, status: Status) -> None:
-        for asker, _, _, owner in self._queue.take_all():
+        for asker, _, _, owner in [*self._queue.take_all(), *self._deferred]:
             if not asker.done:
                 supervision.run(owner, asker.fail, status)
 
@@ -154,7 +164,7 @@ class ServerReads:
         self._queue.tick(now_s)
 
     def waiting(self) -> list[Read]:
-        return self._queue.waiting()
+        return [*self._queue.waiting(), *self._deferred]
 
     def samples(self) -> list[Sample]:
         return [
@@ -178,11 +188,30 @@ class ServerReads:
 
     def _answer(self) -> None:
         reads = self._queue.take_applied(self.view.applied_index)
-        if not reads:
-            return
+        if reads:
+            left = deque(reads)
+            self._answer_for_a_slice(left)
+            if left:
+                self._defer(left)
+
+    def _defer(self, reads: Iterable[Read]) -> None:
+        self._deferred.extend(reads)
+        if not self._has_job:
+            self._has_job = True
+            self._scheduler.run(self._answer_deferred(), lambda _: None, READING, at_once=False)
+
+    def _answer_deferred(self) -> Steps[None]:
+        self._answer_for_a_slice(self._deferred)
+        while self._deferred:
+            yield
+            self._answer_for_a_slice(self._deferred)
+        self._has_job = False
+
+    def _answer_for_a_slice(self, reads: deque[Read]) -> None:
         view, times, group_s = self.view, self.times, None
-        boundary = supervision.boundary()
-        for asker, then, since_s, owner in reads:
+        boundary, until_s = supervision.boundary(), self._now_s() + SLICE_S
+        while reads:
+            asker, then, since_s, owner = reads.popleft()
             if since_s != group_s:
                 group_s = since_s
                 times.answering(since_s)
@@ -192,6 +221,8 @@ class ServerReads:
                     then(view)
                 except Exception as error:  # noqa: BLE001 - the boundary
                     supervision.contain(owner, error)
+                if self._now_s() >= until_s:
+                    break
         boundary.owner = None
         times.answering(None)
 
