@@ -128,7 +128,9 @@ def test_a_member_that_applies_slowly_keeps_few_entries_and_slows_no_other_clien
     writer = Writer(1, 0.002, 5.0, 10_000, per_s=20, lasts_s=20.0)
     cluster = Run(0, Mix((writer,), (FAST,) * 3), monkeypatch)
     for member in cluster.members:
-        member.raft.config = replace(member.raft.config, unapplied_bytes_max=300_000, inflight_bytes_max=100_000)
+        member.raft.config = replace(
+            member.raft.config, unapplied_bytes_max=300_000, inflight_bytes_max=100_000, message_bytes_max=20_000
+        )
     node, sizes, clients = cluster.members[slow].raft, [], cluster.start([writer])
     cluster.members[slow].host.hold_entries(18.0)
     cluster.wait_until(lambda: sizes.append(node.log.bytes_after(node.applied)) or cluster.now_s > 20.0, "no end")

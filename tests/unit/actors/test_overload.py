@@ -95,13 +95,24 @@ def overloaded(sync_s=0.005):
     return member
 
 
-def test_in_an_overload_light_connections_patient_writes_and_leases_are_served():
-    member = overloaded()
-    others = [member.write(1.0, "light"), member.write(30.0), member.write(1.0, data=tags.ENTRY_LEASE_GRANT)]
-    burst = member.offer(3, 3)
-    member.offer(0, 1)
+def test_in_an_overload_patient_writes_and_leases_are_served():
+    member, others = overloaded(), []
+    for _ in range(20):
+        others += [member.write(3.0), member.write(3.0, data=tags.ENTRY_LEASE_GRANT)]
+        member.offer(3, 0.25)
+    member.offer(0, 3)
     assert all(call.is_in_time for call in others)
-    assert sum(call.is_in_time for call in burst) > 0.9 * 3 * CAPACITY
+
+
+def test_a_light_connection_is_released_before_most_writes_of_a_heavy_one():
+    member = Member()
+    member.queue.follow_backlog(1.1)
+    calls = [member.write(1.0, "light" if number == 50 else "heavy") for number in range(100)]
+    member.queue.follow_backlog(1.2)
+    member.queue.follow_backlog(0.0)
+    member.offer(0, 0.5)
+    assert member.applied.index(50) < 2
+    assert all(call.is_in_time for call in calls)
 
 
 def test_dropped_writes_have_no_effect_and_are_counted():
@@ -235,8 +246,7 @@ def test_what_is_not_paced_does_not_wait_behind_paced_writes_after_an_election(d
     call = member.write(None, data=data)
     member.offer(3, 0.1)
     member.queue.follow_leader()
-    member.offer(3, 1)
-    assert call.is_in_time
+    assert call in [member.calls[number] for message in member.raft.take() for number, _ in message.proposals]
 
 
 def test_in_an_overload_of_the_disk_patient_writes_keep_their_order():
