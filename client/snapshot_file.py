@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import os
-import sys
 from hashlib import sha256
 from typing import TYPE_CHECKING, Final
 
 from actcd.client.errors import EtcdError
+from actcd.files.replace import put_in_place
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -43,10 +43,8 @@ class SnapshotFile:
                 f"the snapshot is damaged: expected sha256 {self._tail.hex()}, as its last {TRAILER_BYTES} bytes say, "
                 f"found {self._digest.hexdigest()}"
             )
-        self._file.flush()
-        _sync(self._file.fileno())
         self._file.close()
-        self._part.replace(self._path)
+        put_in_place(self._part, self._path)
 
     def discard(self) -> None:
         """Remove the file, unless it is committed."""
@@ -54,13 +52,3 @@ class SnapshotFile:
             self._file.close()
         finally:
             self._part.unlink(missing_ok=True)
-
-
-def _sync(descriptor: int) -> None:
-    os.fsync(descriptor)
-    if sys.platform == "darwin":  # its fsync leaves the data in the drive's cache
-        import fcntl
-        from contextlib import suppress
-
-        with suppress(OSError):  # not all file systems have it
-            fcntl.fcntl(descriptor, fcntl.F_FULLFSYNC)

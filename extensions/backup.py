@@ -5,7 +5,7 @@
       options: {folder: /backup/actcd, every-s: 3600, keep-count: 24, keep-days: 30, only-on-leader: true}
 
 The files are those of `etcdctl snapshot save`, and are restored in the same way.  A snapshot is written under a
-temporary name, synced and verified (its SHA-256, every page, every record), and then renamed.
+temporary name, verified (its SHA-256, every page, every record), and then synced and renamed.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from typing import BinaryIO, final
 
 from actcd.extension import OK, ExtensionActor, SoftState, StreamEnded, StreamMessage
 from actcd.extensions.backup_files import PART, Backup, backups_in, due_in_s, expendable, file_name, safe
-from actcd.files.datasync import full_sync, sync_path
 from actcd.files.piecewise_delete import delete_in_pieces
+from actcd.files.replace import put_in_place
 from actcd.override import override
 from actcd.proto.rpc_pb2 import SnapshotResponse
 from actcd.storage.bbolt.pages import BoltError
@@ -133,13 +133,10 @@ class BackupActor(ExtensionActor):
             self._fail(ended.status.message)
             return
         try:
-            self._file.flush()
-            full_sync(self._file.fileno())
             self._file.close()
             status = read_status(self._part)
             newest = self._named(status.revision)
-            self._part.rename(newest.path)
-            sync_path(self._folder)
+            put_in_place(self._part, newest.path)
             self._clear_away(newest)
         except (BoltError, OSError) as error:
             self._fail(str(error))

@@ -7,7 +7,6 @@ flushes this cache.
 from __future__ import annotations
 
 import errno
-import fcntl
 import os
 import sys
 from typing import TYPE_CHECKING
@@ -30,6 +29,8 @@ def datasync(descriptor: int) -> None:
 def full_sync(descriptor: int) -> None:
     """Make a file's data and all metadata durable, or the names in a folder. Raises OSError."""
     if sys.platform == "darwin":
+        import fcntl  # which Windows lacks, where the client uses this module
+
         try:
             fcntl.fcntl(descriptor, fcntl.F_FULLFSYNC)
         except OSError as error:
@@ -42,7 +43,7 @@ def full_sync(descriptor: int) -> None:
 
 def sync_path(path: str | Path) -> None:
     """Make the file at *path* durable, or the names in a folder. Raises OSError."""
-    descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+    descriptor = os.open(path, os.O_RDONLY)
     try:
         full_sync(descriptor)
     finally:

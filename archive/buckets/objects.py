@@ -20,8 +20,10 @@ from typing import TYPE_CHECKING, Any, NoReturn, final
 from actcd.archive.buckets.places import read_place
 from actcd.archive.buckets.settings import aws_profile, open_endpoint, private_ca, timeout_of
 from actcd.archive.errors import ArchiveError, Denied, MissingPackages, NoSuchObject, ObjectExists, ObjectsError
+from actcd.archive.format.catalog import IDENTITY
 from actcd.archive.format.segment import Segment
-from actcd.files.datasync import full_sync, sync_path
+from actcd.files.owners import make_folder, model_for
+from actcd.files.replace import replacing
 from actcd.override import override
 
 if TYPE_CHECKING:
@@ -300,18 +302,19 @@ class Folder(Objects):
 
     @override
     def put(self, path: str, data: bytes | Path) -> None:
-        with self._errors(path), self._written(path, data) as part:
-            part.replace(self._folder / path)
+        self._write(path, data)
 
     @override
     def put_new(self, path: str, data: bytes) -> None:
-        with self._errors(path), self._written(path, data) as part:
+        def link(part: Path, target: Path) -> None:
             try:
-                (self._folder / path).hardlink_to(part)
+                target.hardlink_to(part)
             except FileExistsError as error:
                 raise ObjectExists(f"{self.url}: {path} exists") from error
             except OSError:  # many SMB and FUSE mounts have no hard links
                 self._put_unless_there(path, data)
+
+        self._write(path, data, link)
 
     @override
     def delete(self, paths: Iterable[str]) -> None:
@@ -319,25 +322,19 @@ class Folder(Objects):
             with self._errors(path):
                 (self._folder / path).unlink(missing_ok=True)
 
-    @contextmanager
-    def _written(self, path: str, data: bytes | Path) -> Iterator[Path]:
-        """Write a temporary file durably. The block gives it its final name."""
-        target = self._folder / path
-        _make_folder(target.parent)
+    def _write(self, path: str, data: bytes | Path, rename: Callable[[Path, Path], None] | None = None) -> None:
+        """Write a file durably. If this is root, it belongs to the user who has created the archive, or its folder."""
+        target, identity = self._folder / path, self._folder / IDENTITY
         part = target.with_name(f"{target.name}.{secrets.token_hex(8)}{PART}")  # containers have equal process ids
-        try:
-            with os.fdopen(os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600), "wb") as file:
+        with self._errors(path):
+            model = identity if identity.exists() else model_for(self._folder)
+            make_folder(target.parent, model, 0o777)
+            with replacing(target, part=part, owned_like=model, rename=rename) as file:
                 if isinstance(data, Path):
                     with data.open("rb") as source:
                         shutil.copyfileobj(source, file, 1 << 20)
                 else:
                     file.write(data)
-                file.flush()
-                full_sync(file.fileno())
-            yield part
-            sync_path(target.parent)
-        finally:
-            part.unlink(missing_ok=True)
 
     @contextmanager
     def _errors(self, path: str = "") -> Iterator[None]:
@@ -356,14 +353,6 @@ def _raise_unless_missing(error: OSError) -> None:
     """Fail a listing at an unreadable folder: without its segments, an older state would appear to be the last one."""
     if not isinstance(error, FileNotFoundError):
         raise error
-
-
-def _make_folder(folder: Path) -> None:
-    """Create *folder* and its parents durably."""
-    if not folder.is_dir():
-        _make_folder(folder.parent)
-        folder.mkdir(exist_ok=True)
-        sync_path(folder.parent)
 
 
 def _summary(error: Exception) -> str:

@@ -38,9 +38,9 @@ from actcd.cli.tools.restoring import (
     restore_options,
 )
 from actcd.core.sizes import human_size
-from actcd.files.datasync import sync_path
 from actcd.files.errors import FileLocked
 from actcd.files.filesystem import PosixFileSystem
+from actcd.files.replace import put_in_place
 from actcd.storage.bbolt.pages import BoltError
 from actcd.storage.schema import StorageError
 from actcd.wal.errors import WalError
@@ -76,8 +76,7 @@ def _to_file(given: Invocation, url: str, path: Path, progress: Progress) -> Non
         plan = _prepared(given, url, Path(folder), path, progress)
         size_bytes = save_state(plan, Path(folder) / "snapshot", progress)
         path.touch(0o600, exist_ok=False)  # so that the rename replaces no other file
-        (Path(folder) / "snapshot").replace(path)
-        sync_path(path.parent)
+        put_in_place(Path(folder) / "snapshot", path)
     put_line(f"saved {described(plan.point)} as {path}: {human_size(size_bytes)}")
 
 

@@ -28,8 +28,8 @@ from actcd.core.seats.report import State
 from actcd.daemon.bootstrap.datadir import take
 from actcd.daemon.bootstrap.storage import BootstrapEnv, BootstrapError, bootstrap_storage
 from actcd.daemon.seats.folder import SeatFolder
-from actcd.files.datasync import sync_path
 from actcd.files.filesystem import UnsyncedFileSystem
+from actcd.files.replace import put_in_place
 from actcd.storage.bbolt.export import export
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.schema import StorageError
@@ -100,9 +100,7 @@ def save_whole_log(config: Config, folder: SeatFolder, path: Path, end_index: in
                 raise NotUsable(text.replace(str(copy.path), str(folder.path))) from error
             with new.open("r+b") as file:
                 file.write(hashlib.file_digest(file, "sha256").digest())
-            sync_path(new)
-            new.replace(path)
-            sync_path(path.parent)
+            put_in_place(new, path)
             return saved._replace(fault=fault)
 
 

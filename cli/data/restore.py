@@ -8,15 +8,15 @@ start.  Spec: `etcdutl snapshot restore`.
 from __future__ import annotations
 
 import shutil
-import stat
 from contextlib import closing, suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from google.protobuf.message import DecodeError
 
 from actcd.cli.data.convert import keep_level
-from actcd.cli.data.owners import give_to_owner, nearest_existing
+from actcd.cli.data.owners import give_to_owner
 from actcd.config.schema import Config
 from actcd.config.validation import validate_bootstrap
 from actcd.core.alarms.quota import NO_QUOTA
@@ -41,6 +41,7 @@ from actcd.core.version import CLUSTER_VERSION, STORAGE_VERSION
 from actcd.daemon.bootstrap.first_log import first_entries, membership_changes, write_log
 from actcd.daemon.bootstrap.restored_revision import RESTORED_REVISION, record_restored_revision
 from actcd.daemon.process.system import resolve
+from actcd.files.owners import model_for
 from actcd.storage.bbolt.load import import_into
 from actcd.storage.bbolt.status import check_trailer
 from actcd.storage.leveldb import open_leveldb
@@ -49,7 +50,6 @@ from actcd.wal.log import VOLUME_NAMES
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
-    from pathlib import Path
 
     from actcd.config.urls import InitialMember, Url
     from actcd.core.mvcc.backend import Backend
@@ -113,12 +113,13 @@ def restore(options: RestoreOptions, fs: FileSystem, progress: Callable[[str, in
         check_trailer(options.snapshot)
     member = options.data_dir / "member"
     made = [path for path in (options.data_dir, options.wal_dir, member) if not path.exists()]
-    owned = nearest_existing(options.data_dir)
-    is_shared = owned != options.data_dir and owned.stat().st_mode & stat.S_IWOTH  # its owner is not the service
+    model = model_for(options.data_dir)
     tops = [_first_missing(member), _first_missing(options.wal_dir.resolve()), options.data_dir / RESTORED_REVISION]
     try:
         restored = _restore(options, fs, progress)
-        notes = () if is_shared else _give_away(owned, tops)
+        if model is not None:
+            for top in dict.fromkeys(map(Path.absolute, tops)):
+                give_to_owner(model, top)
     except BaseException:
         for path in (*made, member / "snap", member / "db"):
             shutil.rmtree(path, ignore_errors=True)
@@ -127,17 +128,7 @@ def restore(options: RestoreOptions, fs: FileSystem, progress: Callable[[str, in
             for path in (*options.wal_dir.glob("*.wal"), *options.wal_dir.glob("*.tmp")):
                 path.unlink()
         raise
-    return replace(restored, notes=restored.notes + notes)
-
-
-def _give_away(owned: Path, tops: list[Path]) -> tuple[str, ...]:
-    """Give *tops* to the owner of *owned*, and return the notes for the operator."""
-    try:
-        for path in tops:
-            give_to_owner(owned, path)
-    except PermissionError:  # root has no capabilities, as in many containers
-        return (f"the files still belong to root, which may not give them to the owner of {owned}",)
-    return ()
+    return restored
 
 
 def _first_missing(path: Path) -> Path:

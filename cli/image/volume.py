@@ -10,9 +10,9 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from actcd.cli.data.owners import nearest_existing
 from actcd.config.bitnami import is_yes
 from actcd.daemon.bootstrap.datadir import ETCD_ORIGINAL, DataDirectoryError
+from actcd.files.owners import nearest_existing
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator

@@ -32,6 +32,8 @@ from actcd.core.seats.report import State
 from actcd.daemon.bootstrap.datadir import ASIDE, DIRECTORY_MODE, FILE_MODE, RECOVERED, RECOVERING
 from actcd.files.datasync import sync_path
 from actcd.files.filesystem import free_bytes
+from actcd.files.owners import give
+from actcd.files.replace import replacing
 from actcd.wal.log import VOLUME_NAMES
 
 if TYPE_CHECKING:
@@ -211,18 +213,13 @@ class SeatFolder:
         """Open a file for a lock. It belongs to the member's user, also if root runs a command."""
         self._make(self.member)
         descriptor = os.open(self.member / name, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, FILE_MODE)
-        self._give(self.member / name)
+        give(descriptor, self.member)
         return os.fdopen(descriptor, "r+b")
 
     def _make(self, folder: Path) -> None:
         with suppress(FileExistsError):
             folder.mkdir(mode=DIRECTORY_MODE)
-            self._give(folder)
-
-    def _give(self, path: Path) -> None:
-        if os.geteuid() == 0:
-            owner = (self.member if path != self.member else self.path).stat()
-            os.chown(path, owner.st_uid, owner.st_gid, follow_symlinks=False)
+            give(folder, self.path if folder == self.member else self.member)
 
     @property
     def is_held(self) -> bool:
@@ -265,8 +262,5 @@ def _copy(old: str, new: str) -> None:
 
 
 def _write(path: Path, text: str) -> None:
-    new = path.with_suffix(".new")
-    new.write_text(f"{text}\n", "utf-8", "replace")
-    sync_path(new)
-    new.replace(path)
-    sync_path(path.parent)
+    with replacing(path) as file:
+        file.write(f"{text}\n".encode(errors="replace"))

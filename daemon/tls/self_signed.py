@@ -6,10 +6,10 @@ They are kept in the data directory, and used again while both files exist.  The
 from __future__ import annotations
 
 import datetime as dt
-import os
 from typing import TYPE_CHECKING
 
-from actcd.files.datasync import full_sync
+from actcd.files.owners import give
+from actcd.files.replace import replacing
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -38,25 +38,17 @@ def self_signed(
             return certificate, key
         for directory in (folder.parent, folder):
             directory.mkdir(mode=0o700, exist_ok=True)
+            give(directory, directory.parent)  # `actcd cluster` may be the first to need the files
         made, made_key, until = issue(list(dict.fromkeys(hosts)), validity_years)
         logger.warning("automatically generate certificates", certificate_validity_bound_not_after=until.isoformat())
-        _write(key, made_key)
-        _write(certificate, made)
+        for path, content in ((key, made_key), (certificate, made)):
+            with replacing(path, owned_like=folder) as file:
+                file.write(content)
     except (OSError, ValueError, OverflowError) as error:
         raise SelfSignedError(f"cannot make a certificate in {folder}: {error}") from error
     logger.info("created cert file", path=str(certificate))
     logger.info("created key file", path=str(key))
     return certificate, key
-
-
-def _write(path: Path, content: bytes) -> None:
-    """Write a file atomically, readable only by its owner."""
-    part = path.with_name(path.name + ".part")
-    with os.fdopen(os.open(part, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600), "wb") as file:
-        file.write(content)
-        file.flush()
-        full_sync(file.fileno())
-    part.rename(path)
 
 
 def _warn_of_age(path: Path, since: dt.datetime, until: dt.datetime, logger: structlog.stdlib.BoundLogger) -> None:

@@ -22,7 +22,7 @@ ROOT = Path(__file__).resolve().parents[2]
 
 MAY_IMPORT = {
     "archive": {"actors", "client", "config", "core", "files", "net", "proto", "storage"},
-    "client": {"core", "net", "proto"},
+    "client": {"core", "files", "net", "proto"},
     "core": set(),
     "files": set(),
     "proto": set(),
