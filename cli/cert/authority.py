@@ -14,6 +14,7 @@ from cryptography import x509
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
+from cryptography.hazmat.primitives.serialization import pkcs12
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from actcd.daemon.tls.x509 import DAYS_A_YEAR, key_usage, new_builder
@@ -23,6 +24,8 @@ if TYPE_CHECKING:
 
 AUTHORITY_DAYS: Final = 10 * DAYS_A_YEAR
 
+IMPORT_WORD: Final = "actcd"
+"""The password of files for browsers, because some key stores demand one. Only its mode protects such a file."""
 _PEM: Final = serialization.Encoding.PEM
 _Key = ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey
 
@@ -98,6 +101,14 @@ def holder_of(certificate: bytes) -> Holder:
     names = (name for it in read.extensions if isinstance(it.value, x509.SubjectAlternativeName) for name in it.value)
     hosts = [str(name.value) for name in names if isinstance(name, x509.DNSName | x509.IPAddress)]
     return Holder("".join(str(it.value) for it in read.subject.get_attributes_for_oid(NameOID.COMMON_NAME)), hosts)
+
+
+def browser_file(certificate: bytes, key: bytes) -> bytes:
+    """Return both as PKCS #12, with the old algorithms that the key stores of all systems read."""
+    builder = serialization.PrivateFormat.PKCS12.encryption_builder().hmac_hash(hashes.SHA1())  # noqa: S303 - see above
+    encryption = builder.key_cert_algorithm(pkcs12.PBES.PBESv1SHA1And3KeyTripleDESCBC).build(IMPORT_WORD.encode())
+    name, read = holder_of(certificate).common_name.encode(), x509.load_pem_x509_certificate(certificate)
+    return pkcs12.serialize_key_and_certificates(name, _read_key(key), read, None, encryption)
 
 
 def is_pair(certificate: bytes, key: bytes) -> bool:

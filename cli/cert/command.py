@@ -13,9 +13,10 @@ from typing import TYPE_CHECKING, Final
 from actcd.cli.cluster.settings import CONFIG_FILE
 from actcd.cli.tools.commands import BadArguments, Command, number_option, switch, text_option
 from actcd.cli.tools.output import put_line
-from actcd.config.errors import ConfigError
+from actcd.config.errors import ConfigError, message_line
 from actcd.config.flags import variable_of
 from actcd.config.load import load_file
+from actcd.config.tls import peers_side
 from actcd.config.urls import parse_url
 from actcd.core.printable import printable
 from actcd.daemon.process.system import THIS_MACHINE
@@ -55,26 +56,34 @@ def _run(given: Invocation) -> None:
     advertised = (_host(url.host) for url in config.clustering.advertise_client_urls if url.secure and not url.is_unix)
     # A member's own file advertises its host, which the other machines must not get.
     further = [*_LOOPBACK, *(it for it in advertised if it not in machines), *map(_host, _listed(given[_HOST]))]
+    allowed = [_host(each) for each in peers_side(config).allowed_hostname]
     if not given[_DAYS]:
         raise BadArguments("--days must be at least 1")
 
     folder = Folder(Path(given[_DIR]), renews=given[_RENEW])
     further += folder.shared_hosts()
     lines = list(report.authority_lines(folder.own))
+    warnings = list(report.user_warnings(config, users))
     for host, seats in machines.items():
-        holder = Holder(members_names[0], list(dict.fromkeys((host, *further))))
+        hosts = [host, *further]
+        if set(allowed).isdisjoint(hosts):
+            # The host of another machine would let this one pose as that.
+            hosts += [each for each in allowed if each not in machines][:1]
+        if allowed and set(allowed).isdisjoint(hosts):
+            warnings.append(f"members reject {host} until allowed-hostname of peer-transport-security lists it")
+        holder = Holder(members_names[0], list(dict.fromkeys(hosts)))
         files = folder.provide(f"{host.replace(':', '_')}/member", holder, given[_DAYS])
         lines += report.machine_lines(f"The machine {host} ({', '.join(seats)})", files, folder.own, config)
     for name in users:
         files = folder.provide(f"users/{name}", Holder(name), given[_DAYS])
-        lines += report.user_lines(name, files, folder.own)
-    put_line("\n".join(map(printable, lines)))
+        lines += report.user_lines(name, files, folder.own, folder.provide_for_browser(files))
+    put_line("\n".join(map(message_line, lines)))
     sys.stdout.flush()
-    warnings = [*report.authority_warnings(folder, given[_DAYS]), *report.warnings(config, folder, members_names[0])]
+    warnings += [*report.authority_warnings(folder, given[_DAYS]), *report.warnings(config, folder, members_names[0])]
     if given[_RENEW] and (left_out := [name for name in folder.users() if name not in users]):
         warnings.append(f"users' certificates are renewed only with --user. Not renewed: {', '.join(left_out)}")
     for warning in warnings:
-        sys.stderr.write(f"Warning: {printable(warning)}.\n")
+        sys.stderr.write(f"Warning: {message_line(warning)}.\n")
 
 
 def _config(path: str) -> Config:

@@ -4,18 +4,19 @@ from __future__ import annotations
 
 import datetime as dt
 import os
-import tempfile
+import secrets
 from contextlib import contextmanager
-from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from actcd.cli.cert.authority import Authority, holder_of, is_pair, new_authority, new_key
+from actcd.cli.cert.authority import Authority, browser_file, holder_of, is_pair, new_authority, new_key
 from actcd.cli.tools.offline import NotUsable
 from actcd.daemon.tls.x509 import validity_of
-from actcd.files.datasync import full_sync, sync_path
+from actcd.files.owners import make_folder, model_for
+from actcd.files.replace import replacing
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
+    from pathlib import Path
 
     from actcd.cli.cert.authority import Holder
 
@@ -46,9 +47,10 @@ class Folder:
             raise NotUsable(f"{path} has no CA. To renew, give the folder of the cluster's CA with --dir")
         if is_new:
             private = new_key()
-            _write(key, private, _PRIVATE)
+            make_folder(path, model_for(path))
+            _write(key, private, _PRIVATE, None)  # no service needs it
             with _removed_on_failure(key):  # a key alone would block the next run
-                _write(certificate, new_authority(private), _PUBLIC)
+                _write(certificate, new_authority(private), _PUBLIC, path)
         for missing in (each for each in (key, certificate) if not each.exists()):
             raise NotUsable(f"{missing} is missing. Put it back, or give another --dir for a new CA")
         with _content_of(certificate, key):
@@ -73,8 +75,10 @@ class Folder:
         A renewal keeps the key, so that only one file has to be replaced.
         """
         certificate, key = self._path / f"{stem}.pem", self._path / f"{stem}.key"
+        # A user's key goes only to the owner of the CA's key, who could issue one anyway.
+        model = model_for(key.parent) if holder.hosts else self.own.key
         if not key.exists():
-            _write(key, new_key(), _PRIVATE)
+            _write(key, new_key(), _PRIVATE, model)
         with _content_of(certificate, key):
             private, state = key.read_bytes(), "new"
             if certificate.exists():
@@ -89,8 +93,16 @@ class Folder:
                     return Files(certificate, key, "unchanged", until)
                 state = "renewed"
             signed = self.authority.sign(holder, private, days)
-        _write(certificate, signed, _PUBLIC, replaces=True)
+        _write(certificate, signed, _PUBLIC, model, replaces=True)
         return Files(certificate, key, state, validity_of(signed)[1])
+
+    def provide_for_browser(self, user: Files) -> Path:
+        """Keep a file beside a user's certificate that browsers import, and return its path."""
+        path = user.certificate.with_suffix(".p12")
+        if user.state != "unchanged" or not path.exists():
+            content = browser_file(user.certificate.read_bytes(), user.key.read_bytes())
+            _write(path, content, _PRIVATE, self.own.key, replaces=True)
+        return path
 
 
 @contextmanager
@@ -110,20 +122,19 @@ def _removed_on_failure(path: Path) -> Iterator[None]:
         raise
 
 
-def _write(path: Path, content: bytes, mode: int, *, replaces: bool = False) -> None:
-    """Write a file durably. A replacement is atomic, because a member may be using the file."""
-    path.parent.mkdir(0o700, parents=True, exist_ok=True)
-    if replaces:
-        try:
-            descriptor, written = tempfile.mkstemp(dir=path.parent, prefix=".")
-        except OSError as error:
-            raise OSError(error.errno, error.strerror, str(path)) from error  # not the temporary name
-    else:
-        descriptor, written = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, _PRIVATE), str(path)
-    with _removed_on_failure(Path(written)), os.fdopen(descriptor, "wb") as file:
-        os.fchmod(descriptor, mode)
-        file.write(content)
-        file.flush()
-        full_sync(descriptor)
-    Path(written).replace(path)
-    sync_path(path.parent)
+def _write(path: Path, content: bytes, mode: int, model: Path | None, *, replaces: bool = False) -> None:
+    """Write a file atomically, because a member may be using it. If this is root, the owner of *model* gets it."""
+    make_folder(path.parent, model)
+    try:
+        part = path.with_name(f".{secrets.token_hex(8)}")
+        with replacing(path, part=part, owned_like=model, rename=None if replaces else _rename_to_new) as file:
+            os.fchmod(file.fileno(), mode)
+            file.write(content)
+    except OSError as error:
+        raise OSError(error.errno, error.strerror, str(path)) from error  # not the temporary name
+
+
+def _rename_to_new(part: Path, path: Path) -> None:
+    path.touch(_PRIVATE, exist_ok=False)
+    with _removed_on_failure(path):
+        part.replace(path)

@@ -8,6 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from actcd.cli.cert.authority import IMPORT_WORD
 from actcd.config.tls import clients_side, peers_side
 
 if TYPE_CHECKING:
@@ -32,8 +33,9 @@ def machine_lines(title: str, files: Files, own: Files, config: Config) -> Itera
     yield _destination(own.certificate, (side.trusted_ca_file for side in sides))
 
 
-def user_lines(name: str, files: Files, own: Files) -> Iterator[str]:
+def user_lines(name: str, files: Files, own: Files, for_browser: Path) -> Iterator[str]:
     yield _title(f"The user {name}", files)
+    yield f"  {for_browser} is for a browser, and as secret as the key. Its password is {IMPORT_WORD}"
     flags = ("--cacert", own.certificate, "--cert", files.certificate, "--key", files.key)
     yield f"  connects with {shlex.join(map(str, flags))}"
 
@@ -62,6 +64,16 @@ def warnings(config: Config, folder: Folder, common_name: str) -> Iterator[str]:
                 f"{peers.trusted_ca_file} has another CA, so members reject these certificates. Give the --dir of "
                 "that CA, unless you are rotating it"
             )
+
+
+def user_warnings(config: Config, users: Iterable[str]) -> Iterator[str]:
+    """Yield the reasons why members would reject the certificates of *users*."""
+    clients = clients_side(config)
+    for name in users:
+        if clients.allowed_cn and name not in clients.allowed_cn:
+            yield f"members reject {name} until allowed-cn of client-transport-security lists that name"
+        if clients.allowed_hostname:
+            yield f"members reject {name}: client-transport-security has allowed-hostname, and users get no host name"
 
 
 def _title(title: str, files: Files) -> str:
