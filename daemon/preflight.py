@@ -19,6 +19,7 @@ from actcd.config.load import load_file
 from actcd.config.tls import clients_side, peers_side
 from actcd.config.validation import NOT_FILES, validate_bootstrap
 from actcd.core.seats.survey import names
+from actcd.core.secret import without_secrets
 from actcd.daemon.bootstrap.datadir import Content, DataDirectoryError, identify
 from actcd.daemon.bootstrap.root_password import read_root_password
 from actcd.daemon.bootstrap.storage import BootstrapError
@@ -61,7 +62,15 @@ class _Resource(NamedTuple):
 
 
 def check_file(path: str, machine: SystemInfo, running: Sequence[Extension] = ()) -> Checked:
-    """Check the file at *path*, and the files that its settings name. Unchanged extensions are taken from *running*."""
+    """Check the file at *path*, and the files that its settings name. Unchanged extensions are taken from *running*.
+
+    The faults go to terminals, other members and systemd, so their secrets are removed here.
+    """
+    loaded, extensions, *faults = _check_file(path, machine, running)
+    return Checked(loaded, extensions, *(tuple(map(without_secrets, kind)) for kind in faults))
+
+
+def _check_file(path: str, machine: SystemInfo, running: Sequence[Extension]) -> Checked:
     try:
         loaded = load_file(path, machine)
     except ConfigError as refused:

@@ -15,6 +15,7 @@ from actcd.actors.runtime.address import Delivery
 from actcd.config.reload import reload
 from actcd.core.metrics import Sample
 from actcd.core.printable import shortened
+from actcd.core.secret import without_secrets
 from actcd.daemon.logging.logger import write_notes
 from actcd.daemon.preflight import check_file, file_stamps
 from actcd.daemon.wiring.extension_loader import are_same, notes_of
@@ -83,8 +84,7 @@ class ReloadNow(NamedTuple):
 class ReloadActor(NodeActor[PollFile | ReloadNow]):
     """Follows the configuration file, on a thread of its own.
 
-    Owns: the configuration in effect. Tells: the actors that handle ConfigUpdate. Fails when: never for a file's
-    content.
+    Owns: the configuration in effect. Tells: the actors that handle ConfigUpdate. Fails when: never.
     """
 
     def __init__(
@@ -115,18 +115,25 @@ class ReloadActor(NodeActor[PollFile | ReloadNow]):
 
     @override
     def handle(self, message: PollFile | ReloadNow) -> None:
+        is_asked = isinstance(message, ReloadNow)
+        try:
+            self._poll(is_asked=is_asked)
+        except Exception as error:  # noqa: BLE001 - the member needs no result of the check, and could not start again
+            self._handled = self._seen
+            self._refuse(without_secrets(f"its check has failed: {error!r}"), is_asked=is_asked, exc_info=error)
+        if not is_asked:
+            self.setup()
+
+    def _poll(self, *, is_asked: bool) -> None:
         named_files = [each.current_files() for each in self._extensions]
         before, self._seen = self._seen, _Reading(*self._read(), named_files, file_stamps(self._newest))
         self._polls_count += 1
-        is_asked = isinstance(message, ReloadNow)
         is_faulty = self._refusal or self._start_fault
         is_due = self._seen != self._handled or (is_faulty and self._polls_count % RETRY_POLLS == 0)
         if is_asked or (is_due and before == self._seen):
             self._load(self._seen.text, self._seen.fault, is_asked=is_asked)
             in_effect = self._seen._replace(named_files=[each.files for each in self._extensions])
             self._handled = self._seen if self._refusal else in_effect
-        if not is_asked:
-            self.setup()
 
     def _read(self) -> tuple[str, str]:
         try:
@@ -141,15 +148,10 @@ class ReloadActor(NodeActor[PollFile | ReloadNow]):
     def _load(self, text: str, fault: str, *, is_asked: bool) -> None:
         checked = check_file(self._path, self._machine._replace(read_text=lambda _path: text), self._extensions)
         fault = "; ".join(checked.refusals) or fault
-        is_news, self._refusal = is_asked or fault != self._refusal, fault
         if fault or checked.loaded is None:
-            self._start_fault = ""
-            if is_news:
-                self._logger.error(
-                    "the configuration file is refused; the old values stay", path=self._path, error=fault
-                )
-                self._publish()
+            self._refuse(fault, is_asked=is_asked)
             return
+        is_news, self._refusal = is_asked or bool(self._refusal), ""
         start_fault = "; ".join(checked.start_faults)
         has_fault_changed, self._start_fault = start_fault != self._start_fault, start_fault
         changed = self._adopt(checked.loaded, checked.extensions, is_news=is_news)
@@ -159,6 +161,14 @@ class ReloadActor(NodeActor[PollFile | ReloadNow]):
             self._logger.info("reloaded the configuration file", path=self._path, changed=list(changed))
         if start_fault and (is_news or has_fault_changed):
             self._logger.warning("this member could not start again", path=self._path, error=start_fault)
+
+    def _refuse(self, fault: str, *, is_asked: bool, **more: object) -> None:
+        is_news, self._refusal, self._start_fault = is_asked or fault != self._refusal, fault, ""
+        if is_news:
+            self._logger.error(
+                "the configuration file is refused; the old values stay", path=self._path, error=fault, **more
+            )
+            self._publish()
 
     def _adopt(self, loaded: Loaded, extensions: Sequence[Extension], *, is_news: bool) -> Sequence[str]:
         """Take over the settings that a running member can change. Return the keys of those that have changed."""

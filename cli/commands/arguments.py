@@ -8,11 +8,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.cli.names import CHECK_CONFIG, TOOL_NAMES
+from actcd.cli.names import CHECK_CONFIG, COMMAND_NAMES, TOOL_NAMES
+from actcd.config.config_warnings import nearest
 from actcd.config.errors import EXIT_REFUSED, EXIT_SYNTAX, ConfigError
 from actcd.config.flags import VERSION_FLAG, read_flags
 from actcd.config.load import SystemInfo, file_path, load
 from actcd.config.value_types import SWITCH
+from actcd.core.secret import without_secrets
 from actcd.daemon.process.system import THIS_MACHINE
 
 if TYPE_CHECKING:
@@ -114,6 +116,8 @@ def parse(arguments: Sequence[str], environ: Mapping[str, str], machine: SystemI
         loaded = load(flags, environ, machine)
     except ConfigError as refused:
         lines = tuple(str(fault) for fault in refused.faults)
+        if not word.startswith("-") and (near := nearest(word, {*COMMAND_NAMES, *PROXIES, CHECK_CONFIG}, 0.6)):
+            lines += (f"did you mean 'actcd {near}'?",)
         if refused.exit_code == EXIT_SYNTAX:
             lines += ("Usage:", "  actcd [COMMAND] [flags]")
         if refused.exit_code == EXIT_SYNTAX or (word and not word.startswith("-")):
@@ -136,7 +140,7 @@ def check_config(command: CheckConfig, machine: SystemInfo = THIS_MACHINE) -> Re
     from actcd.cli.commands.check_config import findings  # only needed by this command
 
     found = list(findings(command.path, command.name, machine, strict=command.strict))
-    lines = tuple(f"{level}: {text}" for level, text in found)
+    lines = tuple(f"{level}: {without_secrets(text)}" for level, text in found)
     if any(level == "error" for level, _ in found):
         return Report(EXIT_REFUSED, lines)
     return Report(0, (*lines, f"{command.path}: the configuration is valid"))

@@ -26,6 +26,7 @@ from actcd.cli.commands.arguments import (
     parse,
 )
 from actcd.config.errors import EXIT_REFUSED
+from actcd.core.secret import without_secrets
 from actcd.core.version import CLUSTER_VERSION, SERVER_VERSION
 from actcd.daemon.process.system import THIS_MACHINE
 from actcd.release import COMMIT, VERSION
@@ -119,7 +120,7 @@ def _check(command: CheckConfig) -> int:
 
 
 def _refuse(refused: Refused) -> int:
-    print("\n".join(refused.lines), file=sys.stderr)  # noqa: T201 - there is no logger yet
+    print(without_secrets("\n".join(refused.lines)), file=sys.stderr)  # noqa: T201 - there is no logger yet
     return refused.exit_code
 
 

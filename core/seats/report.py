@@ -12,6 +12,7 @@ from actcd.core.membership.version import MalformedVersion, Version
 from actcd.core.seats.backup import ArchiveState
 from actcd.core.seats.failing_extensions import FailingExtension
 from actcd.core.seats.listed import Seat
+from actcd.core.secret import without_secrets
 from actcd.core.types import MemberId
 
 T = TypeVar("T")
@@ -194,7 +195,7 @@ def _decode(fields: dict[str, Any]) -> Report:
         version=_of(str, fields.get("version", _FIRST_VERSION)),
         commit=_of(str, fields.get("commit", "")),
         shares_restore=_of(bool, fields.get("shares_restore", False)),
-        file_refusal=_of(str, fields.get("file_refusal", "")),
+        file_refusal=without_secrets(_of(str, fields.get("file_refusal", ""))),  # 0.4.0 sends them
         keeps_history=_of(bool, fields.get("keeps_history", "version" not in fields)),
         is_copy=_of(bool, fields.get("is_copy", False)),
         vote=_of(str, fields.get("vote", min(fields["listed"], default=""))),  # 0.2.0 waits for the first seat

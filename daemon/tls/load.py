@@ -45,16 +45,25 @@ def load_member_tls(config: Config, logger: structlog.stdlib.BoundLogger) -> Mem
         client_files = _with_made(config, client_files, "client", client_urls, logger)
     if peers.self_signed:
         peer_files = _with_made(config, peer_files, "peer", member.listen_peer_urls, logger)
-    missing = unused_missing_files(config)
-    for side, path in missing.items():
+    for side, path in unused_missing_files(config).items():
         logger.warning("a TLS file is missing, but no URL needs it", tls=side, path=str(path))
+    return _load(config, client_files, peer_files, logger)
+
+
+def _load(config: Config, clients: TlsFiles, peers: TlsFiles, logger: structlog.stdlib.BoundLogger) -> MemberTls:
+    """Load the files that the member's URLs need."""
+    member = config.member
     client_log, peer_log = logger.bind(tls="client"), logger.bind(tls="peer")
-    for_clients = any(url.secure for url in (*client_urls, *config.metrics.listen_metrics_urls))
-    for_peers = any(url.secure for url in member.listen_peer_urls)
+
+    def serving(files: TlsFiles, log: structlog.stdlib.BoundLogger, *urls: Url) -> ServerTls | None:
+        is_not_generated = files.anonymous and files.certificate is None  # only in a check
+        return ServerTls(files, log) if any(url.secure for url in urls) and not is_not_generated else None
+
+    client_urls = (*member.listen_client_urls, *member.listen_client_http_urls, *config.metrics.listen_metrics_urls)
     return MemberTls(
-        ServerTls(client_files, client_log) if for_clients else None,
-        ServerTls(peer_files, peer_log) if for_peers else None,
-        ClientTls(peer_files._replace(server_name=_domain(config)), peer_log, lazy="peer" in missing),
+        serving(clients, client_log, *client_urls),
+        serving(peers, peer_log, *member.listen_peer_urls),
+        ClientTls(peers._replace(server_name=_domain(config)), peer_log, lazy="peer" in unused_missing_files(config)),
     )
 
 
@@ -82,13 +91,9 @@ def _domain(config: Config) -> str:
 
 
 def check_files(config: Config) -> None:
-    """Raise TlsConfigurationError if the configured files are invalid.  Generates no certificates."""
-    missing = unused_missing_files(config)
-    for name, side in (("client", clients_side(config)), ("peer", peers_side(config))):
-        if side.cert_file and name not in missing:
-            files = tls_files(config, side)
-            ServerTls(files, structlog.get_logger())
-            ClientTls(files, structlog.get_logger())
+    """Raise TlsConfigurationError if a start would.  Generates no certificates."""
+    clients, peers = (tls_files(config, side) for side in (clients_side(config), peers_side(config)))
+    _load(config, clients, peers, structlog.get_logger())
 
 
 def tls_files(config: Config, side: TlsSettings) -> TlsFiles:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import json
 import re
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import jwt
@@ -183,13 +184,21 @@ def _is_number(value: object) -> bool:
 
 
 def _loaded(load: Callable[[bytes], Any], content: bytes, kind: type[Any], option: str) -> Any:
-    try:
-        key = load(tidy(content) or content)
-    except (ValueError, TypeError) as error:
-        raise JwtKeyError(f"auth: {option} contains no readable key in PEM format: {error}") from error
+    key = _parsed(load, content)
+    if isinstance(key, str):
+        raise JwtKeyError(f"auth: {option} contains no readable key in PEM format: {key}")
     if not isinstance(key, kind):
         raise JwtKeyError(f"auth: {option} contains a key of another type than sign-method needs")
     return key
+
+
+@lru_cache(8)
+def _parsed(load: Callable[[bytes], Any], content: bytes) -> Any:
+    """Return the key, or its fault as a text. Cached, because validating an RSA key holds the GIL for up to 0.3 s."""
+    try:
+        return load(tidy(content) or content)
+    except (ValueError, TypeError) as error:
+        return str(error)
 
 
 def _private_key(content: bytes) -> Any:  # a key of any algorithm
