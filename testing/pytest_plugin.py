@@ -5,6 +5,7 @@ pytest loads this module in every run wherever actcd is installed, so it imports
 
 from __future__ import annotations
 
+import os
 import sys
 from contextlib import ExitStack, contextmanager
 from functools import partial
@@ -175,7 +176,11 @@ def _options(request: pytest.FixtureRequest, *names: str) -> dict[str, Any]:
 def _watch(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch, nodes: Sequence[Node]) -> None:
     """Set the variables by which programs under test find *nodes*, and add the nodes to the report."""
     from actcd.testing.report import Watched
+    from actcd.testing.variables import variables_for
 
     request.node.stash.setdefault(WATCHED, []).extend(Watched(node) for node in nodes)
-    # Not ETCDCTL_ENDPOINTS: etcdctl fails if a variable and a flag contradict each other.
-    monkeypatch.setenv("ETCD_ENDPOINTS", ",".join(node.url for node in nodes))
+    for name, value in variables_for(",".join(node.url for node in nodes), os.environ).items():
+        if value:
+            monkeypatch.setenv(name, value)
+        else:
+            monkeypatch.delenv(name)

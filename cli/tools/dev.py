@@ -29,6 +29,7 @@ def _serve(given: Invocation) -> None:
     try:
         from actcd.testing.cluster import Cluster  # only needed by this command
         from actcd.testing.control import ControlServer
+        from actcd.testing.variables import variables_for
     except ModuleNotFoundError as error:
         raise NotUsable(f"{error}: pip install 'actcd[control]'") from error
 
@@ -39,11 +40,10 @@ def _serve(given: Invocation) -> None:
         raise BadArguments(str(error)) from error
     with members as cluster, ControlServer(cluster, given[CONTROL]) as control:
         endpoints = ",".join(node.url for node in cluster.nodes)
-        variables = {"ACTCD_CONTROL": control.url, "ETCD_ENDPOINTS": endpoints}
-        if os.environ.get("ETCDCTL_DISCOVERY_SRV"):  # it would override any endpoints, and lead to another cluster
-            variables["ETCDCTL_DISCOVERY_SRV"] = ""
+        variables = {"ACTCD_CONTROL": control.url, **variables_for(endpoints, os.environ)}
         if given.program:
-            ran = subprocess.run(given.program, env={**os.environ, **variables}, check=False)  # noqa: S603 - its user's own
+            environ = {name: value for name, value in (os.environ | variables).items() if variables.get(name) != ""}
+            ran = subprocess.run(given.program, env=environ, check=False)  # noqa: S603 - its user's own
             sys.exit(ran.returncode)
         # Not for programs: etcdctl fails if a variable and a flag contradict each other.
         variables["ETCDCTL_ENDPOINTS"] = endpoints
