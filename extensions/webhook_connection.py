@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import socket
 import ssl
 from base64 import b64encode
@@ -10,8 +11,10 @@ from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from typing import Final, NamedTuple
-from urllib.parse import unquote, urlsplit
-from urllib.request import getproxies, proxy_bypass
+from urllib.parse import SplitResult, unquote, urlsplit
+from urllib.request import getproxies
+
+from actcd.net.http_proxy import proxies_in
 
 RESPONSE_BYTES_MAX: Final = 1 << 16
 """A longer response is not read, and ends the connection."""
@@ -26,7 +29,7 @@ class Answer(NamedTuple):
 class ReceiverConnection:
     def __init__(self, url: str, context: ssl.SSLContext, timeout_s: float) -> None:
         target = hop = urlsplit(url)._replace(fragment="")
-        if (proxy := getproxies().get(target.scheme)) and not proxy_bypass(target.netloc):
+        if (proxy := getproxies().get(target.scheme)) and not _is_exempt(target):
             hop = urlsplit(proxy if "://" in proxy else f"http://{proxy}")
         address, login = hop.netloc.rpartition("@")[2], unquote(f"{hop.username}:{hop.password or ''}")
         for_proxy = {"proxy-authorization": f"Basic {b64encode(login.encode()).decode()}"} if hop.username else {}
@@ -73,6 +76,12 @@ class ReceiverConnection:
         finally:
             if not is_reusable:
                 line.close()
+
+
+def _is_exempt(target: SplitResult) -> bool:
+    """Apply only the exceptions of net/http_proxy.py, which would refuse a proxy with TLS."""
+    rules = proxies_in({name: value for name, value in os.environ.items() if name.upper() == "NO_PROXY"})
+    return rules.is_exempt(target.hostname or "", target.port or (443 if target.scheme == "https" else 80))
 
 
 def _acknowledge(connected: socket.socket) -> None:

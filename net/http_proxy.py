@@ -45,12 +45,14 @@ class Proxies(NamedTuple):
     def for_host(self, host: str, port: int, *, secure: bool) -> Proxy | None:
         """Return the proxy for a connection; None for a direct one.  gRPC counts as *secure*, even without TLS."""
         proxy = self.https if secure else self.http
-        if proxy is None:
-            return None
+        return None if proxy is None or self.is_exempt(host, port) else proxy
+
+    def is_exempt(self, host: str, port: int) -> bool:
+        """Whether *host* is loopback, or NO_PROXY covers it."""
         host, address = host.lower(), _address(host)
         if host == "localhost" or (address is not None and address.is_loopback):
-            return None
-        return None if any(_covers(entry, host, port) for entry in self.exceptions) else proxy
+            return True
+        return any(_covers(entry, host, port) for entry in self.exceptions)
 
 
 DIRECT: Final = Proxies()
