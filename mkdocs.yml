@@ -27,7 +27,7 @@ extra: {generator: false}
 markdown_extensions:
   - def_list
   - md_in_html
-  - pymdownx.highlight
+  - pymdownx.highlight: {pygments_lang_class: true}
   - pymdownx.superfences
   - sane_lists # a list that continues after a paragraph keeps its numbers
   - toc: {permalink: true, toc_depth: 3}

@@ -104,6 +104,7 @@ def _restore(given: Invocation) -> None:
         with folder.staging() as new:
             survey = ask_cluster(config)[0]
             plan_restore(name, survey)  # before the long work
+            sys.stderr.write("Reading and checking the backup.\n")
             backup = read_backup(given, config, predecessor_on(survey, None, own_ids), new.path.parent)
             restored = _build(config, new, backup, given[_BUMP], predecessor_on(survey, backup.cluster).revision)
             survey, found = ask_cluster(config)
@@ -123,6 +124,8 @@ def _restore(given: Invocation) -> None:
                 f"{printable(backup.description)}: {restored.key_count} keys at revision {restored.snapshot_revision}, "
                 f"restored as the cluster {cluster_id:x}"
             )
+            put_line(f"Handing the data over to {name}.")
+            sys.stdout.flush()
             with _held(folder):
                 check_held(name, ask_cluster(config)[0], survey)
                 if aside := folder.next_aside(time.time()) if folder.has_data else None:
@@ -208,7 +211,7 @@ def _await_seats(config: Config, before: Survey, cluster_id: int, timeout_s: flo
         return
     put_line("The seats take it over now, also if this command is interrupted.")
     sys.stdout.flush()
-    began_s = time.monotonic()
+    began_s, shown = time.monotonic(), ""
     while True:
         _, found = ask_cluster(config)
         voters = {it.seat.name for it in found.seats if it.is_healthy and it.role != "learner"}
@@ -217,6 +220,10 @@ def _await_seats(config: Config, before: Survey, cluster_id: int, timeout_s: flo
             return
         if 0 < timeout_s <= time.monotonic() - began_s:
             raise NotUsable(f"timed out, but the restore goes on. It waits for {printable(found.waiting)}")
+        if found.waiting and found.waiting != shown:
+            shown = found.waiting
+            put_line(f"Waiting for {printable(shown)}.")
+            sys.stdout.flush()
 
 
 def _rejoin(given: Invocation) -> None:

@@ -80,4 +80,6 @@ def test_the_tutorial_runs_as_written(tmp_path):
             else:
                 output = shell.run(command)
                 assert matches(output, shown), f"$ {command}{output}"
+            if command.startswith("for "):  # a reader may run it twice
+                assert shell.run("cat node*.pid") == shell.run(f"{command}cat node*.pid")
         assert shell.run("jobs -r") == ""
