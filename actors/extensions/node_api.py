@@ -27,6 +27,7 @@ from actcd.actors.extensions.own_metrics import OwnMetrics
 from actcd.actors.messages.common import SoftState
 from actcd.actors.messages.extension import (
     Actors,
+    AskPeerStatus,
     CallResult,
     CloseStream,
     GatherMetrics,
@@ -36,6 +37,7 @@ from actcd.actors.messages.extension import (
     Outcome,
     PageRequest,
     PageResponse,
+    PeerStatus,
     PublishMetrics,
     ReportActors,
     RpcRequest,
@@ -433,6 +435,13 @@ class NodeApi(Generic[O_co]):
 
     # -- called by the dispatcher ------------------------------------------------------------------------------------
 
+    def peer_status(self, member: MemberId) -> int:
+        """Request the status of another member for the console. The response is PeerStatus."""
+        checked(member, int)
+        token = self._question()
+        self._supervisor.tell(AskPeerStatus(self._instance, token, member))
+        return token
+
     def set_role(self, role: SoftState) -> None:
         """Set the leader, on the supervisor's thread."""
         self._role, self._has_newest_role = role, True
@@ -457,7 +466,7 @@ class NodeApi(Generic[O_co]):
                     self.close(message.token)
                 else:
                     self._calls -= 1
-            case Metrics() | Actors():
+            case Metrics() | Actors() | PeerStatus():
                 self._calls -= 1
             case StreamEnded():
                 self.close(message.token)

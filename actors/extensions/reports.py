@@ -9,9 +9,11 @@ from typing import TYPE_CHECKING, Final, assert_never
 from actcd.actors.messages.common import Reply
 from actcd.actors.messages.extension import (
     Actors,
+    AskPeerStatus,
     Describe,
     GatherMetrics,
     Metrics,
+    PeerStatus,
     PublishMetrics,
     RegistryRead,
     ReportActors,
@@ -20,6 +22,8 @@ from actcd.actors.messages.extension import (
     TrackedMessage,
 )
 from actcd.actors.messages.metrics import Collect, Gather
+from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse
+from actcd.actors.peer_transport.status_page import STATUS_PATH
 from actcd.core.metrics import Sample
 
 if TYPE_CHECKING:
@@ -35,6 +39,7 @@ if TYPE_CHECKING:
     from actcd.core.clock import Clock
     from actcd.services.interceptors.slow_requests import SlowRequest
 
+PEER_TIMEOUT_S: Final = 2.0
 SLOW_MAX: Final = 100
 """Number of recent slow requests that are kept for extensions."""
 
@@ -48,6 +53,7 @@ class Reports:
         keeper: InstanceKeeper,
         scrapes: Scrapes,
         metrics: Address[MetricsMessage],
+        peers: Address[PeerRequest],
         report: Callable[[], Sequence[ActorReport]],
         clock: Clock,
     ) -> None:
@@ -55,11 +61,12 @@ class Reports:
         self._keeper = keeper
         self._scrapes = scrapes
         self._metrics = metrics
+        self._peers = peers
         self._report = report
         self._clock = clock
         self._tokens = count(1)
-        self._gathering: dict[int, GatherMetrics] = {}
-        """Pending requests of extensions for metrics, by the token of the request to MetricsActor."""
+        self._gathering: dict[int, GatherMetrics | AskPeerStatus] = {}
+        """Pending requests of extensions, by the token of the request to the other actor."""
         self._slow: deque[SlowRequest] = deque(maxlen=SLOW_MAX)
 
     def take(self, message: ReportMessage) -> None:
@@ -72,10 +79,19 @@ class Reports:
             case GatherMetrics():
                 self._gathering[token := next(self._tokens)] = message
                 self._metrics.tell(Gather(token, self._supervisor))
+            case AskPeerStatus():
+                self._gathering[token := next(self._tokens)] = message
+                self._peers.tell(
+                    PeerRequest(token, message.member, "GET", STATUS_PATH, b"", self._supervisor, PEER_TIMEOUT_S)
+                )
             case Reply():
                 asked, outcome = self._gathering.pop(message.token), message.outcome
-                assert isinstance(outcome, tuple), type(outcome)
-                self._answer(asked.instance, Metrics(asked.token, outcome, tuple(self._slow)))
+                if isinstance(asked, GatherMetrics):
+                    assert isinstance(outcome, tuple), type(outcome)
+                    self._answer(asked.instance, Metrics(asked.token, outcome, tuple(self._slow)))
+                else:
+                    response = outcome if isinstance(outcome, PeerResponse) else PeerResponse(0, b"")
+                    self._answer(asked.instance, PeerStatus(asked.token, response.status, response.body))
             case ReportActors():
                 self._answer(message.instance, Actors(message.token, self._report(), self._statuses()))
             case Describe():
@@ -89,7 +105,7 @@ class Reports:
             case _:
                 assert_never(message)
 
-    def _answer(self, instance: int, answer: Metrics | Actors) -> None:
+    def _answer(self, instance: int, answer: Metrics | Actors | PeerStatus) -> None:
         if (found := self._keeper.connected(instance)) is not None:
             found[1].dispatcher.tell(TrackedMessage(answer))
 

@@ -35,6 +35,7 @@ if TYPE_CHECKING:
 
     from actcd.actors.extensions.dispatcher import ExtensionDispatcher
     from actcd.actors.messages.metrics import MetricsMessage
+    from actcd.actors.messages.peer_transport import PeerRequest
     from actcd.actors.messages.raft import RaftMessage
     from actcd.actors.runtime.actor_report import ActorReport
     from actcd.actors.runtime.address import Address, AnyDelivery
@@ -61,6 +62,7 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | Configure | _Flush]):
         *,
         raft: Address[RaftMessage],
         metrics: Address[MetricsMessage],
+        peers: Address[PeerRequest],
         report: Callable[[], Sequence[ActorReport]],
         clock: Clock,
         later: Callable[[float, AnyDelivery], None],
@@ -72,7 +74,9 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | Configure | _Flush]):
         self._raft = raft
         self._keeper = InstanceKeeper(self.actor_ref, clock, later, launch, logger)
         self._routing = Routing(self._keeper)
-        self._reports = Reports(self.actor_ref, self._keeper, Scrapes(self.actor_ref, later), metrics, report, clock)
+        self._reports = Reports(
+            self.actor_ref, self._keeper, Scrapes(self.actor_ref, later), metrics, peers, report, clock
+        )
         self._is_flush_sent = False
 
     def setup(self) -> None:

@@ -11,6 +11,7 @@ from actcd.actors.messages.common import Reply, SoftState
 from actcd.actors.messages.metrics import Collect
 from actcd.actors.messages.serve import FromExtensions
 from actcd.core.auth.rules import NO_RULES
+from actcd.core.types import MemberId
 from actcd.services.http.access_control import host_in, is_cross_site
 
 if TYPE_CHECKING:
@@ -80,6 +81,15 @@ class Metrics(NamedTuple):
     samples: Sequence[Sample]
     slow_requests: Sequence[SlowRequest] = ()
     """The latest requests that took longer than ``warning-unary-request-duration``, oldest first."""
+
+
+class PeerStatus(NamedTuple):
+    """The response to AskPeerStatus."""
+
+    token: int
+    http_status: int
+    """0 without a response; 404 from etcd, and from actcd up to 0.4.0."""
+    body: bytes = b""
 
 
 class Actors(NamedTuple):
@@ -168,6 +178,7 @@ ExtensionMessage = (
     | StreamEnded
     | Metrics
     | Actors
+    | PeerStatus
     | ObservedCalls
     | PageRequest
     | RpcRequest
@@ -255,6 +266,14 @@ class OpenStream(NamedTuple):
     method: str
     caller: Caller | None = None
     is_batched: bool = False
+
+
+class AskPeerStatus(NamedTuple):
+    """Ask another member for its status, at its peer port. The response is PeerStatus."""
+
+    instance: int
+    token: int
+    member: MemberId
 
 
 class GatherMetrics(NamedTuple):
@@ -504,6 +523,7 @@ ReportMessage = (
     PublishMetrics
     | SlowRequestEnded
     | GatherMetrics
+    | AskPeerStatus
     | Reply
     | ReportActors
     | Describe

@@ -30,6 +30,7 @@ from actcd.actors.messages.serve import Drain, KeepAliveResults, ReadIndexResult
 from actcd.actors.peer_transport.incoming_snapshots import IncomingSnapshots, Receiving
 from actcd.actors.peer_transport.outgoing_snapshots import OutgoingSnapshots
 from actcd.actors.peer_transport.page_node import PageNode
+from actcd.actors.peer_transport.status_page import STATUS_PATH, serve_status
 from actcd.actors.pending_replies import PendingReplies
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
@@ -379,6 +380,8 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
             serve_report(
                 request, responder, lambda then: reporter.tell(Describe(self._replies.expect(then), self.actor_ref))
             )
+        elif (request.method, request.path) == ("GET", STATUS_PATH):
+            serve_status(responder, self._identity, self._replies, self._raft)
         elif not self._links.handle(request, responder):
             self._pages.handle(request, responder)
 

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from actcd.actors.messages.lease import LeaseMessage
     from actcd.actors.messages.membership import MembershipMessage
     from actcd.actors.messages.metrics import MetricsMessage
-    from actcd.actors.messages.peer_transport import ObserveActivity
+    from actcd.actors.messages.peer_transport import ObserveActivity, PeerRequest
     from actcd.actors.messages.raft import RaftMessage
     from actcd.actors.messages.usage import UsageMessage
     from actcd.actors.messages.watch import WatchMessage
@@ -32,7 +32,7 @@ class ActorRefs(NamedTuple):
     watch: Address[WatchMessage]
     lease: Address[LeaseMessage]
     membership: Address[MembershipMessage]
-    peers: Address[ObserveActivity]
+    peers: Address[ObserveActivity | PeerRequest]
     space: Address[ObserveDiskSpace]
     metrics: Address[MetricsMessage]
     usage: Address[UsageMessage]

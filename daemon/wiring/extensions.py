@@ -50,6 +50,7 @@ class ExtensionActors:
             ExtensionSupervisor,
             raft=refs.raft,
             metrics=refs.metrics,
+            peers=refs.peers,
             report=env.report,
             clock=env.clock,
             later=env.ticker.after,

@@ -17,6 +17,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
 
+from actcd.actors.messages.extension import PeerStatus
 from actcd.extension import (
     ANONYMOUS,
     Actors,
@@ -107,8 +108,9 @@ class ConsoleActor(ExtensionActor):
         self._hosts = frozenset(options.hosts)
         self._changes = options.changes
         self._sessions = Sessions(f"actcd-console-{self.node.member_id:x}")
-        members = Members(self.actor_ref.tell, options.trusted_ca_file, options.cert_file, options.key_file)
         self._pending = PendingRequests(self.node)
+        files = options.trusted_ca_file, options.cert_file, options.key_file
+        members = Members(self.node, self._pending, self.actor_ref.tell, *files)
         self._overview = Overview(self.node, self._pending, members)
         pages = Pages(self.node, self._pending, self._overview, self.actor_ref.tell)
         self._answers: dict[str, Callable[[Visitor, Question], Coroutine[int, Any, Answer]]] = {
@@ -134,6 +136,7 @@ class ConsoleActor(ExtensionActor):
                 CallResult()
                 | Metrics()
                 | Actors()
+                | PeerStatus()
                 | WatchUpdate()
                 | StreamEnded()
                 | StreamMessage()

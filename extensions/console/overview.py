@@ -164,14 +164,15 @@ class Overview:
             state = self._others.get(number)
             status, error = ({}, "") if state is None else (state.status, state.error)
             syncs = self._times[SYNCS, number]
-        leads = status.get("leader") == number
+        responds = not error and (bool(status) or number in self._others)
+        leads = not error and (status.get("leader") == number if status else own.leader == member.ID)
         return {
             "id": number,
             "name": member.name or "(not started)",
             "urls": list(member.clientURLs),
-            "role": "leader" if leads else "learner" if member.isLearner else "follower" if status else "unknown",
+            "role": "leader" if leads else "learner" if member.isLearner else "follower" if responds else "unknown",
             "status": status,
             "error": error,
-            "round_trip_s": self._times[ROUND_TRIPS, f"{member.ID:x}"].quantile(0.5) if status else None,
+            "round_trip_s": None if error else self._times[ROUND_TRIPS, f"{member.ID:x}"].quantile(0.5),
             "sync_s": syncs.quantile(0.99),
         }

@@ -187,6 +187,7 @@ class House:
             kind.info.directory.classes = {kind.info.name: Probe}
         self.gate = self.dispatcher.spawn(
             ExtensionSupervisor,
+            peers=FakeMailbox(),
             raft=self.raft,
             metrics=self.metrics,
             report=lambda: (REPORT,),

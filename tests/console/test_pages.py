@@ -8,10 +8,9 @@ from __future__ import annotations
 import json
 import os
 import re
-import shutil
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing
 from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import TYPE_CHECKING, Any, Final
@@ -22,14 +21,11 @@ from actcd.archive.buckets.objects import Folder
 from actcd.archive.format.catalog import Catalog
 from actcd.proto import rpc_pb2 as pb
 from actcd.release import VERSION
+from tests.console.browsing import expect, visiting
 from tests.e2e.client import connect
 from tests.e2e.cluster import cluster_of
 from tests.e2e.harness import Server, actcd, running, wait_for
 from tests.e2e.seats import Seats
-
-playwright: Any = pytest.importorskip("playwright.sync_api")
-expect = playwright.expect
-expect.set_options(timeout=20_000)
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -38,7 +34,6 @@ if TYPE_CHECKING:
 pytestmark = pytest.mark.console
 
 CONSOLE: Final = "actcd.extensions.console.actor:ConsoleActor"
-BROWSERS: Final = ("chromium", "google-chrome", "chromium-browser")
 PHONE: Final = {"width": 360, "height": 740}
 POD: Final = {"apiVersion": "v1", "kind": "Pod", "metadata": {"uid": 12345678901234567890}, "spec": {"image": "web:1"}}
 
@@ -46,31 +41,6 @@ POD: Final = {"apiVersion": "v1", "kind": "Pod", "metadata": {"uid": 12345678901
 def extension(**options: object) -> dict[str, object]:
     """Return the settings of a member with a console."""
     return {"extensions": [{"actor": CONSOLE, "options": options}], "bcrypt-cost": 4}
-
-
-@pytest.fixture(scope="module")
-def browser() -> Iterator[Any]:
-    """Start Chromium. It resolves evil.example to this machine, as after DNS rebinding."""
-    program = next(filter(None, map(shutil.which, BROWSERS)), None)
-    arguments = ["--host-resolver-rules=MAP evil.example 127.0.0.1", *(["--no-sandbox"] if os.geteuid() == 0 else [])]
-    with playwright.sync_playwright() as driver:
-        started = driver.chromium.launch(executable_path=program, args=arguments)
-        yield started
-        started.close()
-
-
-@contextmanager
-def visiting(browser: Any, url: str, **options: Any) -> Iterator[Any]:
-    """Open *url* in a new browser context. An exception in the page, or a violation of its policy, fails the test."""
-    faults: list[str] = []
-    with browser.new_context(**options) as context:
-        context.set_default_timeout(20_000)
-        page = context.new_page()
-        page.on("pageerror", lambda error: faults.append(str(error)))
-        page.on("console", lambda said: faults.append(said.text) if "Content Security Policy" in said.text else None)
-        page.goto(url)
-        yield page
-    assert faults == []
 
 
 @pytest.fixture(scope="module")
@@ -522,9 +492,38 @@ def test_the_overview_shows_all_members_at_the_same_moment(browser: Any, tmp_pat
         with visiting(browser, f"http://{endpoint}/console#keys") as page, connect(endpoint) as client:
 
             def all_have_a_new_put() -> bool:
-                revision = client.kv.Put(pb.PutRequest(key=b"k")).header.revision
+                client.kv.Put(pb.PutRequest(key=b"k"))
                 cluster.wait_until_equal()
-                headers = [each["status"].get("header", {}) for each in page.evaluate(overview)["members"]]
-                return [header.get("revision") for header in headers] == [str(revision)] * 3
+                index = client.maintenance.Status(pb.StatusRequest()).raftIndex
+                return [each["status"].get("raftIndex") for each in page.evaluate(overview)["members"]] == [
+                    str(index)
+                ] * 3
 
-            wait_for(all_have_a_new_put, 60.0, "the overview shows the same revision for all")
+            wait_for(all_have_a_new_put, 60.0, "the overview shows the same index for all")
+
+
+def test_a_search_goes_on_after_many_hits_and_survives_a_click(browser, tmp_path):
+    with running(Server(actcd(), tmp_path, extension())) as server, connect(server.endpoint) as client:
+        for first in range(0, 2100, 100):
+            puts = (pb.PutRequest(key=b"key%04d" % number) for number in range(first, first + 100))
+            client.kv.Txn(pb.TxnRequest(success=[pb.RequestOp(request_put=put) for put in puts]))
+        with visiting(browser, f"http://{server.endpoint}/console#keys") as page:
+            expect(page.get_by_role("button", name="Show more")).to_be_visible()
+            page.get_by_role("searchbox").fill("ey")
+            page.keyboard.press("Enter")
+            page.get_by_text("Continue the search").click()
+            (link := page.locator(".list a", has_text="key2050")).click()
+            expect(page.locator(".value h2", has_text="key2050")).to_be_in_viewport()
+            expect(link).to_be_in_viewport()
+            expect(link).to_have_attribute("aria-current", "true")
+            expect(page.locator("[type=search]")).to_have_value("ey")
+
+
+def test_the_focus_survives_a_refresh_and_skipping_keeps_the_page(open_page):
+    page = open_page("leases")
+    (link := page.get_by_role("link", name="lock/one")).focus()
+    link.element_handle().wait_for_element_state("hidden")  # a refresh has replaced it
+    expect(link).to_be_focused()
+    page.get_by_text("Skip to the content").press("Enter")
+    expect(page.locator("main")).to_be_focused()
+    assert page.url.endswith("#leases")

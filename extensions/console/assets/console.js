@@ -1,7 +1,7 @@
 // The frame around the pages: navigation, the user's session, and errors.
 
 import access from "./access.js";
-import { ask } from "./api.js";
+import { ask, followSilence } from "./api.js";
 import { h } from "./dom.js";
 import actors from "./actors.js";
 import keys from "./keys.js";
@@ -17,6 +17,8 @@ const visitor = document.getElementById("visitor");
 const said = document.getElementById("said");
 let session = {};
 let close = () => {};
+/** Lets the open page show another address by itself. Returns whether it does. */
+let stays = () => false;
 
 /** Show an error; an empty text removes it. */
 function say(text) {
@@ -79,6 +81,7 @@ function followLeader() {
 function login() {
   close();
   close = () => {};
+  stays = () => false;
   visitor.replaceChildren();
   const name = h("input", { autocomplete: "username", required: true, id: "name" });
   const password = h("input", { type: "password", autocomplete: "current-password", required: true, id: "password" });
@@ -109,7 +112,9 @@ function open() {
   }
   main.replaceChildren();
   say("");
-  const stops = [page.open(main, { attempt, every, reload: open, rest, session }), ...(page.needsLeader ? [followLeader()] : [])];
+  stays = () => false;
+  const onAddress = (follow) => { stays = ([next, ...parts]) => next === name && follow(parts); };
+  const stops = [page.open(main, { attempt, every, onAddress, reload: open, rest, session }), ...(page.needsLeader ? [followLeader()] : [])];
   close = () => stops.forEach((stop) => stop());
 }
 
@@ -126,5 +131,12 @@ function begin() {
 }
 
 document.querySelector("header nav").append(...Object.entries(PAGES).map(([name, { title }]) => h("a", { href: `#${name}` }, title)));
-addEventListener("hashchange", open);
+addEventListener("hashchange", () => (stays(location.hash.slice(1).split("/")) ? say("") : open()));
+document.querySelector(".skip").addEventListener("click", (event) => {
+  event.preventDefault(); // the address names the page
+  main.focus();
+});
+const silence = h("article", { class: "notice", role: "alert" }, h("h2", {}, "This member has stopped responding"),
+  h("p", {}, "This page is outdated. The console of another member shows the state of the cluster."));
+followSilence((isSilent) => (isSilent ? silence.isConnected || main.prepend(silence) : silence.remove()));
 begin();

@@ -11,9 +11,15 @@ export function h(name, attributes = {}, ...children) {
   return element;
 }
 
-/** Replaces the contents of element. */
+/** Identifies a link or button among those of a list: by its target, its text, and the first cell of its row. */
+const identity = (control) => [control.getAttribute("href"), control.textContent, control.closest("tr")?.cells[0].textContent].join("\n");
+
+/** Replaces the contents of element. The focus moves to the successor of a replaced link or button. */
 export function fill(element, ...children) {
+  const focused = document.activeElement;
+  const wanted = element.contains(focused) && identity(focused);
   element.replaceChildren(...children.flat(9).filter((child) => child !== false && child != null));
+  if (wanted) [...element.querySelectorAll(focused.localName)].find((each) => identity(each) === wanted)?.focus({ preventScroll: true });
 }
 
 const SVG = "http://www.w3.org/2000/svg";

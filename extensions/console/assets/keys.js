@@ -9,6 +9,7 @@ import { compare, read } from "./values.js";
 
 const ROWS = 100;
 const SEARCHED = 20000;
+const HITS = 500;
 const VERSIONS = 10;
 
 /** Whether position is before end; "\0" means that there is no end. */
@@ -67,7 +68,8 @@ export default {
   title: "Keys",
 
   open(main, page) {
-    const [prefix, key] = [unquote(page.rest[0] ?? ""), unquote(page.rest[1] ?? "")];
+    const prefix = unquote(page.rest[0] ?? "");
+    let key = unquote(page.rest[1] ?? "");
     const revision = page.rest[2] ?? "";
     const go = (to) => { location.hash = address(to.prefix ?? prefix, to.key ?? "", to.revision ?? revision); };
 
@@ -124,18 +126,19 @@ export default {
       }
     }
 
-    /** Searches SEARCHED keys below prefix at a time, with a button to continue. */
+    /** Searches SEARCHED keys below prefix at a time, or until HITS are found, with a button to continue. */
     async function search(text) {
       const found = h("ul");
       const state = h("p", { class: "quiet", role: "status" });
       fill(listed, state, found);
       async function look(position, seen) {
-        for (let end = seen + SEARCHED; seen < end;) {
+        const [end, hitsEnd] = [seen + SEARCHED, found.childElementCount + HITS];
+        while (seen < end && found.childElementCount < hitsEnd) {
           const { kvs = [], more } = await range({ key: btoa(position), range_end: btoa(after(prefix)), limit: 2000, keys_only: true, revision });
           for (const kv of kvs) if (atob(kv.key).slice(prefix.length).includes(text)) found.append(item(kv));
           seen += kvs.length;
           state.textContent = `${whole(found.childElementCount)} found in ${whole(seen)} keys`;
-          if (!more || found.childElementCount > ROWS * 5) return;
+          if (!more || !found.isConnected) return;
           position = `${atob(kvs.at(-1).key)}\0`;
         }
         const on = h("button", { onclick: () => { on.remove(); page.attempt(() => look(position, seen)); } }, "Continue the search");
@@ -145,7 +148,9 @@ export default {
     }
 
     async function select() {
+      const asked = key;
       const { kvs: [kv] = [] } = await range({ key: btoa(key), revision });
+      if (asked !== key) return;
       if (!kv) {
         fill(shown, h("h2", {}, name(key)), h("p", {}, `The key does not exist${revision ? ` at revision ${revision}` : ""}.`), archived(page, key));
         return;
@@ -171,7 +176,7 @@ export default {
           into.append(h("h3", {}, `Created at revision ${whole(kv.mod_revision)}`));
           return;
         }
-        const { kvs: [before] = [] } = await range({ key: btoa(key), revision: String(BigInt(kv.mod_revision) - 1n) });
+        const { kvs: [before] = [] } = await range({ key: kv.key, revision: String(BigInt(kv.mod_revision) - 1n) });
         if (!before) return;
         const lines = compare(read(atob(before.value ?? "")).text, read(atob(kv.value ?? "")).text);
         const near = lines.map((_, at) => lines.slice(Math.max(at - 2, 0), at + 3).some(([sign]) => sign !== " "));
@@ -217,6 +222,17 @@ export default {
       }
     }
 
+    // Another key of the same list changes only the value, so that the search and the position stay.
+    page.onAddress(([nextPrefix = "", nextKey = "", nextRevision = ""]) => {
+      if (unquote(nextPrefix) !== prefix || nextRevision !== revision) return false;
+      key = unquote(nextKey);
+      listed.querySelector("[aria-current]")?.removeAttribute("aria-current");
+      listed.querySelector(`a[href="${CSS.escape(address(prefix, key, revision))}"]`)?.setAttribute("aria-current", "true");
+      fill(shown);
+      // On a phone, the value is above the list.
+      if (key) page.attempt(select).then(() => shown.firstChild?.scrollIntoView({ block: "nearest" }));
+      return true;
+    });
     page.attempt(begin);
     if (key) page.attempt(select);
     return () => gone.abort();

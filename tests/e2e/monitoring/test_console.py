@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from contextlib import closing
 from http.client import HTTPConnection
 from typing import TYPE_CHECKING, Any
 
@@ -11,7 +12,8 @@ import pytest
 from actcd.proto import rpc_pb2 as pb
 from actcd.release import VERSION
 from tests.e2e.client import connect
-from tests.e2e.harness import Server, actcd, running, wait_for
+from tests.e2e.cluster import Cluster
+from tests.e2e.harness import Server, actcd, real_etcd, running, wait_for
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -69,3 +71,28 @@ def test_requests_from_other_pages_are_rejected(tmp_path: Path) -> None:
         assert [each["restarts"] for each in found["extensions"]] == [0]
         with connect(server.endpoint) as client:
             assert client.kv.Range(pb.RangeRequest(key=b"a", count_only=True)).count == 0
+
+
+@pytest.mark.parametrize("other", [actcd, pytest.param(real_etcd, marks=pytest.mark.extended)])
+def test_the_overview_needs_no_login_at_the_other_member(other, tmp_path):
+    settings = {"extensions": [{"actor": "actcd.extensions.console.actor:ConsoleActor"}], "bcrypt-cost": 4}
+    with closing(Cluster(tmp_path, [actcd(), other()], settings | {"election-timeout": 2000})) as cluster:
+        cluster.found(2)
+        own = cluster.members[0]
+        with connect(own.endpoint) as client:
+            client.auth.UserAdd(pb.AuthUserAddRequest(name="root", password="secret"))
+            client.auth.UserGrantRole(pb.AuthUserGrantRoleRequest(user="root", role="root"))
+            client.auth.AuthEnable(pb.AuthEnableRequest())
+            token = client.auth.Authenticate(pb.AuthenticateRequest(name="root", password="secret")).token
+
+        def roles():
+            with closing(HTTPConnection("127.0.0.1", own.client_port, timeout=30.0)) as connection:
+                connection.request(
+                    "POST", "/console/api/overview", "{}", {"content-type": JSON, "authorization": token}
+                )
+                answer = connection.getresponse()
+                return {each["role"] for each in json.load(answer)["members"]} if answer.status == 200 else set()
+
+        wait_for(lambda: roles() == {"leader", "follower"}, 60.0, "both members have their roles")
+        cluster.members[1].kill()
+        wait_for(lambda: "unknown" in roles(), 60.0, "the other member is missed")
