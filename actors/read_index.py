@@ -108,10 +108,14 @@ class ReadIndexQueue(Generic[R]):
         """Return the duration of the current round, or 0 if there is none."""
         return now_s - self._began_s if self._round else 0.0
 
+    def is_overdue(self, now_s: float) -> bool:
+        """Whether a tick at *now_s* requests the current round again."""
+        return bool(self._round) and now_s - self._asked_s > ROUND_RETRY_S
+
     def tick(self, now_s: float) -> None:
         """Repeat requests that may have been lost, and start a round for reads that are still waiting."""
         self.begin_round(now_s)
-        if self._round and now_s - self._asked_s > ROUND_RETRY_S:
+        if self.is_overdue(now_s):
             self._ask(now_s)
         self._ask_applied()
 

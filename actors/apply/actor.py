@@ -347,6 +347,7 @@ class ApplyActor(NodeActor[_Message]):
             self._logger.warning(
                 "apply request took too long",
                 took_s=round(took_s, 3),
+                expected_s=self._slow_s,
                 count=len(entries),
                 index=store.applied_index,
                 largest_request=entry_to_string(max([entry.data for entry in entries], key=len)),

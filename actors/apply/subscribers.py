@@ -215,6 +215,8 @@ class Subscribers:
         rules, tokens = auth.store.rules, [*auth.take_token_events(), *more]
         if rules is self._rules and not tokens:
             return
+        for change in auth.take_changes():
+            self._logger.info("users or roles have changed", **change)
         if rules.enabled != self._rules.enabled:
             self._logger.info("authentication is on" if rules.enabled else "authentication is off")
         self._rules = rules

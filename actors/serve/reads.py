@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import deque
 from typing import TYPE_CHECKING, Final
 
-from actcd.actors.read_index import ReadIndexQueue
+from actcd.actors.read_index import ROUND_RETRY_S, ReadIndexQueue
 from actcd.actors.runtime.scheduler import READING, SLICE_S
 from actcd.actors.serve.long_reads import LongReads, answer
 from actcd.core.errors import EtcdError, MemberBehind, RequestTimeout, TooManyRequests
@@ -161,6 +161,8 @@ class ServerReads:
         if self._queue.round_age_s(now_s) > timeout_s:
             self._slow_rounds += 1
             self.fail_round(RequestTimeout(), now_s)
+        if self._queue.is_overdue(now_s):
+            self._slow.note_read_index(self._queue.round_age_s(now_s), ROUND_RETRY_S)
         self._queue.tick(now_s)
 
     def waiting(self) -> list[Read]:

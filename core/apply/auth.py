@@ -56,6 +56,7 @@ if TYPE_CHECKING:
 _ENABLED_KEY = b"authEnabled"
 _REVISION_KEY = b"authRevision"
 _REVISION_BYTES = 8
+_PERMISSIONS = {number: name for name, number in auth_pb2.Permission.Type.items()}
 
 _ROOT_ONLY = (
     "auth_enable",
@@ -97,6 +98,7 @@ class AuthApplier:
             roles=(decode_role(value) for _, value in store.bucket_items(Bucket.AUTH_ROLES)),
         )
         self._token_events: list[TokenEvent] = []
+        self._changes: list[dict[str, object]] = []
 
     @property
     def handlers(self) -> dict[str, Handler]:
@@ -134,6 +136,15 @@ class AuthApplier:
         """Return the changes of tokens since the last call, in order."""
         events, self._token_events = self._token_events, []
         return events
+
+    def take_changes(self) -> Sequence[dict[str, object]]:
+        """Return the changes of users and roles since the last call, as fields for the log."""
+        changes, self._changes = self._changes, []
+        return changes
+
+    def _note(self, request: InternalRaftRequest, change: str, **fields: object) -> None:
+        """*change* is etcd's message."""
+        self._changes.append({"change": change, **fields, "by": request.header.username})
 
     def check(self, kind: str, request: InternalRaftRequest) -> None:
         """Raise an error if the user may not have *request* applied.
@@ -208,11 +219,13 @@ class AuthApplier:
         no_password = asked.options.no_password
         password = b"" if no_password else _password(asked.password, asked.hashedPassword)
         self.store.add_user(asked.name, password, no_password)
+        self._note(request, "added a user", user_name=asked.name)
         return self._header()
 
     def _delete_user(self, request: InternalRaftRequest) -> bytes:
         name = request.auth_user_delete.name
         self.store.delete_user(name)
+        self._note(request, "deleted a user", user_name=name)
         self._token_events.append(TokensDropped(name))
         return self._header()
 
@@ -220,6 +233,7 @@ class AuthApplier:
         asked = request.auth_user_change_password
         no_password = self.store.user(asked.name).no_password
         self.store.change_password(asked.name, b"" if no_password else _password(asked.password, asked.hashedPassword))
+        self._note(request, "changed a password of a user", user_name=asked.name)
         self._token_events.append(TokensDropped(asked.name))
         return self._header()
 
@@ -230,19 +244,27 @@ class AuthApplier:
         return self._answer(AuthUserListResponse(users=self.store.user_names()))
 
     def _grant_role(self, request: InternalRaftRequest) -> bytes:
-        self.store.grant_role(request.auth_user_grant_role.user, request.auth_user_grant_role.role)
+        asked = request.auth_user_grant_role
+        is_new = asked.role not in self.store.user(asked.user).roles
+        self.store.grant_role(asked.user, asked.role)
+        if is_new:
+            self._note(request, "granted a role to a user", user_name=asked.user, role_name=asked.role)
         return self._header()
 
     def _revoke_role(self, request: InternalRaftRequest) -> bytes:
-        self.store.revoke_role(request.auth_user_revoke_role.name, request.auth_user_revoke_role.role)
+        asked = request.auth_user_revoke_role
+        self.store.revoke_role(asked.name, asked.role)
+        self._note(request, "revoked a role from a user", user_name=asked.name, role_name=asked.role)
         return self._header()
 
     def _add_role(self, request: InternalRaftRequest) -> bytes:
         self.store.add_role(request.auth_role_add.name)
+        self._note(request, "created a role", role_name=request.auth_role_add.name)
         return self._header()
 
     def _delete_role(self, request: InternalRaftRequest) -> bytes:
         self.store.delete_role(request.auth_role_delete.role)
+        self._note(request, "deleted a role", role_name=request.auth_role_delete.role)
         return self._header()
 
     def _get_role(self, request: InternalRaftRequest) -> bytes:
@@ -258,11 +280,22 @@ class AuthApplier:
         if not asked.HasField("perm"):
             raise PermissionNotGiven
         self.store.grant_permission(asked.name, decoded_permission(asked.perm))
+        self._note(
+            request,
+            "granted/updated a permission to a user",
+            role_name=asked.name,
+            permission=_PERMISSIONS.get(asked.perm.permType),
+            key=asked.perm.key,
+            range_end=asked.perm.range_end,
+        )
         return self._header()
 
     def _revoke_permission(self, request: InternalRaftRequest) -> bytes:
         asked = request.auth_role_revoke_permission
         self.store.revoke_permission(asked.role, asked.key, asked.range_end)
+        self._note(
+            request, "revoked a permission on range", role_name=asked.role, key=asked.key, range_end=asked.range_end
+        )
         return self._header()
 
     def _answer(self, answer: Message) -> bytes:

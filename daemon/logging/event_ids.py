@@ -30,6 +30,7 @@ MESSAGES: Final = {
     "archive-unwritable": "the archive cannot be written",
     "archive-without-tls": "the archive is reached without TLS",
     "audit-calls-missing": "calls are missing in the audit log",
+    "auth-changed": "users or roles have changed",
     "auto-compaction-failed": "failed auto compaction; it is tried again at the next interval",
     "auto-compaction-spared": "automatic compaction spares this cluster's history",
     "backup-failed": "a backup failed",
@@ -107,6 +108,7 @@ MESSAGES: Final = {
     "limit-exceeded": "requests exceed a limit",
     "limit-reported": "requests exceed a limit that only reports",
     "log-lines-dropped": "dropped lines of the log, because its output was not read",
+    "login-failed": "invalid authentication was requested",
     "no-leader": "no leader: writes and linearizable reads fail until a majority of the voters works",
     "peer-member-id-mismatch": "ignored streaming request; ID mismatch",
     "quorum-lost": "this leader steps down, because no majority responds",
@@ -121,6 +123,7 @@ MESSAGES: Final = {
     "disk-recovered": "the disk responds again",
     "member-behind": "this member is behind its cluster, and sends its clients away",
     "disk-stalled": "the disk does not respond",
+    "election-started": "this member is a candidate",
     "extension-abandoned": "an extension did not stop in time and is abandoned",
     "extension-attempt-failed": ("an extension's work has failed and will be repeated"),
     "extension-changes-compacted": (
@@ -144,8 +147,10 @@ MESSAGES: Final = {
     "gateway-endpoints-invalid": "failed to validate discovered endpoints",
     "gateway-listener-failed": "the gateway's listener failed",
     "health-status-changed": "grpc service status changed",
+    "heartbeat-late": "leader failed to send out heartbeat on time",
     "join-peer-unreachable": "failed to get cluster response",
     "member-data-lost": "this member stops, because it or its peers have lost data",
+    "member-paused": "this member did not run for longer than the election timeout",
     "member-removed": (
         "this member was removed from the cluster and stops; to join again, remove its data directory and add it "
         "as a new member"
@@ -177,6 +182,7 @@ MESSAGES: Final = {
         "etcd's v2 proxy is gone: the gRPC proxy runs in its place, and serves API 3; see actcd grpc-proxy --help"
     ),
     "proxy-watch-failed": "cannot watch the other proxies; retrying",
+    "read-index-slow": "waiting for ReadIndex response took too long, retrying",
     "request-slow": "request stats",
     "requests-slow": "more slow requests",
     "restart-would-fail": "this member could not start again",

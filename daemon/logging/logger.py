@@ -15,6 +15,7 @@ import logging
 import math
 import sys
 import threading
+import time
 import traceback
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
@@ -30,8 +31,11 @@ from actcd.config.rotation import parse_rotation
 from actcd.core.printable import printable, shortened
 from actcd.core.secret import REDACTED, without_secrets
 from actcd.daemon.logging.backlog import Backlog, finish_logs
+from actcd.daemon.logging.etcd_words import add_etcd_words
 from actcd.daemon.logging.event_ids import EVENTS, LIBRARY
 from actcd.daemon.logging.journal import JournalStream
+from actcd.daemon.logging.peer_names import PeerNames
+from actcd.daemon.logging.rates import RateLimit
 from actcd.daemon.logging.rotation import RotatingFile
 from actcd.daemon.logging.text_stream import PipeStream, bytes_stream, file_stream
 
@@ -130,7 +134,15 @@ def make_logger(
     _set_level(levelled, settings)
     newest = _Newest(clock)
     levelled.newest = newest  # type: ignore[attr-defined]  # see newest_lines
-    processors: list[structlog.typing.Processor] = [_Shape(clock), newest, _render_console if console else _render_json]
+    levelled.peer_names = names = PeerNames()  # type: ignore[attr-defined]  # see peer_names
+    processors: list[structlog.typing.Processor] = [
+        RateLimit(time.monotonic),
+        names,
+        _Shape(clock),
+        add_etcd_words,
+        newest,
+        _render_console if console else _render_json,
+    ]
 
     def notice(count: int) -> bytes:
         log = structlog.stdlib.BoundLogger(structlog.ReturnLogger(), processors, {})
@@ -165,6 +177,11 @@ def newest_lines(log: structlog.stdlib.BoundLogger) -> tuple[tuple[float, Fields
     """Return the latest lines of *log* and all loggers bound from it, oldest first, with Unix times."""
     newest: _Newest = type(log).newest  # type: ignore[attr-defined]  # the class is that of make_logger
     return tuple(newest.lines)
+
+
+def peer_names(log: structlog.stdlib.BoundLogger) -> PeerNames:
+    """Return the observer from which *log* takes the names of members. Only a log from make_logger uses them."""
+    return getattr(type(log), "peer_names", PeerNames())
 
 
 def route_standard_library(log: structlog.stdlib.BoundLogger, settings: Logging) -> logging.Handler:

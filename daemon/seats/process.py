@@ -22,7 +22,7 @@ from actcd.daemon.bootstrap.storage import BootstrapError, Renamed
 from actcd.daemon.preflight import resource_faults, seat_fault
 from actcd.daemon.process.actor_system import ThreadActorSystem
 from actcd.daemon.process.system import SYSTEM_CLOCK
-from actcd.daemon.process.systemd import notify_ready, notify_status, notify_stopping
+from actcd.daemon.process.systemd import notify_ready, notify_stopping
 from actcd.daemon.reload import ReloadNow
 from actcd.daemon.seats.damage import damage_in
 from actcd.daemon.seats.folder import KEPT_STATES, Busy, Ids, SeatFolder
@@ -30,6 +30,7 @@ from actcd.daemon.seats.founder import Founder
 from actcd.daemon.seats.lobby import lobby
 from actcd.daemon.seats.new_ids import provisional_cluster, random_id
 from actcd.daemon.server import REFUSALS, StartError, launch, named_files
+from actcd.daemon.unit_status import UnitStatus
 from actcd.daemon.wiring.environment import SeatEnv
 from actcd.daemon.wiring.extension_loader import Extension, find_extensions
 from actcd.override import override
@@ -70,12 +71,15 @@ class _Damaged(Exception):
 class _ActorRun(ThreadActorSystem):
     """The actors of one run, and the address for their messages to the process."""
 
-    def __init__(self, config: Config, extensions: Sequence[Extension], logger: structlog.stdlib.BoundLogger) -> None:
+    def __init__(
+        self, config: Config, extensions: Sequence[Extension], status: UnitStatus, logger: structlog.stdlib.BoundLogger
+    ) -> None:
         super().__init__(logger)
         self.config = config
         self.extensions = extensions
         self.decided: Decided | None = None
         self.is_over = False
+        self._status = status
 
     def tell(self, message: Decided | Waiting | ConfigUpdate) -> None:
         match message:
@@ -83,8 +87,9 @@ class _ActorRun(ThreadActorSystem):
                 self.decided = message
                 self.end()
             case Waiting():
-                notify_status(f"waiting for {message.reason}" if message.reason else "")
+                self._status.tell(message)
             case ConfigUpdate():
+                self._status.tell(message)
                 if message.config.seats.members:
                     self.config, self.extensions = message.config, message.extensions
             case _:
@@ -125,6 +130,7 @@ class SeatProcess:
         self._launched = launched
         self._folder = SeatFolder(config.member.data_dir, config.member.wal_dir)
         self._extensions: Sequence[Extension] = find_extensions(config.own.extensions)
+        self._status = UnitStatus()
         self._process_id = random_id()
         self._reload: Callable[[], None] = lambda: None
 
@@ -227,7 +233,8 @@ class SeatProcess:
     @contextmanager
     def _actor_run(self, *, is_held: bool = False) -> Iterator[tuple[_ActorRun, ConfigFile | None]]:
         """Provide the host of the next actors, which a signal wakes, and the beginning or the end of a hold."""
-        run, left = _ActorRun(self._config, self._extensions, self._logger), threading.Event()
+        self._status.clear()
+        run, left = _ActorRun(self._config, self._extensions, self._status, self._logger), threading.Event()
 
         def watch_hold() -> None:
             while not left.wait(HOLD_POLL_S):

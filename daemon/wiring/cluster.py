@@ -156,7 +156,9 @@ def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
         ),
         known=booted.known,
         listed=config.seats.members,
-        make_client=lambda: peer_client(config, env.listeners.peer_tls, env.log_of("peer")),
+        make_client=lambda: peer_client(
+            config, env.listeners.peer_tls, env.log_of("peer").bind(local_member_id=f"{wiring.member_id:x}")
+        ),
         make_engine=lambda http, take_over: make_peer_engine(
             http, take_over, env.listeners.peers, env.host.crashed, env.log_of("peer")
         ),

@@ -6,11 +6,13 @@ import time
 from concurrent.futures import Future
 from typing import TYPE_CHECKING, NamedTuple
 
+from actcd.actors.messages.apply import ObserveCluster
 from actcd.actors.metrics import MetricsActor
 from actcd.actors.serve.options import ActorRefs
 from actcd.actors.usage.actor import UsageActor
-from actcd.daemon.logging.logger import write_notes
+from actcd.daemon.logging.logger import peer_names, write_notes
 from actcd.daemon.reload import RefusalGauge
+from actcd.daemon.unit_status import UnitStatus
 from actcd.daemon.wiring.clients import spawn_listeners
 from actcd.daemon.wiring.cluster import spawn_cluster, spawn_initial_root, spawn_maintenance, spawn_seat
 from actcd.daemon.wiring.environment import Environment, Wiring
@@ -60,6 +62,7 @@ def assemble(
     """Spawn the member's actors, like etcd's `Server.Start`.  The supervisor starts *extensions* later, on request."""
     wiring = Wiring(config, booted, env)
     storage = spawn_storage(wiring)
+    storage.apply.tell(ObserveCluster(peer_names(env.log)))
     cluster = spawn_cluster(wiring, storage)
     published: Future[None] = Future()
     disk_full_at_start: Future[None] = Future()
@@ -104,7 +107,9 @@ def assemble(
     wiring.connect(metrics)
     write_notes(env.log, notes_of(extensions))
     file = env.config_file and env.config_file._replace(extensions=extensions)
-    reloader = wiring.follow(file, env.log_of("reload"), [hosted, refused, *([env.seat.process] if env.seat else [])])
+    reloader = wiring.follow(
+        file, env.log_of("reload"), [hosted, refused, env.seat.process if env.seat else UnitStatus()]
+    )
     return MemberActors(
         clients,
         cluster.peers,

@@ -88,6 +88,12 @@ class SlowRequests:
             self._not_logged[method] += 1
             self._longest_s = max(self._longest_s, took_s)
 
+    def note_read_index(self, waited_s: float, retry_s: float) -> None:
+        """Log that the leader has not confirmed a round of linearizable reads yet."""
+        self._log.warning(
+            "waiting for ReadIndex response took too long, retrying", waited_s=round(waited_s, 3), retry_s=retry_s
+        )
+
     def tick(self, now_s: float) -> None:
         """Log the number of requests that were not logged individually, when the period is over."""
         if not self._lines or now_s < self._period_end_s:

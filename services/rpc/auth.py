@@ -133,6 +133,8 @@ class AuthService:
         user = rules.users.get(name)
         if not rules.enabled or user is None or user.no_password:
             error = AuthNotEnabled() if not rules.enabled else AuthFailed() if user is None else NoPasswordUser()
+            if rules.enabled:
+                passwords.note_failure(name, call.peer, "unknown user" if user is None else "the user has no password")
             call.fail(status_of(error))
             return
         hashed = user.password
@@ -145,6 +147,7 @@ class AuthService:
             if right:
                 login.propose()
             else:
+                passwords.note_failure(name, call.peer, "invalid password")
                 call.fail(status_of(AuthFailed()))
 
         def verify() -> bool:  # an earlier job may have confirmed the password by now

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 import bcrypt
 
 from actcd.core.errors import PasswordTooLong, PasswordTooShort
+from actcd.core.printable import shortened
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -33,6 +34,7 @@ REMEMBERED_MAX = 1024
 """Cached verified passwords.  The oldest one is evicted first."""
 
 _KEY_BYTES = 32
+_NAME_LENGTH_MAX = 128
 
 
 class Passwords:
@@ -59,6 +61,15 @@ class Passwords:
             raise PasswordTooLong
         if not password:
             self._log.warning("a user has an empty password: anyone who knows the name can log in", user_name=name)
+
+    def note_failure(self, name: str, remote: str, reason: str) -> None:
+        """Log a failed login.  The log limits the rate of these lines."""
+        self._log.warning(
+            "invalid authentication was requested",
+            user_name=shortened(name, _NAME_LENGTH_MAX),
+            remote=remote,
+            reason=reason,
+        )
 
     def hash(self, password: str) -> str:
         """Return a new hash, in base64, of a password that has passed check_new.  Slow."""

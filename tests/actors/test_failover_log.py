@@ -77,3 +77,20 @@ def test_a_lost_quorum_is_repeated_with_the_missing_members():
     raft.tell(PeerActivityUpdate({2: 0.0}))
     wait(raft, 400)
     assert lines(raft, "unreachable") == [("quorum-lost",), ("no-leader", ["node3"]), ("no-leader", ["node3"])]
+
+
+def test_a_short_failover_after_a_long_leadership_is_no_outage(follower):
+    for _ in range(80):
+        wait(follower, 5)
+        hear(follower, 2, term=2)
+    wait(follower, 25)
+    assert lines(follower) == [("leader-lost",)]
+
+
+def test_a_pause_is_logged_and_at_a_leader_also_a_late_heartbeat(follower):
+    late = [("heartbeat-late", 0.2), ("member-paused", 5.1), ("heartbeat-late", 4.9)]
+    for raft, expected in ((follower, late[1:2]), (named(leading_three()), late)):
+        for pause_s in (0, 0.3, 5):
+            raft.dispatcher.clock.pass_s(pause_s)
+            wait(raft, 1)
+        assert lines(raft, "took_s", "exceeded_s") == expected

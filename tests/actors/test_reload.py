@@ -4,14 +4,18 @@ import os
 import shutil
 import sys
 from dataclasses import dataclass
+from unittest.mock import Mock
 
 import pytest
 
+from actcd.actors.messages.seat import Waiting
 from actcd.cli.commands.arguments import CheckConfig, check_config
 from actcd.config.load import load_file
+from actcd.daemon import unit_status
 from actcd.daemon.process.system import THIS_MACHINE
 from actcd.daemon.reload import POLL_INTERVAL_S, ConfigFile, ReloadActor, ReloadNow
 from actcd.extension import ExtensionActor, read_option_file
+from actcd.services.tokens import jwt
 from tests.actors.dispatcher import TestDispatcher
 from tests.fakes import FakeMailbox
 from tests.pki import Authority
@@ -260,3 +264,33 @@ def test_an_unwritable_log_is_a_fault_only_for_the_members_user(file, monkeypatc
     monkeypatch.setattr(os, "access", lambda path, _mode: is_members_user and path == str(data))
     file.rename(f"data-dir: {data}\nlog-outputs: [{file.folder}/log]")
     assert bool(errors_of_check_config(file)) == is_members_user
+
+
+@pytest.mark.parametrize("step", ["check_file", "file_stamps"])
+def test_an_exception_in_the_check_is_a_refusal_for_as_long_as_it_lasts(file, monkeypatch, step):
+    file.rename(FIRST + "# changed")
+    with monkeypatch.context() as patches:
+        patches.setattr(f"actcd.daemon.reload.{step}", lambda *_: 1 / 0)
+        assert [line["event"] for line in file.poll(12)] == [REFUSED]
+    file.poll(6)
+    assert [bool(update.refusal) for update in file.observer.take()] == [True, False]
+
+
+def test_a_lasting_fault_parses_an_unchanged_key_once(file, monkeypatch):
+    key = Authority(file.folder).issue("tokens").key
+    monkeypatch.setattr(jwt, "load_pem_private_key", parse := Mock(wraps=jwt.load_pem_private_key))
+    file.rename(f"{FIRST}auth-token: jwt,sign-method=ES256,priv-key={key}\ninitial-root-password-file: missing")
+    assert CANNOT_START in [line["event"] for line in file.poll(20)]
+    assert parse.call_count == 1
+
+
+def test_systemd_shows_a_wait_and_a_refusal_until_they_end(file, monkeypatch):
+    status, sent = unit_status.UnitStatus(), []
+    monkeypatch.setattr(unit_status, "notify_status", sent.append)
+    status.tell(Waiting("b"))
+    for text in ("", FIRST):
+        file.rename(text)
+        file.poll()
+        status.tell(*file.observer.take())
+    status.clear()
+    assert sent == ["waiting for b", "waiting for b; could not start again: the file is empty", "waiting for b", ""]

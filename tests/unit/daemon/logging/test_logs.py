@@ -280,7 +280,7 @@ def test_warnings_and_errors_have_an_event_id() -> None:
     log.critical("cannot start")
     log.error("a message of a library")
     assert [line["event"] for line in lines_of(stream)] == ["wal-slow-sync", "start-refused", "library"]
-    assert list(lines_of(stream)[0]) == ["level", "ts", "caller", "msg", "event", "took_s"]
+    assert list(lines_of(stream)[0]) == ["level", "ts", "caller", "msg", "event", "took_s", "took"]
 
 
 def test_a_terminal_gets_no_control_characters_and_no_endless_fields() -> None:
