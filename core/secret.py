@@ -7,7 +7,7 @@ from typing import Final, final
 
 REDACTED: Final = "<redacted>"
 _RECOGNIZABLE: Final = (
-    r"(?i:AGE-SECRET-KEY-)[\w-]+"
+    r"(?i)AGE-SECRET-KEY-[\w-]+"  # in any case, because some settings are converted to lower case
     r"|BEGIN [A-Z ]{0,20}PRIVATE KEY(?s:.*?)(?:END [A-Z ]{0,20}PRIVATE KEY|\Z)"
     r"|LS0tLS1CRUdJTi[\w+/=]+"  # PEM in base64, as in a Secret of Kubernetes
     r"|(?:(?<=://)|(?<=:/))[^\s/@:]{0,128}:\S{0,256}(?=@)"  # user and password of a URL

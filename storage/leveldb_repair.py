@@ -24,6 +24,7 @@ from io import BytesIO
 from typing import TYPE_CHECKING, BinaryIO, Final, NamedTuple
 
 from actcd.files.datasync import full_sync, sync_path
+from actcd.files.replace import replacing
 from actcd.storage.leveldb_files import BATCH_HEADER, LiveFiles, as_log, intact_records, live_files, logs_in
 from actcd.storage.schema import DamagedStore, StorageError
 
@@ -74,12 +75,8 @@ def repair(directory: Path) -> None:
 
 def replace_file(path: Path, content: BinaryIO) -> None:
     """Replace one of LevelDB's files atomically and durably."""
-    unfinished = path.with_name("000000.dbtmp")  # LevelDB deletes it after a crash
-    with unfinished.open("wb") as file:
+    with replacing(path, part=path.with_name("000000.dbtmp")) as file:  # LevelDB deletes that name after a crash
         shutil.copyfileobj(content, file)
-    sync_path(unfinished)
-    unfinished.replace(path)
-    sync_path(path.parent)
 
 
 def _successor(manifest: Path) -> Path | None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import fcntl
 import os
 import resource
 import stat
@@ -444,8 +445,8 @@ def test_macos_empties_the_disks_cache(tmp_path: Path, monkeypatch: pytest.Monke
             raise OSError(number, os.strerror(number))
 
     monkeypatch.setattr(datasync.sys, "platform", "darwin")
-    monkeypatch.setattr(datasync.fcntl, "F_FULLFSYNC", 51, raising=False)
-    monkeypatch.setattr(datasync.fcntl, "fcntl", fcntl_call)
+    monkeypatch.setattr(fcntl, "F_FULLFSYNC", 51, raising=False)
+    monkeypatch.setattr(fcntl, "fcntl", fcntl_call)
     monkeypatch.setattr(datasync.os, "fsync", lambda _descriptor: synced.append("fsync"))
     fs = PosixFileSystem()
     file = fs.create(tmp_path / "a")

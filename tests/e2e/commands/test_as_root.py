@@ -1,11 +1,14 @@
 """After root has run a tool on the data of a service, all files belong to the service's user."""
 
+import errno
 import os
 import shutil
 
 import pytest
 
 from actcd import Client
+from actcd.archive.buckets.objects import Folder
+from actcd.archive.format.catalog import IDENTITY
 from actcd.cli.data.owners import give_to_owner
 from actcd.cli.tools import programs
 from tests.e2e.commands.test_client import run_client, told
@@ -83,14 +86,26 @@ def test_the_owner_of_a_folder_for_everybody_gets_no_restored_data(saved, tmp_pa
     assert {path.stat().st_uid for path in tmp_path.rglob("*")} == {0}
 
 
-def test_a_restore_stays_if_root_may_not_give_files_away(saved, tmp_path, monkeypatch, capfd):
-    """That is so in a container without capabilities."""
+@pytest.mark.parametrize("number", [errno.EPERM, errno.EINVAL])
+def test_commands_succeed_if_root_may_not_give_files_away(number, saved, tmp_path, monkeypatch, capfd):
+    """That is so in a container without capabilities, and in a user namespace."""
 
     def refuse(path, *_owner, **_options):
-        raise PermissionError(1, "Operation not permitted", str(path))
+        raise OSError(number, os.strerror(number), str(path))
 
     os.chown(tmp_path, *SERVICE)
     monkeypatch.setattr(os, "chown", refuse)
     restore(saved, f"--data-dir={tmp_path}")
     assert (tmp_path / "member/db").is_dir()
     assert "the files still belong to root" in "".join(capfd.readouterr())
+    assert programs.run(programs.TOOLS["migrate"], [f"--data-dir={tmp_path}", "--to=etcd"]) == 0
+    Folder(tmp_path).put("0001/base", b"")
+
+
+def test_the_files_of_an_archive_belong_to_its_creator_also_in_a_folder_of_root(tmp_path):
+    archive = Folder(tmp_path)
+    archive.put(IDENTITY, b"old")
+    os.chown(tmp_path / IDENTITY, *SERVICE)
+    archive.put(IDENTITY, b"new")
+    archive.put_new("0002/base/first", b"")
+    assert {(path.stat().st_uid, path.stat().st_gid) for path in tmp_path.rglob("*")} == {SERVICE}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import sys
 from contextlib import closing
 from http.client import HTTPConnection
@@ -172,8 +173,17 @@ def test_a_program_gets_the_cluster_in_its_environment() -> None:
 def test_discovery_does_not_lead_a_program_to_another_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
     """ETCDCTL_DISCOVERY_SRV overrides the endpoints that the program names."""
     monkeypatch.setenv("ETCDCTL_DISCOVERY_SRV", "example.org")
-    command = [*actcd().command, "dev", "--members=1", "--", "printenv", "ETCDCTL_DISCOVERY_SRV"]
-    assert run(command, capture_output=True, text=True, timeout=60.0, check=True).stdout == "\n"
+    monkeypatch.setenv("ETCDCTL_ENDPOINTS", "example.org:2379")
+    check = 'test -z "${ETCDCTL_DISCOVERY_SRV+set}" && test "$ETCDCTL_ENDPOINTS" = "$ETCD_ENDPOINTS"'
+    run([*actcd().command, "dev", "--members=1", "--", "sh", "-c", check], timeout=60.0, check=True)
+
+
+def test_the_fixtures_hide_the_variables_of_commands(monkeypatch, request):
+    hidden = {"ETCDCTL_DISCOVERY_SRV", "ETCDCTL_USER", "ETCDCTL_CACERT", "ETCD_CONFIG_FILE", "ETCD_MEMBERS"}
+    for name in (*hidden, "ETCDCTL_ENDPOINTS"):
+        monkeypatch.setenv(name, "other")
+    assert request.getfixturevalue("etcd_node").url == os.environ["ETCDCTL_ENDPOINTS"]
+    assert hidden.isdisjoint(os.environ)
 
 
 @pytest.mark.extended

@@ -1,6 +1,7 @@
 """`actcd cert`: the files that it writes, keeps and refuses to touch."""
 
 import datetime as dt
+import os
 import shutil
 import ssl
 import subprocess
@@ -9,6 +10,7 @@ from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
+from cryptography.hazmat.primitives.serialization import Encoding, pkcs12
 
 from actcd.cli.cert import authority
 from actcd.cli.tools.programs import TOOLS, run
@@ -117,7 +119,7 @@ def test_a_deleted_key_is_replaced_with_its_certificate(cert):
     before = contents()
     ROOTS.with_suffix(".key").unlink()
     cert("--user", "root")
-    assert changed(before) == ["users/root.key", "users/root.pem"]
+    assert changed(before) == ["users/root.key", "users/root.p12", "users/root.pem"]
     handshake("localhost", ROOTS)
 
 
@@ -249,5 +251,37 @@ def test_a_host_is_removed_by_deleting_the_members_certificates(cert):
 
 def test_a_read_only_folder_is_reported_with_the_certificates_name(cert, monkeypatch):
     cert()
-    monkeypatch.setattr("tempfile.mkstemp", Mock(side_effect=PermissionError(13, "Permission denied", ".x1")))
+    monkeypatch.setattr("os.replace", Mock(side_effect=PermissionError(13, "Permission denied", ".x1")))
     assert f"{A}: Permission denied" in cert("--renew", code=1)
+
+
+def test_the_file_for_browsers_is_private_and_follows_a_renewal(cert):
+    cert("--user=root")
+    cert("--user=root", "--renew")
+    path = ROOTS.with_suffix(".p12")
+    key, certificate, _ = pkcs12.load_key_and_certificates(path.read_bytes(), authority.IMPORT_WORD.encode())
+    assert (certificate.public_bytes(Encoding.PEM), certificate.public_key()) == (ROOTS.read_bytes(), key.public_key())
+    assert path.stat().st_mode & 0o777 == 0o600
+
+
+@pytest.mark.parametrize(
+    ("setting", "added", "warning"),
+    [
+        ("peer-transport-security: {allowed-hostname: [peers.example.org]}", ["peers.example.org"], ""),
+        ("peer-transport-security: {allowed-hostname: [b, c]}", [], "a.example.org until allowed-hostname"),
+        ("client-transport-security: {allowed-cn: [ann]}", [], "root until allowed-cn"),
+        ("client-transport-security: {allowed-hostname: [app]}", [], "root: client-transport-security"),
+    ],
+)
+def test_allowed_names_are_heeded_or_warned_of(cert, setting, added, warning):
+    Path("actcd.yaml").write_text(f"members: a=http://a.example.org:1,b=http://b:1,c=http://c:1\n{setting}")
+    assert (f"members reject {warning}" in cert("--user=root")) == bool(warning)
+    assert set(holder(A).hosts) == {"a.example.org", "localhost", "127.0.0.1", "::1", *added}
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
+def test_root_gives_the_service_its_files_but_no_key_of_the_ca_or_of_a_user(cert):
+    os.chown(".", 2379, 2379)
+    cert("--user=root")
+    kept = {path.name for path in Path("certs").rglob("*") if path.stat().st_uid == 0}
+    assert kept == {"ca.key", "users", "root.key", "root.p12", "root.pem"}

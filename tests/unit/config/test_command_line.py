@@ -131,7 +131,11 @@ def test_help_and_version_are_commands_too() -> None:
     assert isinstance(parse(["help"] * 10_000, {}, MACHINE), ShowHelp)
     mistyped = parse(["hashkw"], {}, MACHINE)
     assert isinstance(mistyped, Refused)
-    assert mistyped.lines == ('"hashkw" is not a valid flag', "'actcd --help' lists the commands and flags")
+    assert mistyped.lines == (
+        '"hashkw" is not a valid flag',
+        "did you mean 'actcd hashkv'?",
+        "'actcd --help' lists the commands and flags",
+    )
 
 
 @pytest.mark.parametrize("rest", [[], ["a", "b"], ["--config-file"]])
@@ -251,12 +255,14 @@ def test_check_config_opens_the_certificates(tmp_path: Path) -> None:
     server, other = authority.issue("server"), authority.issue("other")
     config = tmp_path / "config.yaml"
 
-    def report(key: Path) -> Report:
+    def report(key: Path, scheme: str = "https") -> Report:
         section = f"{{cert-file: {server.pem}, key-file: {key}}}"
-        config.write_text(f"data-dir: {tmp_path}/new\nname: a\nclient-transport-security: {section}\n")
+        urls = "".join(f"{kind}-client-urls: {scheme}://localhost:2379\n" for kind in ("listen", "advertise"))
+        config.write_text(f"data-dir: {tmp_path}/new\nname: a\nclient-transport-security: {section}\n{urls}")
         return check_config(CheckConfig(str(config)))
 
     assert report(server.key).exit_code == 0
+    assert report(other.key, "http").exit_code == 0, "a start would not use them"
     refused = report(other.key)
     assert refused.exit_code == 1
     assert f"cannot use the certificate {server.pem} with the key {other.key}" in refused.lines[0]

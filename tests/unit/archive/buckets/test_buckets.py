@@ -100,8 +100,12 @@ def test_a_folder_needs_no_hard_links(tmp_path, monkeypatch):
 
 
 def test_temporary_names_differ_although_process_ids_are_equal(tmp_path):
-    with Folder(tmp_path)._written("a", b"one") as first, Folder(tmp_path)._written("a", b"two") as second:
-        assert (first.read_bytes(), second.read_bytes()) == (b"one", b"two")
+    def rename_after_another_writer(part, path):
+        Folder(tmp_path).put("a", b"two")
+        part.replace(path)
+
+    Folder(tmp_path)._write("a", b"one", rename_after_another_writer)
+    assert Folder(tmp_path).get("a") == b"one"
 
 
 def test_a_bucket_with_object_lock_gets_checksums(server):
