@@ -139,6 +139,7 @@ class RunningMember:
         self._host = host
         self.ticker = ticker
         """The ticker of its actors."""
+        self.metrics = node.metrics
         self._node = node
         self._resources = resources
         self.member_id = MemberId(metadata.node_id)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gc
 import json
 import os
 import select
@@ -117,7 +116,6 @@ def _show_live(
 ) -> None:
     """Draw the screen after each measurement and each key, until q."""
     put_text("\n" * (shutil.get_terminal_size().lines - 1), end="")  # the earlier output stays in the scrollback
-    gc.enable()  # commands start without it, but this one may run for days
     with interruptible(), _single_keys() as keyboard:
         while True:
             _draw(results, order, rows_max)

@@ -32,9 +32,10 @@ from actcd.daemon.listeners.engines import NativeEngine
 from actcd.daemon.listeners.sockets import listen_tcp
 from actcd.daemon.logging.logger import make_logger, route_standard_library
 from actcd.daemon.process.actor_system import ThreadActorSystem
+from actcd.daemon.process.memory import manage_memory
 from actcd.daemon.process.pprof import PROFILES
 from actcd.daemon.process.rlimit import raise_limit
-from actcd.daemon.process.run import SWITCH_INTERVAL_S, StopSignal, tune_gc
+from actcd.daemon.process.run import SWITCH_INTERVAL_S, StopSignal
 from actcd.daemon.process.system import THIS_MACHINE, SystemClock
 from actcd.daemon.process.systemd import notify_ready, notify_stopping
 from actcd.daemon.process.ticker import Ticker
@@ -158,7 +159,6 @@ def serve(plan: ProxyPlan, logger: structlog.stdlib.BoundLogger, stop: StopSigna
         raise
     ticker.start()
     stop.wakes(host)
-    tune_gc()
     try:
         for front in fronts:
             front.tell(StartServing())
@@ -253,6 +253,7 @@ def assemble(
         )
         registries.append(registry)
     actors.connect(metrics)
+    manage_memory(host, ticker, metrics, logger)
     return fronts, registries
 
 

@@ -146,6 +146,7 @@ MESSAGES: Final = {
     "gateway-endpoint-still-down": "failed to activate endpoint (stay inactive for another interval)",
     "gateway-endpoints-invalid": "failed to validate discovered endpoints",
     "gateway-listener-failed": "the gateway's listener failed",
+    "gc-slow": "a garbage collection took long",
     "health-status-changed": "grpc service status changed",
     "heartbeat-late": "leader failed to send out heartbeat on time",
     "join-peer-unreachable": "failed to get cluster response",

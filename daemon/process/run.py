@@ -7,7 +7,6 @@ daemon/server.py.
 from __future__ import annotations
 
 import faulthandler
-import gc
 import os
 import signal
 import sys
@@ -21,6 +20,7 @@ from actcd.daemon.discovery.cancellation import Cancelled
 from actcd.daemon.logging.backlog import finish_logs
 from actcd.daemon.logging.logger import make_logger, route_standard_library, write_notes
 from actcd.daemon.process.actor_system import ThreadActorSystem
+from actcd.daemon.process.memory import manage_memory
 from actcd.daemon.process.merge_priority import lower_merge_priority
 from actcd.daemon.process.rlimit import raise_limit
 from actcd.daemon.process.system import THIS_MACHINE, lock_memory
@@ -142,7 +142,7 @@ def serve(
     if config.seats.members:
         from actcd.daemon.seats.process import SeatProcess  # only needed with the list
 
-        seat = SeatProcess(config, logger, stop, file, load_failpoints(logger), tune_gc)
+        seat = SeatProcess(config, logger, stop, file, load_failpoints(logger))
         if file is not None:
             reload_on_hangup(seat)
         with suppress(Cancelled):
@@ -156,7 +156,7 @@ def serve(
     if file is not None:
         reload_on_hangup(member)
     stop.wakes(host)
-    tune_gc()
+    manage_memory(host, member.ticker, member.metrics, logger)
     try:
         if member.open(stop.came):
             notify_ready(logger)
@@ -190,16 +190,3 @@ def load_failpoints(logger: structlog.stdlib.BoundLogger) -> FaultInjector | Non
     from actcd.daemon.failpoints.environment import failpoints_from_environment  # only needed for tests
 
     return failpoints_from_environment(os.environ, logger)
-
-
-def tune_gc() -> None:
-    """Exclude objects from before this call from garbage collection, and make collections rare and small.
-
-    Few objects here are part of cycles, so a collection during a batch takes time without effect.  With these settings,
-    the youngest objects are collected within some milliseconds.  A full collection occurs after millions of objects:
-    with a hundred thousand leases it takes a tenth of a second, during which all clients wait.
-    """
-    gc.unfreeze()  # a seat starts one member after another, and the earlier one is garbage now
-    gc.collect()
-    gc.freeze()
-    gc.set_threshold(10_000, 5, 100)

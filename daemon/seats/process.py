@@ -21,6 +21,7 @@ from actcd.daemon.bootstrap.datadir import DataDirectoryError, take
 from actcd.daemon.bootstrap.storage import BootstrapError, Renamed
 from actcd.daemon.preflight import resource_faults, seat_fault
 from actcd.daemon.process.actor_system import ThreadActorSystem
+from actcd.daemon.process.memory import manage_memory
 from actcd.daemon.process.system import SYSTEM_CLOCK
 from actcd.daemon.process.systemd import notify_ready, notify_stopping
 from actcd.daemon.reload import ReloadNow
@@ -119,15 +120,12 @@ class SeatProcess:
         stop: Stop,
         file: ConfigFile | None,
         injector: FaultInjector | None,
-        launched: Callable[[], None],
     ) -> None:
-        """Call *launched* after each start of the member's actors."""
         self._config = config
         self._logger = logger
         self._stop = stop
         self._file = file
         self._injector = injector
-        self._launched = launched
         self._folder = SeatFolder(config.member.data_dir, config.member.wal_dir)
         self._extensions: Sequence[Extension] = find_extensions(config.own.extensions)
         self._status = UnitStatus()
@@ -293,7 +291,6 @@ class SeatProcess:
             except (*REFUSALS, _Damaged) as error:
                 return self._damaged(error)
             self._reload = member.reload
-            self._launched()
             with suppress(OSError):  # a member on a full disk must start
                 self._folder.keep(Ids.CLUSTER, member.cluster_id)
                 self._folder.keep_seat(Seat(seat.own.name, str(self._config.clustering.initial_advertise_peer_urls[0])))
@@ -315,6 +312,7 @@ class SeatProcess:
     def _run_member(self, member: RunningMember, run: _ActorRun) -> None:
         try:
             try:
+                manage_memory(run, member.ticker, member.metrics, self._logger)
                 if member.open(lambda: self._stop.came() or run.is_over):
                     notify_ready(self._logger)
                 run.wait()

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from actcd.actors.messages.membership import MembershipMessage
+    from actcd.actors.messages.metrics import MetricsMessage
     from actcd.actors.messages.peer_transport import PeerTransportMessage
     from actcd.actors.messages.serve import ServeMessage
     from actcd.actors.messages.watch import WatchMessage
@@ -51,6 +52,7 @@ class MemberActors(NamedTuple):
     """Resolved once authentication is on; from the start without `initial-root-password-file`."""
     extensions: ExtensionHost
     watch: Address[WatchMessage]
+    metrics: Address[MetricsMessage]
     cancel_store_jobs: Callable[[], None]
     """Ends the store's wait for space to reopen LevelDB, which blocks the actors.  Any thread may call it."""
     reloader: Address[ReloadNow] | None = None
@@ -120,6 +122,7 @@ def assemble(
         secured,
         hosted,
         cluster.watch,
+        metrics,
         booted.applier.store.backend.cancel_jobs,
         reloader,
     )

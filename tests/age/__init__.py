@@ -1,0 +1,1 @@
+"""Accelerated ageing: traffic that comes and goes, and a probe that shows what it leaves in a process."""
