@@ -110,10 +110,10 @@ class WatchRouter:
 
     def add(self, watcher: Watcher) -> None:
         """Create *watcher* at the server."""
-        self.call.router = self
         if self.call.outcome is not None:
             self._end(watcher, self.call.outcome)
             return
+        self.call.router = self
         self._queue.append(watcher)
         self._request_next()
         self.grant()
@@ -233,6 +233,7 @@ class WatchRouter:
 
     def _end_all(self, outcome: Outcome) -> None:
         self.is_open = False
+        self.call.router = None  # both are then freed without the garbage collector
         for watcher in (*self._watchers.values(), *self._requested.values(), *self._queue):
             self._end(watcher, outcome)
         self._watchers.clear()

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     import socket
 
     from actcd.net.http1.websocket import WebSocket
+    from actcd.net.open_body import OpenBody
 
 
 class Code(IntEnum):
@@ -214,7 +215,7 @@ class Routes:
 
 
 class HttpRequest(NamedTuple):
-    """One HTTP/1.1 request with its whole body, or one made over HTTP/2 without gRPC's content type."""
+    """One HTTP/1.1 request, or one made over HTTP/2 without gRPC's content type."""
 
     method: str
     path: str
@@ -226,6 +227,8 @@ class HttpRequest(NamedTuple):
     peer: str
     secure: bool
     common_name: str | None
+    open_body: OpenBody | None = None
+    """Takes the place of `body` while the client still sends; see Limits.http_stream_paths."""
 
 
 class HttpResponder(Protocol):
@@ -242,11 +245,14 @@ class HttpResponder(Protocol):
         A service that writes without end must stop when this grows.
         """
 
-    def follow(self, on_drained: Callable[[], None], on_closed: Callable[[], None]) -> None:
+    def follow(
+        self, on_drained: Callable[[], None], on_closed: Callable[[], None], *, allows_eof: bool = False
+    ) -> None:
         """Register callbacks for a streaming response.
 
         *on_drained* is called when the client has caught up after much was unsent, *on_closed* once if the client
-        leaves before the end of the response.  A client that closes its half of the connection counts as having left.
+        leaves before the end of the response.  A client that closes its half of the connection counts as having left,
+        unless the response *allows_eof*.  Nothing is called if the response is `done` already.
         """
 
     def reply(self, status: int, headers: Sequence[tuple[str, str]], body: bytes) -> None:
@@ -305,6 +311,9 @@ class Limits(NamedTuple):
     """An unanswered ping ends the connection after this time; 0 = never."""
     descriptor_max: int = 0
     """Highest file descriptor that a connection may have; 0 = any.  Higher ones stay free for files."""
+    http_stream_paths: frozenset[str] = frozenset()
+    """Paths whose HTTP requests are served before their end, unless they state their length.  Their bodies may be
+    endless, and `http_body_bytes_max` limits each message."""
 
 
 class Engine(Protocol):

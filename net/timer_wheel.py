@@ -16,6 +16,8 @@ if TYPE_CHECKING:
 BUCKETS_PER_SECOND: Final = 64
 FARTHEST_S: Final = 10.0 * 365 * 86_400
 """Longest delay; longer ones are shortened to it, because the event loop does not accept arbitrary delays."""
+SWEEP_COUNT_MIN: Final = 256
+"""Empty buckets are removed when the number of buckets has doubled, and is at least this."""
 
 
 class Expirable(Protocol):
@@ -45,12 +47,15 @@ class TimerWheel:
         self._buckets: dict[int, Bucket] = {}
         self._order: list[int] = []
         self._armed: tuple[int, Timer] | None = None
+        self._sweep_count = SWEEP_COUNT_MIN
 
     def add(self, entry: Expirable, at_s: float) -> Bucket:
         """Expire *entry* at *at_s* unless it is popped from the returned bucket before."""
         number = int(min(at_s, self._now() + FARTHEST_S) * BUCKETS_PER_SECOND) + 1
         bucket = self._buckets.get(number)
         if bucket is None:
+            if len(self._order) >= self._sweep_count:
+                self._sweep()
             bucket = self._buckets[number] = {}
             heapq.heappush(self._order, number)
             self._arm()
@@ -60,6 +65,13 @@ class TimerWheel:
     def close(self) -> None:
         self._buckets.clear()
         self._order.clear()
+        self._disarm()
+
+    def _sweep(self) -> None:
+        """Remove the empty buckets, which would otherwise stay for as long as the timeouts of their calls."""
+        self._buckets = {number: bucket for number, bucket in self._buckets.items() if bucket}
+        self._order = sorted(self._buckets)
+        self._sweep_count = max(SWEEP_COUNT_MIN, 2 * len(self._order))
         self._disarm()
 
     def _arm(self) -> None:

@@ -108,18 +108,21 @@ class InProcessCall(InProcessContext):
 
     def when_cancelled(self, then: Callable[[], None]) -> None:
         """Call *then* if the extension's instance ends before the call."""
-        self._abandoned = then
+        if not self.done:
+            self._abandoned = then
 
     def drop(self) -> None:
         """End the call without a response, because the extension's instance has ended."""
         if not self.done:
             self.done = True
-            if self._abandoned is not None:
-                self._abandoned()
+            abandoned, self._abandoned = self._abandoned, None
+            if abandoned is not None:
+                abandoned()
 
     def _end(self, outcome: bytes | Status) -> None:
         if not self.done:
             self.done = True
+            self._abandoned = None  # it refers to this call
             self._then(outcome)
 
 
@@ -141,7 +144,7 @@ class InProcessStream(InProcessContext):
         """Let *handler* serve the stream."""
         self._handler = handler
         if self._ended is not None:
-            handler.on_closed(self._ended)
+            self._end(self._ended)
 
     # -- used by the service -----------------------------------------------------------------------------------------
 
@@ -188,12 +191,14 @@ class InProcessStream(InProcessContext):
     def _end(self, status: Status) -> None:
         self._ended = status
         self._waiting.clear()
-        if self._handler is not None:
-            self._handler.on_closed(status)
+        handler, self._handler = self._handler, None  # it refers to this stream
+        if handler is not None:
+            handler.on_closed(status)
 
     def _deliver(self) -> None:
         handler = self._handler
-        assert handler is not None, self.method
+        if handler is None:
+            return
         while self._waiting and not self._paused and self._ended is None:
             handler.on_message(self._waiting.popleft())
         if self._half_closed and not self._waiting and self._ended is None and not self._told_half_close:

@@ -24,6 +24,7 @@ from actcd.actors.runtime.loop_errors import handle_loop_error
 from actcd.actors.runtime.message_trace import MessageTrace, TracedMailbox
 from actcd.actors.runtime.scheduler import Scheduler
 from actcd.net import supervision
+from actcd.net.event_loop import EventLoop
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -164,7 +165,7 @@ class LoopDispatcher:
         Without a *supervisor*, the exceptions of single calls are fatal, too.
         """
         self.fatal = fatal
-        self.loop = asyncio.new_event_loop()
+        self.loop: asyncio.AbstractEventLoop = EventLoop()
         self.loop.set_exception_handler(partial(handle_loop_error, partial(fatal, name)))
         self._supervisor = supervisor or partial(fatal, name)
         if now_s is not None:

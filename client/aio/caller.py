@@ -113,10 +113,11 @@ class Caller:
                 raise
             if isinstance(answer, bytes):
                 response = method.response.FromString(answer)
-                if self.on_other_cluster is not None and (header := getattr(response, "header", None)) is not None:
+                notify = self.on_other_cluster
+                if notify is not None and (header := getattr(response, "header", None)) is not None:
                     known_id, self._cluster_id = self._cluster_id, header.cluster_id or self._cluster_id
                     if known_id and known_id != self._cluster_id:
-                        self.on_other_cluster()
+                        notify()
                 return response
             failures_count += 1
             await self.recover(answer, line, failures_count, deadline_s, describe(method, key, end), method.repeatable)
@@ -182,6 +183,7 @@ class Caller:
         """End all connections.  Takes no lock, because a signal handler may have interrupted its holder."""
         self.closing.set()
         self._present = None
+        self.on_connect = self.on_other_cluster = None  # their owners refer to this object
         for channel in list(self._channels):
             await channel.close()
         await self.shield.close()
@@ -301,8 +303,8 @@ class Caller:
             raise Closed("the client is closed")
         if endpoint.dial is None:  # an extension connects to its member for each request
             report(f"connected to {endpoint}", is_failure=False)
-        if self.on_connect is not None:
-            self.on_connect()
+        if (notify := self.on_connect) is not None:
+            notify()
         return channel
 
 

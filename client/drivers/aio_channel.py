@@ -167,6 +167,7 @@ class Channel:
                 self._waiting.pop(call, None)
                 if timer is not None:
                     timer.cancel()
+                del waiter, timer  # the waiter and its task keep their exception, and that keeps this frame
         message = call.take()
         if self.http2.output:
             self._flush()

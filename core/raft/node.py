@@ -517,6 +517,7 @@ class RaftNode:
         self.election_timeout = self.config.election_ticks + self._random.randrange(self.config.election_ticks)
 
     def _change_role(self, behaviour: RoleBehaviour, leader_id: MemberId) -> None:
+        self._behaviour.end()
         self._behaviour = behaviour
         self._set_leader(leader_id)
         behaviour.begin()

@@ -82,6 +82,10 @@ class RoleBehaviour:
     def begin(self) -> None:
         """Start this role, which the node has just entered."""
 
+    def end(self) -> None:
+        """Leave this role. Its handlers refer to it, and would keep it in memory."""
+        self._handlers = {}
+
     def tick(self) -> None:
         """Advance the clock by one tick. Start an election if there was no leader for a randomized timeout."""
         node = self.node

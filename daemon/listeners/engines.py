@@ -14,6 +14,7 @@ from actcd.net.listener import NativeListener
 from actcd.net.rpc import Engine, Limits, Routes
 from actcd.net.tls.handshake import TlsPolicy
 from actcd.override import override
+from actcd.services.gateway.handler import STREAM_PATHS
 from actcd.services.http.access_control import HttpOptions, ListenerRole
 
 if TYPE_CHECKING:
@@ -245,6 +246,7 @@ def client_limits(config: Config, serves: ListenerRole = ListenerRole.ALL) -> Li
     return Limits(
         receive_message_bytes_max=message_bytes_max,
         http_body_bytes_max=max(Limits().http_body_bytes_max, JSON_FACTOR * message_bytes_max),
+        http_stream_paths=STREAM_PATHS,
         concurrent_streams_max=config.member.max_concurrent_streams,
         keepalive_min_time_s=config.member.grpc_keepalive_min_time_s,
         keepalive_interval_s=config.member.grpc_keepalive_interval_s,

@@ -17,6 +17,7 @@ import grpc
 import grpc.aio
 
 from actcd.net import supervision
+from actcd.net.event_loop import drop_tracebacks
 from actcd.net.rpc import CRASHED, OK, ClosedStreamHandler, Code, Status, StreamHandler
 
 if TYPE_CHECKING:
@@ -97,7 +98,11 @@ class AioContextView:
 
     async def abort(self, status: Status) -> None:
         """End the call on the wire with *status*, which is not OK.  Raises grpcio's AbortError."""
-        await self._context.abort(_CODES[status.code], status.message)
+        try:
+            await self._context.abort(_CODES[status.code], status.message)
+        except grpc.aio.AbortError as error:  # grpcio keeps it in the call's state, which these frames refer to
+            self._loop.call_soon(drop_tracebacks, error)
+            raise
 
 
 class AioUnary(AioContextView):
@@ -116,7 +121,8 @@ class AioUnary(AioContextView):
         self.end(status)
 
     def when_cancelled(self, then: Callable[[], None]) -> None:
-        self._on_cancelled = then
+        if not self.done:
+            self._on_cancelled = then
 
     def crash(self) -> None:
         self._notify_cancelled()
@@ -138,6 +144,8 @@ class AioUnary(AioContextView):
             self._notify_cancelled()
             self.left()
             raise
+        finally:
+            self._on_cancelled = None  # it refers to this call
         if status != OK:
             await self.abort(status)
         return self._message
@@ -194,7 +202,8 @@ class AioStream(AioContextView):
         finally:
             reader.cancel()
             self._queue.clear()
-            supervision.run(self.crash, self._handler.on_closed, status)
+            handler, self._handler = self._handler, ClosedStreamHandler()  # the handler refers to this call
+            supervision.run(self.crash, handler.on_closed, status)
         if status != OK:
             await self.abort(status)
 

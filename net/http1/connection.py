@@ -6,6 +6,7 @@ parser.py.  Spec: RFC 9112.
 
 from __future__ import annotations
 
+from functools import partial
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Final
 
@@ -16,6 +17,7 @@ from actcd.net.http1.parser import Head, HttpFaultError, RequestParser
 from actcd.net.http1.response import Http1Response, encode_head
 from actcd.net.http1.websocket import WebSocket
 from actcd.net.lingering_close import common_name, lingering_close, peer_name
+from actcd.net.open_body import OpenBody
 from actcd.net.rpc import HttpRequest
 
 if TYPE_CHECKING:
@@ -44,6 +46,7 @@ class Http1Connection(SharedBufferProtocol):
         self._common_name = common_name(transport)
         self._parser = RequestParser(limits.http_head_bytes_max, limits.http_body_bytes_max)
         self._response: Http1Response | None = None
+        self._open_body: OpenBody | None = None
         self._out: list[bytes] = []
         self._flush_scheduled = False
         self._closing = False
@@ -79,10 +82,15 @@ class Http1Connection(SharedBufferProtocol):
 
     def eof_received(self) -> bool:
         """Answer the requests that have arrived completely, then close.  Called by asyncio."""
-        if self._closing or (not self.queued and (self._response is None or self._response.followed)):
+        if self._closing or not (self.queued if self._response is None else self._response.allows_eof):
             return False
         self._draining = self._ended = True
         return not self._is_secure  # asyncio cannot keep half of a TLS connection, and would log a warning
+
+    def close_if_left(self) -> None:
+        """End a call that needs its client, if the client has closed its half before the call began."""
+        if self._ended:
+            self._server.call_at_turn_end(self.abort, self.close)
 
     def pause_writing(self) -> None:
         """Start no further request while the client does not read its responses.  Called by asyncio."""
@@ -186,10 +194,13 @@ class Http1Connection(SharedBufferProtocol):
         if rest:
             # Deferred, because the caller does not have the WebSocket yet.
             self._server.call_at_turn_end(websocket.abort, lambda: websocket.data_received(rest))
+        self._pass_on_eof()
         return websocket
 
     def _advance(self) -> None:
         """Parse the next request as far as it has arrived; when it is complete, start serving it."""
+        if self._open_body is not None:
+            self._read_open_body(self._open_body)
         if self._closing or self._response is not None or self._paused:
             return
         try:
@@ -205,10 +216,37 @@ class Http1Connection(SharedBufferProtocol):
         if self._parser.expects_continue:
             self._parser.expects_continue = False
             self.send(_CONTINUE)
-        if self._parser.in_body:
+        head = self._parser.next_head() if self._parser.in_chunks else None
+        if head is not None and head.path in self._server.limits.http_stream_paths:
+            head.keep_alive = False  # the response may end before the request
+            body = self._open_body = OpenBody(self._server.limits.http_body_bytes_max, self._read_on)
+            self._deliver(head)
+            self._read_open_body(body)
+        elif self._parser.in_body:
             self._await("body", IDLE_TIMEOUT_S)
         elif self._parser.begun:
             self._await("head", self._server.limits.header_timeout_s)
+
+    def _read_on(self) -> None:
+        if self._parser.buffered_bytes:
+            self._server.call_at_turn_end(self.abort, partial(self._server.handle_later, self))
+
+    def _read_open_body(self, body: OpenBody) -> None:
+        if self._response is None or not body.is_wanted:
+            return
+        try:
+            piece, is_last = self._parser.next_piece()
+        except HttpFaultError as fault:
+            self._response.reply(fault.status, (), fault.text.encode())  # unless it has begun
+            self.close()
+            return
+        if piece or is_last:
+            supervision.run(self._response.crash, body.add, piece, is_last)
+
+    def _pass_on_eof(self) -> None:
+        """Close a connection that has a new protocol if its input has ended, which asyncio reports only once."""
+        if self._ended:
+            self._server.call_at_turn_end(self.abort, self._transport.close)
 
     def _hand_over(self, take_over: TakeOver) -> bool:
         """Hand the connection over if *take_over* accepts the request that has begun; return whether it did."""
@@ -226,6 +264,7 @@ class Http1Connection(SharedBufferProtocol):
         rest = self._parser.take_rest()
         if rest:
             protocol.data_received(rest)
+        self._pass_on_eof()
         return True
 
     def _deliver(self, head: Head) -> None:
@@ -243,6 +282,7 @@ class Http1Connection(SharedBufferProtocol):
             peer=self._peer,
             secure=self._is_secure,
             common_name=self._common_name,
+            open_body=self._open_body,
         )
         if self._server.http is None:
             response.reply(HTTPStatus.NOT_FOUND, (), b"")
@@ -281,6 +321,8 @@ class Http1Connection(SharedBufferProtocol):
 
     def _end(self) -> None:
         self._closing = True
+        if self._open_body is not None:
+            self._open_body.close()
         if self._bucket is not None:
             self._bucket.pop(self, None)
             self._bucket = None

@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 from http import HTTPStatus
+from inspect import unwrap
 from typing import Final
 from urllib.parse import unquote, urlsplit
 
@@ -28,6 +29,8 @@ _EMPTY_LINES: Final = re.compile(rb"[\r\n]+")
 _HEAD_END: Final = re.compile(rb"\n\r?\n")
 _FOLD: Final = re.compile(rb"\n[ \t]+")
 _BAD_ESCAPE: Final = re.compile(r"%(?![0-9A-Fa-f]{2})")
+_split_url: Final = unwrap(urlsplit)
+"""Without its cache, which would keep 128 targets of up to a megabyte, each twice."""
 
 
 class HttpFaultError(Exception):
@@ -113,6 +116,23 @@ class RequestParser:
         self._chunks = None
         self.expects_continue = False
         return head
+
+    @property
+    def in_chunks(self) -> bool:
+        """Whether `next_request` has stopped within a body of unknown length."""
+        return self._chunks is not None
+
+    def next_piece(self) -> tuple[bytes, bool]:
+        """Remove what has arrived of such a body, and return it with whether that is all.  Raises HttpFaultError.
+
+        The body may be endless from now on, and no further request is parsed.
+        """
+        assert self._chunks is not None, "not in a chunked body"
+        self._chunks.allow_any_length()
+        is_last = self._read_chunks()
+        piece = bytes(self._body)
+        self._body.clear()
+        return piece, is_last
 
     def _read_head(self) -> None:
         # Empty lines before a request are ignored (RFC 9112, section 2.2).
@@ -232,7 +252,7 @@ def _parse_target(method: str, target: str) -> tuple[str, str]:
         path = query = ""
     else:
         try:
-            parts = urlsplit(target)
+            parts = _split_url(target)
         except ValueError:
             raise HttpFaultError(HTTPStatus.BAD_REQUEST) from None
         if not (parts.scheme and parts.netloc):

@@ -6,6 +6,7 @@ HTTP/1.0 clients do not know chunks; a response of unknown length ends with thei
 
 from __future__ import annotations
 
+from functools import lru_cache
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Final
 
@@ -13,6 +14,7 @@ from actcd.net import supervision
 from actcd.net.http1.chunks import LAST_CHUNK
 from actcd.net.http1.chunks import chunk as encode_chunk
 from actcd.net.http1.status_lines import PHRASES
+from actcd.net.http_date import dated
 from actcd.net.rpc import CRASHED_BODY, CRASHED_HEADERS
 
 if TYPE_CHECKING:
@@ -36,15 +38,18 @@ class Http1Response:
         self._chunked = head.version != "1.0"
         self._on_drained: Callable[[], None] | None = None
         self._on_closed: Callable[[], None] | None = None
+        self.allows_eof = True
+        """Whether a client that closes its half of the connection still gets the response."""
 
-    @property
-    def followed(self) -> bool:
-        """Whether a callback for the client's disconnection is registered."""
-        return self._on_closed is not None
-
-    def follow(self, on_drained: Callable[[], None], on_closed: Callable[[], None]) -> None:
-        self._on_drained = on_drained
-        self._on_closed = on_closed
+    def follow(
+        self, on_drained: Callable[[], None], on_closed: Callable[[], None], *, allows_eof: bool = False
+    ) -> None:
+        if not self.done:
+            self._on_drained = on_drained
+            self._on_closed = on_closed
+            self.allows_eof = allows_eof
+            if not allows_eof:
+                self._connection.close_if_left()
 
     def drained(self) -> None:
         """Notify the service that the socket accepts data again."""
@@ -65,7 +70,9 @@ class Http1Response:
         if self._started:
             self._connection.abort()
         else:
+            on_closed = self._on_closed
             self.reply(HTTPStatus.INTERNAL_SERVER_ERROR, CRASHED_HEADERS, CRASHED_BODY)
+            self._on_closed = on_closed  # the service has not ended its call
         self.lost()
 
     @property
@@ -130,11 +137,18 @@ class Http1Response:
 
     def _finish(self) -> None:
         self.done = True
+        self._on_drained = self._on_closed = None  # they refer to this response
         self._connection.answered(keep_alive=self._head.keep_alive)
 
 
+@lru_cache(maxsize=256)
+def _usual_case(name: str) -> str:
+    """Return a header's *name* as etcd spells it, because some clients and scripts compare bytes."""
+    return "-".join([word.capitalize() for word in name.split("-")]).replace("-Websocket-", "-WebSocket-")
+
+
 def encode_head(status: int, headers: Sequence[tuple[str, str]], version: str = "1.1") -> bytes:
-    """Encode a status line and headers; any status is allowed."""
-    fields = "".join([f"{name}: {value}\r\n" for name, value in headers])
+    """Encode a status line and headers, with the date; any status is allowed."""
+    fields = "".join([f"{_usual_case(name)}: {value}\r\n" for name, value in dated(headers)])
     head = f"HTTP/{version} {int(status)} {PHRASES.get(status, '')}\r\n{fields}\r\n"
     return head.encode("utf-8", "surrogateescape")

@@ -151,6 +151,10 @@ def unmasked(payload: bytes | bytearray, mask: bytes | bytearray) -> bytes:
     return (int.from_bytes(payload, "big") ^ int.from_bytes(stream, "big")).to_bytes(size, "big")
 
 
+def _ignore(*_arguments: object) -> None:
+    """Do nothing: the connection is closed."""
+
+
 class WebSocket(SharedBufferProtocol):
     """One upgraded connection.
 
@@ -303,7 +307,9 @@ class WebSocket(SharedBufferProtocol):
     def _notify_closed(self) -> None:
         if not self._closed_notified:
             self._closed_notified = True
-            supervision.run(self._crash, self._on_closed)
+            on_closed = self._on_closed
+            self._on_message = self._on_drained = self._on_closed = _ignore  # the session refers to this connection
+            supervision.run(self._crash, on_closed)
 
     def _crash(self) -> None:
         """End the session after an exception in its code (a supervision.Owner)."""

@@ -123,9 +123,17 @@ def prefixed(message: bytes) -> bytes:
     return MESSAGE_PREFIX.pack(0, len(message)) + message
 
 
-@lru_cache(maxsize=256)
 def trailers_block(status: Status) -> bytes:
-    """Encode the trailers that carry *status*."""
+    """Encode the trailers that carry *status*.  Long ones quote a client's input, and are not cached."""
+    return _cached_trailers(status) if len(status.message) <= 1024 else _encode_trailers(status)
+
+
+@lru_cache(maxsize=256)
+def _cached_trailers(status: Status) -> bytes:
+    return _encode_trailers(status)
+
+
+def _encode_trailers(status: Status) -> bytes:
     if status == OK:
         return TRAILERS_OK_BLOCK
     return encode_literal(b"grpc-status", b"%d" % status.code) + encode_literal(

@@ -7,6 +7,7 @@ are never called from within its own calls.
 
 from __future__ import annotations
 
+from functools import partial
 from struct import Struct
 from typing import TYPE_CHECKING, Final
 
@@ -161,4 +162,8 @@ class StreamCall(GrpcCall):
         # Deferred, because the service may be in the middle of its own call of finish.
         if not self.closed_notified:
             self.closed_notified = True
-            self.connection.server.call_at_turn_end(self.crash, lambda: self.handler.on_closed(status))
+            self.connection.server.call_at_turn_end(self.crash, partial(self._close_handler, status))
+
+    def _close_handler(self, status: Status) -> None:
+        handler, self.handler = self.handler, ClosedStreamHandler()  # the handler refers to this call
+        handler.on_closed(status)

@@ -154,11 +154,12 @@ class UnaryCall(GrpcCall):
     message: bytes | None = None
     """The request's message, from its arrival until the client ends the request."""
     on_cancelled: Callable[[], None] | None = None
-    """Callback for a call that ends without a response."""
+    """Callback for a call that ends without a response.  It refers to the call, so each end removes it."""
 
     def reply(self, message: bytes) -> None:
         if self.done:
             return
+        self.on_cancelled = None
         connection = self.connection
         size = len(message) + 5
         tally = self.request.tally
@@ -193,10 +194,12 @@ class UnaryCall(GrpcCall):
 
     def fail(self, status: Status) -> None:
         if not self.done:
+            self.on_cancelled = None
             self.conclude(status)
 
     def when_cancelled(self, then: Callable[[], None]) -> None:
-        self.on_cancelled = then
+        if not self.done:
+            self.on_cancelled = then
 
     def abort(self, status: Status) -> None:
         """End the call with *status* and notify the service, if it has registered a callback."""
@@ -210,8 +213,9 @@ class UnaryCall(GrpcCall):
 
     def _notify_cancelled(self) -> None:
         # Deferred, because the service may be in the middle of its own call.
-        if self.on_cancelled is not None and not self.done:
+        if self.on_cancelled is not None:
             self.connection.server.call_at_turn_end(self.crash, self.on_cancelled)
+            self.on_cancelled = None
 
     def receive_whole(self, message: bytes) -> None:
         """Deliver a complete request, which the client has ended."""

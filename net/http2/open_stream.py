@@ -56,6 +56,8 @@ def open_stream(
     stream.remote_open = not ended
     if isinstance(stream, StreamCall):
         stream.open()
+    elif isinstance(stream, HttpExchange) and not ended:
+        stream.begin()
     if ended:
         stream.receive(b"", ended=True)
 

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple, TypeVar
 from urllib.parse import urlsplit
 
 from actcd.net.dialing import connect_async
+from actcd.net.event_loop import drop_tracebacks
 from actcd.net.http1.chunks import LAST_CHUNK, BodyFault, chunk
 from actcd.net.http_proxy import DIRECT, Proxies, connect_proxy, tunnel_async
 from actcd.net.keep_alive import keep_alive
@@ -95,6 +96,7 @@ async def dial(
             _, connected = await loop.create_connection(make, sock=outgoing, ssl=secure, server_hostname=name)
             return connected
     except (OSError, ValueError, TimeoutError, TlsConfigurationError) as error:
+        drop_tracebacks(error)
         raise PeerUnreachable(f"{url}: {str(error) or type(error).__name__}") from error
 
 
@@ -125,7 +127,7 @@ class _Exchange(asyncio.Protocol):
         self._reader = ResponseReader()
         self._body: list[bytes] = []
         self._size_bytes = 0
-        self._answered: asyncio.Future[Answer] | None = None
+        self._answered: asyncio.Future[Answer | str] | None = None
         self._writable = asyncio.Event()
         self._writable.set()
 
@@ -134,8 +136,11 @@ class _Exchange(asyncio.Protocol):
         """Whether the next request can be sent on this connection."""
         return self.transport is not None and not self.transport.is_closing()
 
-    def begin(self) -> asyncio.Future[Answer]:
-        """Prepare for a new request, and return the future of its response."""
+    def begin(self) -> asyncio.Future[Answer | str]:
+        """Prepare for a new request, and return the future of its response, or of the reason why there is none.
+
+        An exception in the future would form a cycle with the frame that awaits it.
+        """
         self._reader, self._body, self._size_bytes = ResponseReader(), [], 0
         self._answered = asyncio.get_running_loop().create_future()
         return self._answered
@@ -215,7 +220,13 @@ class _Exchange(asyncio.Protocol):
         answered, self._answered = self._answered, None
         self.close()
         if answered is not None and not answered.done():
-            answered.set_exception(PeerUnreachable(reason))
+            answered.set_result(reason)
+
+
+def _answer_in(outcome: Answer | str) -> Answer:
+    if isinstance(outcome, str):
+        raise PeerUnreachable(outcome)
+    return outcome
 
 
 class PeerClient:
@@ -312,7 +323,7 @@ class PeerClient:
             if not answered.done() and exchange.usable:
                 exchange.write(LAST_CHUNK)
             async with asyncio.timeout(answer_timeout_s):
-                return await answered
+                return _answer_in(await answered)
         except TimeoutError as error:
             raise PeerUnreachable(f"{url}: no response in time") from error
         finally:
@@ -333,7 +344,7 @@ class PeerClient:
         exchange.write(question)
         try:
             async with asyncio.timeout(timeout_s):
-                answer = await answered
+                answer = _answer_in(await answered)
         except TimeoutError as error:
             exchange.close()
             raise PeerUnreachable(f"{url}: no response within {timeout_s} s") from error

@@ -11,13 +11,13 @@ from __future__ import annotations
 import asyncio
 import socket
 import ssl
-from asyncio.sslproto import SSLProtocol
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.net import supervision
 from actcd.net.buffered_protocol import SharedBufferProtocol
+from actcd.net.event_loop import TlsProtocol
 from actcd.net.lingering_close import lingering_close, peer_name, unmapped
 from actcd.net.mux import MuxConnection, has_room
 from actcd.net.reverse_dns import names_of
@@ -165,7 +165,7 @@ class HandshakeConnection(SharedBufferProtocol):
         ended: asyncio.Future[None] = loop.create_future()
         ended.add_done_callback(partial(supervision.run, self.abort, self._ended))
         # Not by create_server(ssl=...), which does not report failed handshakes and has one context for all of them.
-        tls = SSLProtocol(
+        tls = TlsProtocol(
             loop,
             AddressCheckProtocol(self, self._tracker.security.address_must_fit),
             self._tracker.security.tls.context(),

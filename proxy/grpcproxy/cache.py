@@ -29,6 +29,9 @@ BYTES_MAX: Final = 64 << 20
 WRITES_REMEMBERED: Final = 1024
 """Recent writes that new responses are compared with, because a response may come from a member that lags behind."""
 
+RANGE_BYTES_MAX: Final = 4096
+"""Longer requests are not cached, and a write to a longer range is remembered as one to all keys."""
+
 LATE_APPLY_S: Final = 60.0
 """A failed write may still be applied within this time.  Meanwhile, responses in its range are not cached."""
 
@@ -104,6 +107,8 @@ class RangeCache:
         if not revision and self._may_lack_write(read_at, request.key, request.range_end):
             return
         name = name_of(request)
+        if len(name) > RANGE_BYTES_MAX:
+            return
         self._drop(name)
         self._entries[name] = Entry(request.key, request.range_end, revision, answer)
         self._bytes += len(answer)
@@ -121,6 +126,8 @@ class RangeCache:
         *revision* is that of its acknowledgement; None if it failed.
         """
         self.invalidate(key, end)
+        if len(key) + len(end) > RANGE_BYTES_MAX:
+            key, end = EVERYTHING
         may_apply_until_s = self._now_s() + LATE_APPLY_S if revision is None else 0.0
         self._writes.append(WriteEnd(key, end, revision or 0, may_apply_until_s))
         if len(self._writes) > WRITES_REMEMBERED:

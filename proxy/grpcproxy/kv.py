@@ -127,22 +127,23 @@ class KvProxy:
         If reads are ordered, a serializable read is repeated until its revision is no lower than that of any read that
         had ended before it began.
         """
-        before = self._revision
-        tries_left = TRIES_PER_ENDPOINT * self._passing.endpoint_count
+        revision_min = self._revision if serializable else 0
+        self._try_read(call, body, take, revision_min, TRIES_PER_ENDPOINT * self._passing.endpoint_count)
 
+    def _try_read(
+        self, call: Call, body: bytes, take: Callable[[bytes], None], revision_min: int, retries: int
+    ) -> None:
         def end(outcome: bytes | Status) -> None:
-            nonlocal tries_left
             if isinstance(outcome, Status) or call.done:
                 finish(call, outcome)
                 return
             if self._ordered:
                 revision = revision_of(outcome)
-                if serializable and revision < before:
-                    tries_left -= 1
-                    if tries_left < 0:
-                        call.fail(NO_GREATER_REVISION)
+                if revision < revision_min:
+                    if retries:
+                        self._try_read(call, body, take, revision_min, retries - 1)
                     else:
-                        self._passing.pass_on(call, body, end)
+                        call.fail(NO_GREATER_REVISION)
                     return
                 self._revision = max(self._revision, revision)
             take(outcome)

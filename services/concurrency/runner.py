@@ -154,6 +154,7 @@ class StepRunner:
         self._gone = True
         if self._call is not None:
             self._call.done = True
+            self._call = None  # it refers to this run, and may never be answered
         step = self._waiting
         if isinstance(step, Next | Send) or (isinstance(step, UnaryCall) and not step.is_bid):
             self._take(None)
@@ -239,7 +240,7 @@ class StepRunner:
 
         def refused(status: Status) -> None:
             if step.is_bid:
-                self._gone = True
+                self._gone, self._call = True, None
                 self._failed(unmapped(status))
             elif step.method == RANGE and self._caller.is_admitted and status.message in PASSING_ERRORS:
                 self._node.call_later(REPEAT_S, partial(self._ask, step))
@@ -275,7 +276,8 @@ class ObserveStream:
 
     def __init__(self, node: EtcdServer, routes: Routes, stream: Stream) -> None:
         self._stream = stream
-        self._run = StepRunner(node, routes, Caller(stream), lambda _: stream.finish(), stream.finish, self._send)
+        send = partial(_send, stream)
+        self._run = StepRunner(node, routes, Caller(stream), lambda _: stream.finish(), stream.finish, send)
         self._begun = False
 
     def on_message(self, message: bytes) -> None:
@@ -301,6 +303,7 @@ class ObserveStream:
         """Cancel the run."""
         self._run.abandon()
 
-    def _send(self, message: bytes) -> bool:
-        self._stream.send(message)
-        return not self._stream.unsent_bytes
+
+def _send(stream: Stream, message: bytes) -> bool:
+    stream.send(message)
+    return not stream.unsent_bytes

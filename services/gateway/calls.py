@@ -100,6 +100,11 @@ class GatewayContext:
     def expired(self) -> None:
         raise NotImplementedError
 
+    def _conclude(self, status: Status) -> None:
+        self.tally.end(status.code)
+        self._cancel_deadline()
+        self._cancel_deadline = _nothing
+
 
 class GatewayCall(GatewayContext):
     """A unary call, which is answered with one JSON object."""
@@ -121,6 +126,7 @@ class GatewayCall(GatewayContext):
         self._responder = responder
         self._answer = answer
         super().__init__(node, method, metadata, request, timeout_s, tally)
+        responder.follow(_nothing, self._client_left, allows_eof=True)
 
     @property
     def done(self) -> bool:
@@ -143,24 +149,26 @@ class GatewayCall(GatewayContext):
             refuse(self._responder, status)
 
     def when_cancelled(self, then: Callable[[], None]) -> None:
-        self._on_cancelled = then
-        self._responder.follow(_nothing, self._client_left)
+        if not self.done:
+            self._on_cancelled = then
+            self._responder.follow(_nothing, self._client_left)
 
     def expired(self) -> None:
-        if not self._ended:
-            self.fail(DEADLINE)
-            self._on_cancelled()
+        on_cancelled = self._on_cancelled
+        self.fail(DEADLINE)
+        on_cancelled()
 
     def _client_left(self) -> None:
-        if self._end(CANCELED):
-            self._on_cancelled()
+        on_cancelled = self._on_cancelled
+        self._end(CANCELED)
+        on_cancelled()
 
     def _end(self, status: Status) -> bool:
         if self._ended:
             return False
         self._ended = True
-        self.tally.end(status.code)
-        self._cancel_deadline()
+        self._on_cancelled = _nothing  # it refers to this call
+        self._conclude(status)
         return True
 
 
@@ -186,7 +194,7 @@ class HttpReply(ReplyTarget):
 
 
 class GatewayStream(GatewayContext):
-    """The server's half of a streaming call.  All messages of the client are in the request's body."""
+    """The server's half of a streaming call."""
 
     def __init__(
         self,
@@ -207,6 +215,7 @@ class GatewayStream(GatewayContext):
         self._handler: StreamHandler | None = None
         self._waiting: deque[bytes] = deque()
         self._paused = False
+        self._is_live = False
         self._half_closed = False
         self._started = False
         self._ended: Status | None = None
@@ -219,12 +228,12 @@ class GatewayStream(GatewayContext):
 
         A *live* stream stays open for further messages; see `more`.
         """
-        self._half_closed = live
+        self._is_live = live
         self._waiting = deque(messages)
         self._responder.follow(self._drained, self._client_left)
-        handler = self._handler = method(self)
+        self._handler = method(self)
         if self._ended is not None:
-            handler.on_closed(self._ended)
+            self._close_handler(self._ended)
         else:
             self._deliver()
 
@@ -233,6 +242,11 @@ class GatewayStream(GatewayContext):
         if self._ended is None:
             self._waiting.append(message)
             self._deliver()
+
+    def half_close(self) -> None:
+        """End the client's half of a live stream, after the messages so far."""
+        self._is_live = False
+        self._deliver()
 
     @property
     def has_backlog(self) -> bool:
@@ -252,13 +266,16 @@ class GatewayStream(GatewayContext):
         if self._ended is not None:
             return
         self._ended = status
-        self.tally.end(status.code)
-        self._cancel_deadline()
         try:
+            self._conclude(status)
             self._end_response(status)
         finally:
-            if self._handler is not None:
-                self._handler.on_closed(status)
+            self._close_handler(status)
+
+    def _close_handler(self, status: Status) -> None:
+        handler, self._handler, self.on_delivered = self._handler, None, _nothing  # both refer to this call
+        if handler is not None:
+            handler.on_closed(status)
 
     def _end_response(self, status: Status) -> None:
         if status.code is Code.OK:
@@ -292,7 +309,8 @@ class GatewayStream(GatewayContext):
 
     def _deliver(self) -> None:
         handler = self._handler
-        assert handler is not None, self.method
+        if handler is None:
+            return
         while self._waiting and not self._paused and self._ended is None:
             message = self._waiting.popleft()
             if len(message) > self._message_bytes_max:
@@ -301,7 +319,7 @@ class GatewayStream(GatewayContext):
             self.tally.received += 1
             self.tally.received_bytes += len(message)
             handler.on_message(message)
-        if not self._waiting and not self._paused and self._ended is None and not self._half_closed:
+        if self._ended is None and not (self._waiting or self._paused or self._is_live or self._half_closed):
             self._half_closed = True
             handler.on_half_close()
         if not self._waiting:
@@ -314,10 +332,8 @@ class GatewayStream(GatewayContext):
     def _client_left(self) -> None:
         if self._ended is None:
             self._ended = CANCELED
-            self.tally.end(CANCELED.code)
-            self._cancel_deadline()
-            if self._handler is not None:
-                self._handler.on_closed(CANCELED)
+            self._conclude(CANCELED)
+            self._close_handler(CANCELED)
 
 
 def stream_error(status: Status) -> bytes:

@@ -23,6 +23,7 @@ from actcd.services.costly import CostlyWork
 from actcd.services.gateway.calls import DEADLINE, GatewayCall, GatewayStream, refuse
 from actcd.services.gateway.json_codec import fill
 from actcd.services.gateway.json_values import JsonFault, values
+from actcd.services.gateway.open_request import OpenRequest
 from actcd.services.gateway.txn_limits import check_txn_limits
 from actcd.services.gateway.websocket import GatewaySession, token_in_protocols
 from actcd.services.http.health import CheckRead
@@ -34,9 +35,8 @@ if TYPE_CHECKING:
 
     from actcd.net.rpc import HttpRequest, HttpResponder, Routes
     from actcd.net.rpc_counters import MethodCounters
+    from actcd.services.gateway.open_request import Outcome
     from actcd.services.server import EtcdServer
-
-    Outcome = list[bytes] | JsonFault
 
 PREFIX: Final = "/v3/"
 OLD_PREFIXES: Final = ("/v3beta/", "/v3alpha/")
@@ -106,6 +106,11 @@ PATHS: Final[Mapping[str, Mapping[str, str]]] = {
     },
     "v3lockpb.Lock": {"lock/lock": "Lock", "lock/unlock": "Unlock"},
 }
+
+STREAM_PATHS: Final = frozenset(
+    prefix + path for prefix in (PREFIX, *OLD_PREFIXES) for path in ("watch", "lease/keepalive")
+)
+"""The routes whose clients send a stream of messages."""
 
 PERMANENT_HEADERS: Final = frozenset(
     (
@@ -245,16 +250,20 @@ class Gateway:
         self,
         route: _Route,
         request: HttpRequest,
-        text: bytes,
         responder: HttpResponder,
+        text: bytes,
         then: Callable[[Outcome], None],
+        fail: Callable[[Status], None] | None = None,
     ) -> None:
-        """Parse *text* and call *then* with its messages: immediately, or from a worker if it is large."""
+        """Parse *text* and call *then* with its messages: immediately, or from a worker if it is large.
+
+        If no worker parses it, *fail* is called, which by default rejects the request.
+        """
         parse = partial(outcome, route, text, self._node.limits.txn_ops_max)
         if len(text) <= INLINE_BYTES_MAX:
             then(parse())
             return
-        waiter = CheckRead(responder, partial(self.refuse, route, request, responder))
+        waiter = CheckRead(responder, fail or partial(self.refuse, route, request, responder))
         caller = RejectedCall(route.method, metadata_in(request.headers), request.peer)
         CostlyWork(self._node, waiter, parse, then).begin(caller)
 
@@ -267,11 +276,21 @@ class Gateway:
         if 0 < timeout_s < TIMEOUT_MIN_S:
             self.refuse(route, request, responder, DEADLINE)
             return
-        self.decode(route, request, request.body, responder, partial(self._begin, route, request, responder, timeout_s))
+        if request.open_body is None:
+            begin = partial(self._begin, route, request, responder, timeout_s)
+            self.decode(route, request, responder, request.body, begin)
+            return
+        metadata, tally = metadata_in(request.headers), self._tallies.find(route.method)
+        stream = self._stream(route, metadata, request, timeout_s, tally, responder)
+        messages = OpenRequest(request.open_body, stream, responder, partial(self.decode, route, request, responder))
+        stream.on_delivered = messages.go_on
+        stream.open(self._streams[route.method], (), live=True)
 
     def _begin(
         self, route: _Route, request: HttpRequest, responder: HttpResponder, timeout_s: float, messages: Outcome
     ) -> None:
+        if responder.done:  # the client has left while a worker parsed its request
+            return
         if isinstance(messages, JsonFault):
             self.refuse(route, request, responder, invalid_json_status(route, messages))
             return
@@ -321,13 +340,14 @@ class _SessionCall:
             text = session.next_text()
             if text is None:
                 break
+            if self._begun and self._stream is None:
+                continue  # the call takes one message; the rest is read so that the client's departure is noticed
             self._decoding = True
-            self._gateway.decode(route, self._request, text, session, partial(self._decoded, route, session))
+            self._gateway.decode(route, self._request, session, text, partial(self._decoded, route, session))
         self._forwarding = False
 
     def _accepts_message(self) -> bool:
-        """Whether the call accepts a message: its first one, or a further one if it is a stream without a backlog."""
-        return not self._begun or (self._stream is not None and not self._stream.has_backlog)
+        return self._stream is None or not self._stream.has_backlog
 
     def _decoded(self, route: _Route, session: GatewaySession, messages: Outcome) -> None:
         self._decoding = False
@@ -346,7 +366,7 @@ class _SessionCall:
             else:
                 self._begun = True
                 self._stream = self._gateway.begin_session_call(route, self._request, session, message)
-                if self._stream is not None:
+                if self._stream is not None and not session.done:
                     self._stream.on_delivered = partial(self.go_on, session)
         self.go_on(session)
 
@@ -361,7 +381,7 @@ def outcome(route: _Route, body: bytes, txn_ops_max: int) -> Outcome:
     try:
         return decoded(route.request, body, many=route.streaming, txn_ops_max=txn_ops_max)
     except JsonFault as fault:
-        return fault
+        return JsonFault(str(fault))  # without the traceback, whose frames would keep it
 
 
 PLAIN_HEADERS: Final = (("content-type", "text/plain; charset=utf-8"), ("x-content-type-options", "nosniff"))

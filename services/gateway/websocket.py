@@ -84,10 +84,12 @@ class GatewaySession(HttpResponder):
         self._on_texts(self)
 
     def _lost(self) -> None:
-        if not self.done:
-            self.done = True
-            self.texts.clear()
-            self._closed()
+        """End the call.  It may still run after the session's end, if the gateway has rejected a message."""
+        self.done = True
+        self.texts.clear()
+        closed = self._closed
+        self._on_texts = self._drained = self._closed = _nothing  # they refer to this session
+        closed()
 
     # -- the response --------------------------------------------------------------------------------------------------
 
@@ -97,8 +99,11 @@ class GatewaySession(HttpResponder):
         return 0 if self._socket is None else self._socket.unsent_bytes
 
     @override
-    def follow(self, on_drained: Callable[[], None], on_closed: Callable[[], None]) -> None:
-        self._drained, self._closed = on_drained, on_closed
+    def follow(
+        self, on_drained: Callable[[], None], on_closed: Callable[[], None], *, allows_eof: bool = False
+    ) -> None:
+        if not self.done:
+            self._drained, self._closed = on_drained, on_closed
 
     @override
     def reply(self, status: int, headers: Sequence[tuple[str, str]], body: bytes) -> None:
@@ -136,5 +141,5 @@ class GatewaySession(HttpResponder):
 _PLAIN: Final = [("content-type", "text/plain; charset=utf-8")]
 
 
-def _nothing() -> None:
+def _nothing(*_arguments: object) -> None:
     """Default callback."""

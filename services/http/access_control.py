@@ -108,8 +108,10 @@ class HeaderResponder(HttpResponder):
         return self._responder.unsent_bytes
 
     @override
-    def follow(self, on_drained: Callable[[], None], on_closed: Callable[[], None]) -> None:
-        self._responder.follow(on_drained, on_closed)
+    def follow(
+        self, on_drained: Callable[[], None], on_closed: Callable[[], None], *, allows_eof: bool = False
+    ) -> None:
+        self._responder.follow(on_drained, on_closed, allows_eof=allows_eof)
 
     @override
     def reply(self, status: int, headers: Sequence[tuple[str, str]], body: bytes) -> None:

@@ -25,17 +25,19 @@ class MetricsHandler:
     def __init__(self, node: EtcdServer) -> None:
         self._node = node
         self._counts_by_status = dict.fromkeys((200, 500, 503), 0)
-        self._in_flight = 0
+        self._in_flight: list[HttpResponder] = []
+        """The scrapes that were not done at the last one."""
 
     def handle(self, request: HttpRequest, responder: HttpResponder) -> None:
         """Request samples from all actors; the response is sent when all have replied."""
-        self._in_flight += 1
+        self._in_flight.append(responder)
         self._node.queries.gather(partial(self._write, request, responder))
 
     def samples(self) -> list[Sample]:
         """Return the metrics of this page itself."""
+        self._in_flight = [each for each in self._in_flight if not each.done]
         return [
-            Sample("promhttp_metric_handler_requests_in_flight", self._in_flight),
+            Sample("promhttp_metric_handler_requests_in_flight", len(self._in_flight)),
             *(
                 Sample("promhttp_metric_handler_requests_total", count, (str(status),))
                 for status, count in self._counts_by_status.items()
@@ -43,12 +45,10 @@ class MetricsHandler:
         ]
 
     def _count(self, status: int) -> None:
-        self._in_flight -= 1
         self._counts_by_status[status] += 1
 
     def _write(self, request: HttpRequest, responder: HttpResponder, samples: Sequence[Sample]) -> None:
         if responder.done:
-            self._in_flight -= 1
             return
         zipped = "gzip" in request.headers.get("accept-encoding", "")
         answer = _PageAnswer(responder, self._count, zipped=zipped)

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from google.protobuf.message import DecodeError
 
 from actcd.core.auth.rules import ANONYMOUS, AuthInfo
-from actcd.net.rpc import OK, Code, Routes, Status, Stream, StreamHandler, piece_sender
+from actcd.net.rpc import OK, ClosedStreamHandler, Code, Routes, Status, Stream, StreamHandler, piece_sender
 from actcd.override import override
 from actcd.proto.rpc_pb2 import WatchRequest, WatchResponse
 from actcd.services.interceptors.auth import CallWrapper
@@ -252,7 +252,8 @@ class _ObservedStream(Stream, StreamHandler):
             if not self._reported:
                 self._report(self._first or b"", b"", status)
         finally:
-            self._handler.on_closed(status)
+            handler, self._handler = self._handler, ClosedStreamHandler()  # the handler refers to this stream
+            handler.on_closed(status)
 
     def _match_created(self, message: bytes) -> None:
         response = WatchResponse.FromString(message)

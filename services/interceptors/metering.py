@@ -6,6 +6,7 @@ from itertools import chain
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from actcd.core.usage.load import Load
+from actcd.net.rpc import ClosedStreamHandler
 from actcd.override import override
 from actcd.services.interceptors.auth import CallWrapper
 
@@ -153,7 +154,7 @@ class StreamedCall:
             self._enter(self._begin, self, message)
 
     def _begin(self, call: Call, message: bytes) -> None:
-        self._metered = call if isinstance(call, MeteredCall) else None
+        self._metered = call if isinstance(call, MeteredCall) and not self.done else None
         self._handler.on_message(message)
 
     def send(self, message: bytes) -> None:
@@ -169,6 +170,8 @@ class StreamedCall:
 
     def on_closed(self, status: Status) -> None:
         self.done = True
-        self._handler.on_closed(status)
-        if self._metered is not None:
-            self._metered.end(0)
+        handler, metered = self._handler, self._metered
+        self._handler, self._metered = ClosedStreamHandler(), None  # both refer to this call
+        handler.on_closed(status)
+        if metered is not None:
+            metered.end(0)

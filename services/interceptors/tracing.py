@@ -77,12 +77,14 @@ class _TracedCall(ObservedCall):
         self._abandoned = then
 
     def _leave(self) -> None:
+        abandoned = self._abandoned
         self.note(Code.CANCELLED)
-        if self._abandoned is not None:
-            self._abandoned()
+        if abandoned is not None:
+            abandoned()
 
     @override
     def note(self, code: Code) -> None:
+        self._abandoned = None  # it refers to this call
         span, self._span = self._span, None
         if span is not None:
             span.end(code)

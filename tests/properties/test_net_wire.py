@@ -273,7 +273,7 @@ def test_http1_accepts_any_bytes(choices: st.DataObject) -> None:
         at = choices.draw(st.integers(0, len(session)))
         session[at : at + choices.draw(st.integers(0, 3))] = choices.draw(st.binary(max_size=4))
     answer, transport = http1_answer([bytes(session)])
-    refusals = answer.count(b"\r\nconnection: close\r\n")
+    refusals = answer.count(b"\r\nConnection: close\r\n")
     assert refusals <= 1
     assert transport.sent_eof == bool(refusals)
 

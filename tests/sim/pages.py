@@ -32,7 +32,9 @@ class Responder:
         self.done = True
         self._answered(PeerResponse(status, body, dict(headers).get("x-etcd-cluster-id", "")))
 
-    def follow(self, on_drained: Callable[[], None], on_closed: Callable[[], None]) -> None:
+    def follow(
+        self, on_drained: Callable[[], None], on_closed: Callable[[], None], *, allows_eof: bool = False
+    ) -> None:
         """Do nothing: all data is sent immediately, and the caller stays."""
 
     def start(self, status: int, headers: Sequence[tuple[str, str]]) -> None:

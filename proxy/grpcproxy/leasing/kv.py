@@ -335,12 +335,15 @@ class LeasingKv(Forwarder):
         if self._yielding.get(leasing_key) == create_revision:
             return
         self._yielding[leasing_key] = create_revision
+        self._delete_own(leasing_key, create_revision)
+
+    def _delete_own(self, leasing_key: bytes, create_revision: int) -> None:
         deleting = RequestOp(request_delete_range=DeleteRangeRequest(key=leasing_key))
         txn = TxnRequest(compare=[created_at(leasing_key, create_revision)], success=[deleting]).SerializeToString()
 
         def end(outcome: Outcome) -> None:
             if isinstance(outcome, Status) and outcome.code not in SURE and self._session.lease:
-                self._upstream.ask(TXN, txn, (), CALL_TIMEOUT_S, end)
+                self._delete_own(leasing_key, create_revision)
             elif self._yielding.get(leasing_key) == create_revision:
                 del self._yielding[leasing_key]
 

@@ -9,6 +9,7 @@ Belongs to ProxyServerActor.
 
 from __future__ import annotations
 
+from collections import deque
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from google.protobuf.message import DecodeError
@@ -115,8 +116,8 @@ class LeasingSession:
         self._log = log
         self.lease = 0
         """0 if there is none."""
-        self.past: set[int] = set()
-        """Leases that were given up.  Their revocation may not have reached the members."""
+        self.past: deque[int] = deque(maxlen=1000)
+        """The latest leases that were given up.  Their revocation may not have reached the members."""
         self._good_until_s = 0.0
         self._granting = False
         self._stopped = False
@@ -159,7 +160,7 @@ class LeasingSession:
         """Revoke the lease, which gives up all owned keys.  The next tick requests another one."""
         if self.lease:
             revoke = LeaseRevokeRequest(ID=self.lease).SerializeToString()
-            self.past.add(self.lease)
+            self.past.append(self.lease)
             self._upstream.ask(REVOKE, revoke, (), CALL_TIMEOUT_S, lambda _outcome: None)
         self.lease = 0
         self._pinged_s = None

@@ -343,6 +343,7 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
                 del self._streams[key]
                 if streaming.task is not None:
                     streaming.task.cancel()
+                    streaming.task = None  # its exception keeps the frames that refer to the stream
             case _:
                 assert_never(message)
 
@@ -374,6 +375,7 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
             streaming.begun = (channel, call)
             for body in streaming.queue:
                 channel.write(call, body)
+            streaming.queue.clear()
             if streaming.half_closed:
                 channel.finish(call)
             opening.tell.tell(StreamOpened(opening.number))

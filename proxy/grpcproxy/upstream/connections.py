@@ -25,6 +25,8 @@ if TYPE_CHECKING:
     """Connects to an endpoint.  Raises WireError, OSError and ValueError."""
 
 CONNECT_TIMEOUT_S: Final = 5.0
+CACHED_METADATA_BYTES_MAX: Final = 2048
+"""Enough for a JWT.  Each field counts 32 bytes more than its text, as in HPACK."""
 USER_AGENT: Final = "actcd-grpc-proxy"
 
 
@@ -62,9 +64,14 @@ def limits_of(settings: Upstream) -> Limits:
     return limits
 
 
-@lru_cache(maxsize=1024)
 def block_of(path: str, endpoint: Endpoint, metadata: Metadata) -> bytes:
     """Return the header block of calls of the method *path* with the *metadata* of a client."""
+    is_short = sum([len(name) + len(value) + 32 for name, value in metadata]) <= CACHED_METADATA_BYTES_MAX
+    return (_encode_block if is_short else _encode_block.__wrapped__)(path, endpoint, metadata)
+
+
+@lru_cache(maxsize=1024)
+def _encode_block(path: str, endpoint: Endpoint, metadata: Metadata) -> bytes:
     fields = [
         (name, value if isinstance(value, str) else b64encode(value).decode().rstrip("=")) for name, value in metadata
     ]

@@ -32,17 +32,17 @@ class Site(ExitStack):
         super().__init__()
         self.folder, self.archive, self.identity = folder, str(folder / "archive"), str(folder / "identity")
         self.environment = {"ACTCD_ARCHIVE_IDENTITY": self.identity}
-        self._authority, key = Authority(folder / "pki"), pyrage.x25519.Identity.generate()
+        self.authority, key = Authority(folder / "pki"), pyrage.x25519.Identity.generate()
         (folder / "identity").write_text(str(key))
         (folder / "password").write_text(PASSWORD)
-        issued = self._authority.issue("member")
+        issued = self.authority.issue("member")
         files = {"cert-file": str(issued.pem), "key-file": str(issued.key)}
         options = {"to": self.archive, "encrypt-to": [str(key.to_public())]}
         if restores_on_start:
             options |= {"restore-on-start": True, "restore-bump-revision": 10**9}
         self._settings = {
             "client-transport-security": files,
-            "peer-transport-security": files | {"trusted-ca-file": str(self._authority.pem), "client-cert-auth": True},
+            "peer-transport-security": files | {"trusted-ca-file": str(self.authority.pem), "client-cert-auth": True},
             "initial-root-password-file": str(folder / "password"),
             "bcrypt-cost": 4,
             "extensions": [{"actor": "actcd.extensions.archive:ArchiveActor", "options": options}],
@@ -64,7 +64,7 @@ class Site(ExitStack):
 
     def client(self, seats, timeout_s=PATIENCE_S):
         endpoints = [seat.endpoint for seat in seats]
-        return Client(endpoints, ca=self._authority.pem, user="root", password=PASSWORD, timeout=timeout_s)
+        return Client(endpoints, ca=self.authority.pem, user="root", password=PASSWORD, timeout=timeout_s)
 
     def run(self, *arguments):
         done = run_command(arguments, self.environment, PATIENCE_S)
@@ -75,7 +75,7 @@ class Site(ExitStack):
         return self.run("cluster", *arguments, f"--config-file={seat.file}")
 
     def save(self, seat, path):
-        login = f"--endpoints=https://{seat.endpoint}", f"--cacert={self._authority.pem}", f"--user=root:{PASSWORD}"
+        login = f"--endpoints=https://{seat.endpoint}", f"--cacert={self.authority.pem}", f"--user=root:{PASSWORD}"
         self.run("snapshot", "save", path, *login)
 
 

@@ -36,7 +36,7 @@ pytestmark = [
 
 ONLY_FOR_CALLS = ("actcd.services.rpc.", "actcd.services.gateway.", "actcd.services.concurrency.")
 BROKEN = ("actcd.services.", "actcd.core.apply.", "actcd.core.auth.", "actcd.core.mvcc.", "actcd.storage.bbolt.")
-RELEASING = {"on_closed", "_client_left", "close", "release", "abandon", "__del__"}
+RELEASING = {"on_closed", "_client_left", "_close_handler", "close", "release", "abandon", "__del__"}
 """These cannot release anything if they raise."""
 ALL = {"key": b"k", "range_end": b"l"}
 NESTED = {"request_txn": {"success": [{"request_put": {"key": b"n", "value": bytes(70_000)}}]}}

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from actcd.net.timer_wheel import BUCKETS_PER_SECOND, Bucket, TimerWheel
+from actcd.net.timer_wheel import BUCKETS_PER_SECOND, SWEEP_COUNT_MIN, Bucket, TimerWheel
 from tests.unit.net.harness import FakeLoop
 
 
@@ -83,3 +83,16 @@ def test_close_cancels_the_timer() -> None:
     loop.advance(2)
     assert not entry.at_s
     assert all(timer.canceled for timer in loop.timers)
+
+
+def test_answered_calls_with_long_deadlines_leave_no_buckets():
+    """The entry that stays expires at its time, although the timer was set for a removed bucket."""
+    loop = FakeLoop()
+    deadlines, kept, answered = TimerWheel(loop.time, loop.call_at), Entry(loop), Entry(loop)
+    at_s = loop.now_s + 50
+    deadlines.add(kept, at_s)
+    for seconds in range(1, 10_000):
+        del deadlines.add(answered, loop.now_s + seconds)[answered]
+    assert len(deadlines._buckets) <= SWEEP_COUNT_MIN
+    loop.advance(51)
+    assert at_s <= kept.at_s[0] <= at_s + 1 / BUCKETS_PER_SECOND

@@ -3,19 +3,24 @@
 from __future__ import annotations
 
 import asyncio
+import re
+import time
+from email.utils import formatdate
+from urllib.parse import urlsplit
 
 import pytest
 
 from actcd.net.fair_queue import READ_AHEAD_BYTES_MAX
 from actcd.net.http1.connection import IDLE_TIMEOUT_S, Http1Connection
 from actcd.net.http1.parser import FIELDS_MAX, HttpFaultError, RequestParser
+from actcd.net.http1.response import encode_head
 from actcd.net.http2 import frames
 from actcd.net.lingering_close import LINGER_S, STALL_S
 from actcd.net.mux import MuxConnection
 from actcd.net.rpc import HttpRequest, HttpResponder, Limits
 from tests.unit.net.harness import FakeTransport, World
 
-LIMITS = Limits(http_head_bytes_max=1000, http_body_bytes_max=100)
+LIMITS = Limits(http_head_bytes_max=1000, http_body_bytes_max=100, http_stream_paths=frozenset({"/hold"}))
 
 
 class Browser:
@@ -45,13 +50,13 @@ class Browser:
         return self.received()
 
     def received(self) -> bytes:
-        answer = bytes(self.transport.written)
+        answer = re.sub(rb"Date: .* GMT\r\n", b"", self.transport.written)
         self.transport.written.clear()
         return answer
 
 
 def ok(body: bytes) -> bytes:
-    return b"HTTP/1.1 200 OK\r\nx: y\r\ncontent-length: %d\r\n\r\n%b" % (len(body), body)
+    return b"HTTP/1.1 200 OK\r\nX: y\r\nContent-Length: %d\r\n\r\n%b" % (len(body), body)
 
 
 GET = b"GET /a%20b?c=%20d HTTP/1.1\r\nHost: h\r\nAccept: a\r\nAccept: b\r\n\r\n"
@@ -113,12 +118,12 @@ def test_connection_header_and_http_1_0() -> None:
     """``close`` closes the connection. HTTP/1.0 connections stay open only on request."""
     closing = Browser()
     answer = closing.ask(b"GET / HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")
-    assert b"\r\nconnection: close\r\n" in answer
+    assert b"\r\nConnection: close\r\n" in answer
     assert closing.transport.sent_eof
     kept = Browser()
     answer = kept.ask(b"GET / HTTP/1.0\r\nConnection: keep-alive\r\n\r\n")
     assert answer.startswith(b"HTTP/1.0 200 OK\r\n")
-    assert b"connection: keep-alive" in answer
+    assert b"Connection: keep-alive" in answer
     assert b"connection" not in kept.ask(b"GET / HTTP/1.0\r\n\r\n")  # HTTP/1.0 connections close by default
     assert kept.transport.sent_eof
 
@@ -132,7 +137,7 @@ def test_chunked_answer() -> None:
     responder.write(b"one")
     responder.write(b"")
     browser.world.loop.turn()
-    assert browser.received() == b"HTTP/1.1 200 OK\r\na: b\r\ntransfer-encoding: chunked\r\n\r\n3\r\none\r\n"
+    assert browser.received() == b"HTTP/1.1 200 OK\r\nA: b\r\nTransfer-Encoding: chunked\r\n\r\n3\r\none\r\n"
     responder.end()
     responder.write(b"late")
     responder.end()
@@ -195,7 +200,7 @@ def test_refusals(name: str) -> None:
     browser = Browser()
     answer = browser.ask(request + GET)
     assert answer.startswith(b"HTTP/1.1 %d " % status)
-    assert b"\r\nconnection: close\r\n" in answer
+    assert b"\r\nConnection: close\r\n" in answer
     assert browser.transport.sent_eof
     assert browser.requests == []
     browser.world.loop.advance(LINGER_S + 0.1)
@@ -206,7 +211,7 @@ def test_a_request_with_a_length_and_chunks_is_the_last_of_its_connection():
     """A proxy that goes by the length would take the second request for a part of the body."""
     browser = Browser()
     head = b"PUT / HTTP/1.1\r\nHost: h\r\nContent-Length: 60\r\nTransfer-Encoding: chunked\r\n\r\n"
-    assert b"\r\nconnection: close\r\n" in browser.ask(head + b"1\r\nx\r\n0\r\n\r\n" + GET)
+    assert b"\r\nConnection: close\r\n" in browser.ask(head + b"1\r\nx\r\n0\r\n\r\n" + GET)
     assert [request.body for request in browser.requests] == [b"x"]
     assert browser.transport.sent_eof
 
@@ -439,3 +444,43 @@ def test_silent_and_superfluous_connections() -> None:
     world.loop.advance(Limits().header_timeout_s + 0.1)
     assert [transport.aborted for transport in transports] == [True, True]
     assert not world.commons.connections
+
+
+def test_responses_have_a_date_and_the_usual_case(monkeypatch):
+    monkeypatch.setattr(time, "time", lambda: 1_700_000_000 - 9 * 86_400)
+    assert encode_head(200, [("www-authenticate", "a"), ("sec-websocket-accept", "b")]).decode().split("\r\n")[1:4] == [
+        "Www-Authenticate: a",
+        "Sec-WebSocket-Accept: b",
+        f"Date: {formatdate(time.time(), usegmt=True)}",
+    ]
+    assert encode_head(200, [("date", "own")]) == b"HTTP/1.1 200 OK\r\nDate: own\r\n\r\n"
+
+
+def test_a_call_that_begins_after_its_client_has_left_is_ended():
+    browser, ended = Browser(), []
+    browser.ask(b"GET /hold HTTP/1.1\r\nHost: h\r\n\r\n")
+    assert browser.connection.eof_received()
+    browser.held[0].follow(lambda: None, lambda: ended.append(True))
+    browser.world.loop.turn()
+    assert ended == [True]
+
+
+def test_absolute_targets_are_not_cached():
+    before = urlsplit.cache_info()
+    assert Browser().ask(b"GET http://h/a HTTP/1.1\r\nHost: h\r\n\r\n") == ok(b"ok")
+    assert urlsplit.cache_info() == before
+
+
+def test_an_open_body_is_endless_and_read_only_while_its_service_waits():
+    browser, piece = Browser(), b"a\r\n0123456789\r\n"
+    browser.ask(b"POST /hold HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n" + piece)
+    body = browser.requests[0].open_body
+    browser.ask(piece * READ_AHEAD_BYTES_MAX)
+    browser.world.loop.advance(2 * IDLE_TIMEOUT_S)
+    assert (body.data, browser.transport.is_reading()) == (b"", False)
+    body.wait(lambda: None)
+    browser.world.loop.turn()
+    assert (len(body.data), browser.transport.is_reading()) == (10 * (READ_AHEAD_BYTES_MAX + 1), True)
+    body.wait(lambda: None)
+    browser.ask(b"0\r\n\r\n")
+    assert body.is_complete

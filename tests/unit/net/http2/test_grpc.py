@@ -5,6 +5,7 @@ from __future__ import annotations
 import gzip
 import tracemalloc
 from dataclasses import replace
+from unittest.mock import ANY
 
 import pytest
 
@@ -476,12 +477,12 @@ def test_plain_http() -> None:
     client.feed(plain(client, 1, "PUT", "/a%20b?c=%20", b"body"))
     assert client.outcome(1) == (
         b"PUT /a b c=%20 h body",
-        {":status": "202", "content-type": "text/plain", "content-length": "21"},
+        {":status": "202", "content-type": "text/plain", "content-length": "21", "date": ANY},
     )
     client.feed(plain(client, 3, "HEAD", "/x"))
     assert client.outcome(3)[0] == b""
     client.feed(plain(client, 5, "GET", "/chunks"))
-    assert client.outcome(5) == (b"onetwo", {":status": "200", "content-type": "text/plain"})
+    assert client.outcome(5) == (b"onetwo", {":status": "200", "content-type": "text/plain", "date": ANY})
     client.feed(client.headers(7), data(7, b"x"))
     assert status_of(client, 7) == (Code.OK, "")
 

@@ -136,3 +136,13 @@ def test_ranges_overlap_if_a_key_lies_in_both(key: bytes, end: bytes, other: byt
     if holds(key, end, key) and holds(other, other_end, other):
         shared = holds(key, end, other) or holds(other, other_end, key)
         assert overlap(key, end, other, other_end) == shared
+
+
+def test_long_keys_are_not_kept():
+    cache, key = RangeCache(lambda: 0.0), b"k" * 1_000_000
+    cache.add(RangeRequest(key=key), b"answer", 1, cache.rules)
+    assert not len(cache)
+    cache.written(key, b"", 5)
+    assert all(len(write.key) < 10 for write in cache._writes)
+    cache.add(RangeRequest(key=b"k", range_end=b"l"), b"older than the write", 4, cache.rules)
+    assert not len(cache)

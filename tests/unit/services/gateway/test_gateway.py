@@ -41,7 +41,9 @@ class Web:
         self.drain: Callable[[], None]
         self.leave: Callable[[], None]
 
-    def follow(self, on_drained: Callable[[], None], on_closed: Callable[[], None]) -> None:
+    def follow(
+        self, on_drained: Callable[[], None], on_closed: Callable[[], None], *, allows_eof: bool = False
+    ) -> None:
         self.drain, self.leave = on_drained, on_closed
 
     def start(self, status: int, headers: Sequence[tuple[str, str]]) -> None:

@@ -50,7 +50,9 @@ class FakeResponder:
     def end(self) -> None:
         raise AssertionError
 
-    def follow(self, on_drained: Callable[[], None], on_closed: Callable[[], None]) -> None:
+    def follow(
+        self, on_drained: Callable[[], None], on_closed: Callable[[], None], *, allows_eof: bool = False
+    ) -> None:
         raise AssertionError((on_drained, on_closed))
 
 

@@ -168,7 +168,9 @@ class Web:
     unsent_bytes = 0
     done = False
 
-    def follow(self, _on_drained: Callable[[], None], on_closed: Callable[[], None]) -> None:
+    def follow(
+        self, _on_drained: Callable[[], None], on_closed: Callable[[], None], *, allows_eof: bool = False
+    ) -> None:
         self.leave = on_closed
 
     def start(self, status: int, headers: Sequence[tuple[str, str]]) -> None:

@@ -1,0 +1,54 @@
+"""asyncio's event loop, with connections that are freed when they close.
+
+asyncio's own transports and TLS protocols stay in reference cycles, with OpenSSL's state and their application's
+protocol.  Only a full garbage collection would free them (daemon/process/memory.py).
+"""
+
+from __future__ import annotations
+
+import asyncio
+from asyncio import selector_events, sslproto
+from typing import Any
+
+
+def drop_tracebacks(error: BaseException | None) -> None:
+    """Remove the tracebacks of an expected *error* and its causes.  Their frames often refer to the error."""
+    while error is not None:
+        error.__traceback__ = None
+        error = error.__cause__ or error.__context__
+
+
+class _Transport(selector_events._SelectorSocketTransport):  # type: ignore[name-defined,misc]  # noqa: SLF001
+    def _call_connection_lost(self, exc: BaseException | None) -> None:
+        try:
+            super()._call_connection_lost(exc)
+        finally:
+            self._read_ready_cb = self._write_ready = None
+            if isinstance(exc, OSError):
+                drop_tracebacks(exc)
+
+
+class TlsProtocol(sslproto.SSLProtocol):
+    """asyncio's SSLProtocol, which forgets its application at the end."""
+
+    def connection_lost(self, exc: BaseException | None) -> None:
+        super().connection_lost(exc)
+        self._app_protocol_get_buffer = self._app_protocol_buffer_updated = None
+
+    def _wakeup_waiter(self, exc: BaseException | None = None) -> None:
+        if isinstance(exc, OSError):  # a failed handshake
+            drop_tracebacks(exc)
+        super()._wakeup_waiter(exc)
+
+
+class EventLoop(asyncio.SelectorEventLoop):
+    """The loop of members and proxies."""
+
+    def _make_socket_transport(self, *arguments: Any, **options: Any) -> Any:
+        return _Transport(self, *arguments, **options)
+
+    def _make_ssl_transport(self, connected: Any, *arguments: Any, **options: Any) -> Any:
+        for_tls = {name: options.pop(name) for name in list(options) if name.startswith(("server_", "ssl_"))}
+        tls = TlsProtocol(self, *arguments, **for_tls)
+        _Transport(self, connected, tls, **options)
+        return vars(tls)["_app_transport"]

@@ -1,0 +1,152 @@
+"""Nothing that repeats leaves a reference cycle, or a call of a departed client.
+
+Only a full collection frees old cycles, and a member avoids those (daemon/process/memory.py). A failure names the
+objects on the cycles. They must appear in each of three rounds, because imports leave cycles once.
+"""
+
+import re
+from contextlib import ExitStack
+from functools import partial
+
+import pytest
+
+from tests.age import traffic
+from tests.age.probed import add_probe
+from tests.age.traffic import ENDS, Call, Target
+from tests.e2e.grpc_proxies import GrpcProxy, actcd_proxy
+from tests.e2e.harness import ROOT, Server, actcd, reserve_port, running, wait_for
+from tests.e2e.life.site import PASSWORD, Site
+from tests.fuzz.odd.surface import METHODS, PAGES
+from tests.pki import Authority
+from tests.samples import sampled
+
+pytestmark = [pytest.mark.e2e, pytest.mark.long, pytest.mark.timeout(900)]
+
+ROUTES = [call for path in sorted(METHODS) if "AuthDisable" not in path for call in traffic.calls_of(path)]
+OTHERS = [Call(traffic.page, path) for path in (*PAGES, "/busy")]
+OTHERS += [Call(traffic.grpc, f"/age.Busy/{name}") for name in ("Refuse", "Greet", "Unknown")]
+IN_GRPCIO = re.compile(r"__pyx_scope_struct_\d+__find_method_handler|cython_function_or_method")
+"""A closure within grpcio. It is garbage before its call begins, so collections of young objects free it."""
+
+
+@pytest.fixture
+def stack():
+    with ExitStack() as made:
+        yield made
+
+
+def assert_no_garbage(probes, action):
+    for probe in probes:
+        probe("garbage")
+    rounds = []
+    for _ in range(3):
+        action()
+        rounds.append({name for probe in probes for name in probe("garbage") if not IN_GRPCIO.fullmatch(name)})
+        if not set.intersection(*rounds):
+            return
+    pytest.fail(f"cycles of {sorted(rounds[-1])}")
+
+
+def total(page, family):
+    return sum(float(line.split()[-1]) for line in page.splitlines() if line.split("{")[0].split()[0] == family)
+
+
+def wait_until_idle(target, path="/metrics"):
+    seen = {}
+
+    def is_idle():
+        value = partial(total, target.fetch(path).decode())
+        seen["calls"] = value("grpc_server_started_total") - value("grpc_server_handled_total")
+        seen["watch streams"] = value("etcd_debugging_mvcc_watch_stream_total")
+        seen["other scrapes"] = max(value("promhttp_metric_handler_requests_in_flight") - 1, 0)
+        return not any(seen.values())
+
+    wait_for(is_idle, 60, seen)
+
+
+@pytest.mark.parametrize("mode", sampled(["native http", "native https", "grpcio http", "grpcio https"], "native http"))
+def test_every_route_ended_in_every_way(mode, stack, tmp_path):
+    (engine, scheme), authority = mode.split(), Authority(tmp_path / "pki")
+    server, issued = Server(actcd(), tmp_path, environment={"PYTHONPATH": str(ROOT)}), authority.issue("member")
+    grpc_port, http_port = (stack.enter_context(reserve_port()).getsockname()[1] for _ in range(2))
+    (tmp_path / "password").write_text(PASSWORD)
+    server.settings = {
+        "engine": engine,
+        "listen-client-urls": f"{scheme}://127.0.0.1:{grpc_port}",
+        "listen-client-http-urls": f"{scheme}://127.0.0.1:{http_port},http://{server.endpoint}",
+        "client-transport-security": {"cert-file": str(issued.pem), "key-file": str(issued.key)},
+        "enable-grpc-gateway": True,
+        "enable-grpc-reflection": True,
+        "initial-root-password-file": str(tmp_path / "password"),
+        "bcrypt-cost": 4,
+        "metrics": "extensive",
+        "unsafe-no-fsync": True,
+        "limits": [{"prefix": "k", "keys": 50}, {"user": "root", "bytes-per-second": "10GB"}],
+        "extensions": [
+            {"actor": "actcd.extensions.audit:AuditActor", "options": {"path": str(tmp_path / "audit")}},
+            {"actor": "tests.age.extension:Busy"},
+        ],
+    }
+    probe = add_probe(stack, server)
+    stack.enter_context(running(server))
+    http = Target(http_port, traffic.trusting(authority.pem) if scheme == "https" else None).as_root(PASSWORD)
+    wait_for(lambda: b"count" in http.fetch("/busy"), 60, "the extension runs")
+    traffic.prepare(http)
+
+    def drive(ends=ENDS):
+        for call in ROUTES + OTHERS:
+            for end in ends:
+                call.make(http._replace(port=grpc_port) if call.protocol is traffic.grpc else http, end)
+        wait_until_idle(http)
+
+    drive(["answer"])
+    assert_no_garbage([probe], drive)
+    wait_for(lambda: http.post("kv/range", key="aGVsZC8=", range_end="aGVsZDA=")["count"] == "1", 60, "no bid stays")
+
+
+@pytest.mark.parametrize("flag", sampled(["--namespace=n/", "--experimental-leasing-prefix=own/"], "--namespace=n/"))
+def test_the_proxy(flag, stack, tmp_path):
+    server = stack.enter_context(running(Server(actcd(), tmp_path, {"enable-grpc-gateway": True})))
+    traffic.prepare(Target(server.client_port))
+    proxy = GrpcProxy(actcd_proxy(), tmp_path / "proxy", behind=[server.endpoint], flags=[flag])
+    probe = add_probe(stack, proxy)
+    target = Target(stack.enter_context(running(proxy)).client_port)
+
+    def drive():
+        for call in ROUTES + OTHERS:
+            for end in ENDS if call.protocol in {traffic.grpc, traffic.page} else ():
+                call._replace(is_answered=call.is_answered and "Observe" not in call.path).make(target, end)
+        wait_until_idle(target, proxy.metrics_path)
+
+    assert_no_garbage([probe], drive)
+
+
+def test_handshakes_elections_and_dead_peers(stack, tmp_path):
+    site = stack.enter_context(Site(tmp_path, restores_on_start=False))
+    seats = site.seats("cluster", "abc")
+    for name in "ab":
+        seats[name].settings["enable-grpc-gateway"] = True
+    probes = [add_probe(stack, seats[name]) for name in "ab"]
+    ids, tls = seats.found(), traffic.trusting(site.authority.pem)
+    targets = {name: Target(seats[name].client_port, tls).as_root(PASSWORD) for name in "ab"}
+
+    def leads(name):
+        for target in targets.values():
+            target.post("maintenance/transfer-leadership", targetID=int(ids[name], 16))
+        return targets["a"].post("maintenance/status").get("leader") == str(int(ids[name], 16))
+
+    def drive():
+        for port in (seats["a"].client_port, seats["a"].peer_port):
+            traffic.fail_handshakes(port)
+            for end in ENDS:  # the peer port rejects this client, which has no certificate
+                Call(traffic.page, "/version").make(Target(port, tls), end)
+        wait_for(partial(leads, "c"), 120, "c leads")
+        seats["c"].kill()
+        for name in "ab":
+            wait_for(partial(leads, name), 120, f"{name} leads")
+            lease = targets["a"].post("lease/grant", TTL=1).get("ID", 1)
+            targets["a"].post("lease/keepalive", ID=lease)
+        seats.launch("c")
+        seats.complete()
+
+    assert_no_garbage(probes, drive)

@@ -1,0 +1,22 @@
+"""The ends of JSON objects are found, however their bytes arrive."""
+
+import pytest
+
+from actcd.services.gateway.open_request import ObjectSplitter
+
+OBJECTS = [b"{}", rb'{"a}": "\"{", "b": [{"c": "\\"}]}', b'{\n"ID": 1\n}']
+
+
+@pytest.mark.parametrize("size", [1, 2, 3, 7, 1000])
+def test_objects_are_split_in_pieces_of_any_size(size):
+    splitter, data, found, body = ObjectSplitter(), bytearray(), [], b"".join(OBJECTS) + b" \r\n".join([b"", *OBJECTS])
+    for at in range(0, len(body), size):
+        data += body[at : at + size]
+        while text := splitter.take(data, is_complete=False):
+            found.append(text)
+    assert (found, data) == (OBJECTS * 2, b"")
+
+
+@pytest.mark.parametrize(("text", "is_complete"), [(b"nonsense", False), (b"[{}", False), (b'{"a', True)])
+def test_other_text_goes_to_the_parser(text, is_complete):
+    assert ObjectSplitter().take(bytearray(text), is_complete=is_complete) == text
