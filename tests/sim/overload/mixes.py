@@ -78,11 +78,14 @@ def with_trouble(seed):
     def member():
         return random.choice((home, random.randrange(members)))
 
+    # Closed loops use all the time of their member. The others are faster, or they could never make up for a pause.
+    busy = member()
+    slowness = tuple(1.0 if each == busy else 0.7 for each in range(members))
     application = Writer(home, 0.0005, timeout_s, per_s=random.choice((10, 20)), connections=random.choice((1, 8)))
     neighbours = [
-        Writer(member(), 0.05, random.choice((60.0, None)), portion=round(8 * timeout_s)),
-        Writer(member(), 0.05, 60.0, workers=round(6 * timeout_s)),
-        Writer(member(), random.choice((0.0005, 0.01)), 0.08, workers=2),
+        Writer(busy, 0.05, random.choice((60.0, None)), portion=round(8 * timeout_s)),
+        Writer(busy, 0.05, 60.0, workers=round(6 * timeout_s)),
+        Writer(busy, random.choice((0.0005, 0.01)), 0.08, workers=2),
         Writer(member(), 0.03, timeout_s, per_s=10),
     ]
     load = tuple(replace(each, lasts_s=inf) for each in (application, *random.sample(neighbours, random.randint(1, 2))))
@@ -94,7 +97,8 @@ def with_trouble(seed):
     passing = [replace(each, begins_s=random.uniform(0, 2)) for each in random.sample(clients, random.randint(1, 2))]
     kinds = random.sample(("stalls", "pauses", "takes over"), random.randint(0, 2))
     faults = [Fault(kind, member(), random.uniform(0, 2), random.uniform(0.5, 3)) for kind in kinds]
-    return Mix(load, syncs_s), Mix((*load, *passing), syncs_s, faults=tuple(faults))
+    fresh = Mix(load, syncs_s, slowness=slowness)
+    return fresh, replace(fresh, writers=(*load, *passing), faults=tuple(faults))
 
 
 def _writer(random, members, share_max):
