@@ -152,6 +152,10 @@ class _Server:
         if files.trusted_ca is not None or files.client_certificate_required:
             self._decision = _decision(files, self.loaded.authorities, "client", self._with_certificate, check)
             self._decision.apply_to(self._main)
+        if self.loaded.authorities is not None:
+            from actcd.net.tls.decision import ask_for_issuers
+
+            ask_for_issuers(self._main, self.loaded.authorities)
         self.first = self.new_first()
 
     def new_first(self) -> ssl.SSLContext:

@@ -8,7 +8,6 @@ side's certificate.  OpenSSL checks that the other side has the private key, and
 
 from __future__ import annotations
 
-import _ssl
 import base64
 import datetime as dt
 import ssl
@@ -20,7 +19,7 @@ from typing import TYPE_CHECKING, Any, Final
 from actcd.net.tls.anchors import Anchor, anchor_of
 from actcd.net.tls.certificates import alternatives, names_host
 from actcd.net.tls.chains import Authorities, Certificate, Chain, Rejected
-from actcd.net.tls.leniency import ignore_purposes
+from actcd.net.tls.internals import ignore_purposes, inspect_messages, name_authorities
 from actcd.net.tls.pem import CERTIFICATE, blocks, in_memory
 
 if TYPE_CHECKING:
@@ -30,6 +29,9 @@ if TYPE_CHECKING:
 
 ANCHORS_MAX: Final = 200
 """Contexts that are kept, each of which trusts one certificate.  Most clients of one authority share a context."""
+
+NAMES_BYTES_MAX: Final = 30_000
+"""A longer list of authorities is not sent, because Java rejects handshake messages above 32 KiB."""
 
 _MESSAGE: Final = 11
 """Type of the handshake message with certificates."""
@@ -69,9 +71,7 @@ class Decision:
         context.check_hostname = False  # _check_name takes its place
         context.verify_mode = ssl.CERT_REQUIRED
         context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
-        # Private, but present since Python 3.8.  No other hook runs before a certificate is verified.
-        # The property of ssl.SSLContext would also convert the arguments of each call to enums, which is slow.
-        vars(_ssl._SSLContext)["_msg_callback"].__set__(context, self._inspect)  # noqa: SLF001
+        inspect_messages(context, self._inspect)
 
     def _inspect(
         self, connection: Any, direction: str, version: int, _content: int, kind: int, data: bytes
@@ -152,6 +152,13 @@ def authorities_in(content: bytes) -> Authorities:
     for der in found:
         Certificate(der)
     return Authorities(found)
+
+
+def ask_for_issuers(context: ssl.SSLContext, content: bytes) -> None:
+    """Name the authorities of a valid PEM file to clients, which choose among their certificates by that list."""
+    by_subject = {Certificate(der).parsed.subject.public_bytes(): der for der in blocks(content, CERTIFICATE)}
+    if sum(2 + len(subject) for subject in by_subject) <= NAMES_BYTES_MAX:
+        name_authorities(context, by_subject.values())
 
 
 @cache

@@ -1,11 +1,9 @@
-"""Turns off two checks of key usages that OpenSSL makes and Go does not.  Python's ssl has a setting for neither."""
+"""Works around a check of key usages that OpenSSL makes and Go does not.  Python's ssl has no setting for it."""
 
 from __future__ import annotations
 
-import _ssl
 import datetime as dt
 import re
-import sys
 from contextlib import suppress
 from functools import cache
 from typing import TYPE_CHECKING, Final
@@ -15,37 +13,11 @@ from actcd.net.tls.pem import CERTIFICATE, Pair, blocks
 if TYPE_CHECKING:
     import ssl
 
-_PURPOSE_ANY: Final = 7
-"""OpenSSL's X509_PURPOSE_ANY."""
-
-_PYTHON_MAX: Final = (3, 14)
-"""The newest CPython in which the first field of an SSLContext is known to be the pointer to OpenSSL's context."""
-
 _EC_KEY: Final = bytes.fromhex("06072a8648ce3d0201")
 """The object id of elliptic-curve keys."""
 _KEY_USAGE: Final = re.compile(rb"\x06\x03\x55\x1d\x0f(?:\x01\x01.)?\x04.\x03..(.)", re.DOTALL)
 """The extension keyUsage in DER, up to the first byte of its bits.  A parser would slow down each start with TLS."""
 _DIGITAL_SIGNATURE: Final = 0x80
-
-
-def ignore_purposes(context: ssl.SSLContext) -> bool:
-    """Stop OpenSSL from checking the key usages of the other side's chain.  All other checks remain.
-
-    Only for a context that trusts a single certificate, whose chain chains.py has accepted.  Returns False, and changes
-    nothing, if this Python does not give access to OpenSSL's functions.
-    """
-    if sys.implementation.name != "cpython" or sys.version_info[:2] > _PYTHON_MAX:
-        return False
-    try:
-        from ctypes import CDLL, c_void_p
-
-        library = CDLL(getattr(_ssl, "__file__", None))  # a built-in module has no file
-        get_store, set_purpose = library.SSL_CTX_get_cert_store, library.X509_STORE_set_purpose
-    except (ImportError, OSError, AttributeError):
-        return False
-    get_store.restype = c_void_p
-    store = get_store(c_void_p.from_address(id(context) + object.__basicsize__))
-    return bool(set_purpose(c_void_p(store), _PURPOSE_ANY))
 
 
 def allow_ecdsa_suites(context: ssl.SSLContext, pair: Pair) -> None:
