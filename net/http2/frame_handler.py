@@ -10,12 +10,13 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.net.http2 import flood_protection as guard
 from actcd.net.http2 import frames
+from actcd.net.http2.compression import Compressor
 from actcd.net.http2.frames import ConnectionFaultError, ErrorCode, StreamFaultError
 from actcd.net.http2.headers import FLOOD_FACTOR, Decoded, HeaderBlockCache, HeaderDecoder, decode_string
 from actcd.net.http2.lifecycle import CANCELED, ConnectionLifecycle
 from actcd.net.http2.open_stream import open_stream, refuse_oversized
 from actcd.net.http2.request import Request, check_trailers, parse_timeout_s
-from actcd.net.http2.stream import STREAM_WINDOW_BYTES, Http2Stream
+from actcd.net.http2.stream import STREAM_WINDOW_BYTES, WIDE_WINDOW_BYTES, Http2Stream
 from actcd.net.rpc import Status
 
 if TYPE_CHECKING:
@@ -31,6 +32,10 @@ BUFFERED_BYTES_MAX: Final = 256 << 20
 """Maximum size of a connection's undelivered requests, apart from those with a reservation (uploads.py).  A stream that
 exceeds it is reset."""
 
+NARROWED_FROM_BYTES: Final = 8 << 20
+"""Wide windows are taken back when the undelivered requests exceed this.  The client learns that before the
+connection's window is extended again, so at most CONNECTION_WINDOW_BYTES more arrive through them."""
+
 TIMEOUTS_MAX: Final = 4096
 """Most decoded `grpc-timeout` values that a listener caches."""
 
@@ -45,6 +50,10 @@ class FrameHandler(ConnectionLifecycle):
         self.ids_skipped = False
         self.receive_window = CONNECTION_WINDOW_BYTES
         self.buffered_bytes = 0
+        self.stream_window_min = 0
+        """The lowest legal value of a stream's receive window; negative once the windows have been wide."""
+        self._is_wide = False
+        self.compressor = Compressor()
         self.unfinished_block: tuple[int, int, bytearray] | None = None
         self._decoder = HeaderDecoder(limits.header_list_bytes_max)
         self.timeout_s = 0.0
@@ -90,6 +99,16 @@ class FrameHandler(ConnectionLifecycle):
             self.out.append(frames.window_update_frame(0, CONNECTION_WINDOW_BYTES - self.receive_window))
             self.receive_window = CONNECTION_WINDOW_BYTES
 
+    def widen_windows(self) -> None:
+        """Enlarge the windows of all streams, because one has run short, unless requests are piling up."""
+        if not self._is_wide and self.buffered_bytes < WIDE_WINDOW_BYTES:
+            self.stream_window_min = STREAM_WINDOW_BYTES - WIDE_WINDOW_BYTES
+            self._announce_window(WIDE_WINDOW_BYTES)
+
+    def _announce_window(self, size_bytes: int) -> None:
+        self._is_wide = size_bytes == WIDE_WINDOW_BYTES
+        self.out.append(frames.settings_frame({frames.SETTINGS_INITIAL_WINDOW_SIZE: size_bytes}))
+
     def find_timed(self, block: bytes) -> tuple[Request, float] | None:
         """Look up a block that is cached with any `grpc-timeout`; return its request and this timeout in seconds."""
         found = self.block_cache.find_timed(block)
@@ -118,6 +137,8 @@ class FrameHandler(ConnectionLifecycle):
             stream.remote_open = not ended
             before_bytes = self.buffered_bytes
             stream.receive(body, ended)
+            if self._is_wide and self.buffered_bytes > NARROWED_FROM_BYTES:
+                self._announce_window(STREAM_WINDOW_BYTES)
             limit_bytes = BUFFERED_BYTES_MAX + self.uploads.reserved_bytes
             if self.buffered_bytes > max(before_bytes, limit_bytes) and not self.uploads.is_unfinished(stream):
                 self.reset(stream_id, ErrorCode.ENHANCE_YOUR_CALM, CANCELED)

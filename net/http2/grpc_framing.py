@@ -28,6 +28,7 @@ _STATUS_200: Final = b"\x88"
 """`:status: 200` in HPACK's static table."""
 
 RESPONSE_BLOCK: Final = _STATUS_200 + encode_literal(b"content-type", b"application/grpc")
+GZIP_RESPONSE_BLOCK: Final = RESPONSE_BLOCK + encode_literal(b"grpc-encoding", b"gzip")
 TRAILERS_OK_BLOCK: Final = encode_literal(b"grpc-status", b"0")
 
 

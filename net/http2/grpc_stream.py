@@ -51,7 +51,7 @@ class StreamCall(GrpcCall):
     def send(self, message: bytes) -> None:
         connection = self.connection
         size = len(message) + 5
-        if size > connection.frame_bytes_max:
+        if size > connection.frame_bytes_max or self.request.is_gzip:
             self.send_pieces([message])
             return
         if self.done:
@@ -77,7 +77,10 @@ class StreamCall(GrpcCall):
         if not self.done:
             size_bytes = sum([len(piece) for piece in pieces])
             self._begin_message(size_bytes)
-            self.queue_pieces([MESSAGE_PREFIX.pack(0, size_bytes), *pieces], size_bytes + 5)
+            if self.request.is_gzip:
+                self.connection.compressor.add(self, pieces)
+            else:
+                self.queue_pieces([MESSAGE_PREFIX.pack(0, size_bytes), *pieces], size_bytes + 5)
 
     def _begin_message(self, size_bytes: int) -> None:
         if not self.headers_sent:

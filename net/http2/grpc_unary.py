@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 from actcd.net import supervision
 from actcd.net.http2 import frames
 from actcd.net.http2.grpc_framing import (
+    GZIP_RESPONSE_BLOCK,
     MESSAGE_PREFIX,
     RESPONSE_BLOCK,
     TRAILERS_OK_BLOCK,
@@ -132,7 +133,8 @@ class GrpcCall(Http2Stream):
     def send_headers(self) -> None:
         """Send the response headers, which are not subject to flow control."""
         self.headers_sent = True
-        self.connection.out.append(frames.frame(frames.HEADERS, frames.END_HEADERS, self.stream_id, RESPONSE_BLOCK))
+        block = GZIP_RESPONSE_BLOCK if self.request.is_gzip else RESPONSE_BLOCK
+        self.connection.out.append(frames.frame(frames.HEADERS, frames.END_HEADERS, self.stream_id, block))
         self.connection.schedule_flush()
 
     def lost(self, status: Status) -> None:
@@ -164,9 +166,16 @@ class UnaryCall(GrpcCall):
         size = len(message) + 5
         tally = self.request.tally
         tally.sent_bytes += size - 5
-        if size > connection.small_bytes_max or size > connection.send_window or self.remote_open:
+        if (
+            size > connection.small_bytes_max
+            or size > connection.send_window
+            or self.remote_open
+            or self.request.is_gzip
+        ):
             self.send_headers()
-            if size > UNCOPIED_BYTES_MIN:
+            if self.request.is_gzip:
+                connection.compressor.add(self, [message])
+            elif size > UNCOPIED_BYTES_MIN:
                 self.send_data(MESSAGE_PREFIX.pack(0, len(message)))
                 self.send_data(message)
             else:

@@ -41,6 +41,7 @@ class Request:
         "encoding",
         "fields",
         "grpc",
+        "is_gzip",
         "metadata_fields",
         "method",
         "path",
@@ -75,6 +76,7 @@ class Request:
                 version = _text(value)
                 version_fault = version_fault or version.encode() != value
         self.grpc: Final = _GRPC_TYPE.fullmatch(content_type) is not None
+        self.is_gzip: Final = self.encoding == "gzip"
         self.tally = MethodCounters()
         """Counters of the method.  For an unknown method these are its own, which are never published."""
         self.unary: UnaryMethod | None = None

@@ -20,6 +20,10 @@ if TYPE_CHECKING:
 STREAM_WINDOW_BYTES: Final = 64 * 1024
 """Receive window of one stream.  A larger request gets more when it has its reservation (uploads.py)."""
 
+WIDE_WINDOW_BYTES: Final = 2 << 20
+"""The window that a connection announces instead while it has memory to spare, to save distant clients round trips.
+Streams count only with STREAM_WINDOW_BYTES, so they can continue when the difference is taken back."""
+
 
 class Http2Stream:
     """A stream, from its opening by the client until both sides have ended it.
@@ -82,7 +86,7 @@ class Http2Stream:
         if not self.remote_open:
             raise StreamFaultError(ErrorCode.STREAM_CLOSED, "DATA after END_STREAM")
         self.receive_window -= flow_bytes
-        if self.receive_window < 0:
+        if self.receive_window < self.connection.stream_window_min:
             raise StreamFaultError(ErrorCode.FLOW_CONTROL_ERROR, "the stream's window is exceeded")
         if self.body_bytes_left is not None:
             self.body_bytes_left -= payload_bytes
@@ -97,6 +101,7 @@ class Http2Stream:
         if size_bytes > STREAM_WINDOW_BYTES and not self.connection.uploads.reserve(self, size_bytes):
             return
         if self.receive_window < max(missing_bytes, STREAM_WINDOW_BYTES // 2):
+            self.connection.widen_windows()
             increment = missing_bytes + STREAM_WINDOW_BYTES - self.receive_window
             self.receive_window += increment
             self.connection.out.append(frames.window_update_frame(self.stream_id, increment))
@@ -132,7 +137,7 @@ class Http2Stream:
         if self.queue is None:
             self.queue = deque()
         self.queue.extend(pieces)
-        self._count_unsent(size_bytes)
+        self.count_unsent(size_bytes)
         self.connection.enqueue(self)
 
     def send_queued(self, room: int) -> int:
@@ -152,7 +157,7 @@ class Http2Stream:
         connection = self.connection
         connection.send_window -= size
         self.window_delta -= size
-        self._count_unsent(-size)
+        self.count_unsent(-size)
         connection.data_sent_since_ping = True
         connection.out.append(FRAME_HEADER.pack(size << 8 | frames.DATA, 0, self.stream_id))
         connection.out += pieces
@@ -161,7 +166,7 @@ class Http2Stream:
     def finish_with(self, tail: bytes) -> None:
         """End our side with the frame *tail*, after the queued data."""
         self.tail = tail
-        if not self.queue:
+        if not self.unsent_bytes:
             self.send_tail()
 
     def send_tail(self) -> None:
@@ -177,11 +182,12 @@ class Http2Stream:
         connection.schedule_flush()
 
     def drop_queue(self) -> None:
-        if self.queue:
-            self.queue.clear()
-            self._count_unsent(-self.unsent_bytes)
+        if self.unsent_bytes:
+            self.queue = None
+            self.connection.compressor.drop(self)
+            self.count_unsent(-self.unsent_bytes)
 
-    def _count_unsent(self, change_bytes: int) -> None:
+    def count_unsent(self, change_bytes: int) -> None:
         counted_bytes = min(self.unsent_bytes, self.counted_bytes_max)
         self.unsent_bytes += change_bytes
         self.connection.count_queued(min(self.unsent_bytes, self.counted_bytes_max) - counted_bytes)

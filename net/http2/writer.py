@@ -187,7 +187,8 @@ class ConnectionWriter:
                 pending.append(stream)
             else:
                 stream.is_pending = False
-                stream.drained()
+                if not stream.unsent_bytes:  # others may wait for their compression
+                    stream.drained()
             if collected >= WRITE_BYTES_MAX:
                 self._write()
                 written += collected

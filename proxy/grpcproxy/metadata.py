@@ -18,7 +18,7 @@ OWN_HOP: Final = (":", "grpc-")
 """Prefixes of header names that apply to a single connection and are not forwarded."""
 
 LEGAL_NAME: Final = re.compile(r"[a-z0-9._-]+")
-NAMES: Final = frozenset({"user-agent", "te", "content-type", "host", "connection"})
+NAMES: Final = frozenset({"user-agent", "te", "content-type", "content-length", "host", "connection"})
 IDENTITY: Final = ("token", "authorization", "hasleader")
 """Headers that identify the user, or request an error without a leader.  Shared streams forward only these."""
 

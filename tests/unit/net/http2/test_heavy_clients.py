@@ -32,8 +32,9 @@ def test_interleaved_uploads_all_finish_within_their_budget(monkeypatch, path):
             client.feed(frames.reset_frame(1, ErrorCode.CANCEL))
             sent[1] = len(body)
         for update in client.received():
-            assert update.kind == frames.WINDOW_UPDATE
-            allowed[update.stream_id] += frames.parse_uint31(update.payload)
+            assert update.kind in {frames.WINDOW_UPDATE, frames.SETTINGS}  # this client ignores wide windows
+            if update.kind == frames.WINDOW_UPDATE:
+                allowed[update.stream_id] += frames.parse_uint31(update.payload)
         assert client.connection.buffered_bytes <= 2 * len(body) + len(ids) * STREAM_WINDOW_BYTES
     assert set(sent.values()) == {len(body)}
     assert client.connection.buffered_bytes == client.connection.uploads.reserved_bytes == 0
@@ -123,3 +124,19 @@ def test_input_is_hurried_only_while_its_deadlines_pass_in_the_socket(timeout, a
         for ping in [each for each in client.received() if each.kind == frames.PING and answers_pings]:
             client.feed(frame(frames.PING, frames.ACK, 0, ping.payload))
     assert client.world.commons.input.is_hurried(client.world.loop.time()) == is_hurried
+
+
+def test_windows_are_wide_after_a_large_request_and_narrow_while_requests_pile_up():
+    client, body = FrameClient(), prefixed(bytes(1_000_000))
+
+    def send(stream_id):
+        """Send a request without its end, and return the announced windows."""
+        pieces = [frame(DATA, 0, stream_id, body[at : at + 16_384]) for at in range(0, len(body), 16_384)]
+        client.feed(client.headers(stream_id, path="Hold"), *pieces)
+        settings = [frames.parse_settings(each.payload) for each in client.received() if each.kind == frames.SETTINGS]
+        return [dict(each)[frames.SETTINGS_INITIAL_WINDOW_SIZE] for each in settings]
+
+    assert [send(each) for each in range(1, 20, 2)] == [[2 << 20], *[[]] * 7, [STREAM_WINDOW_BYTES], []]
+    client.feed(*(frame(DATA, END_STREAM, each, b"") for each in range(1, 20, 2)))
+    assert len(client.connection.streams) == 10
+    assert send(21) == [2 << 20]
