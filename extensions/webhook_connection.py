@@ -10,11 +10,12 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, cast
 from urllib.parse import SplitResult, unquote, urlsplit
 from urllib.request import getproxies
 
 from actcd.net.http_proxy import proxies_in
+from actcd.net.keep_alive import keep_alive
 
 RESPONSE_BYTES_MAX: Final = 1 << 16
 """A longer response is not read, and ends the connection."""
@@ -60,6 +61,7 @@ class ReceiverConnection:
         try:
             if line.sock is None:
                 line.connect()
+                keep_alive(cast("socket.socket", line.sock))
             with suppress(ConnectionError, ssl.SSLEOFError):  # a receiver may respond with 413 before it has all
                 line.request("POST", self._path, body, self._headers | headers)
             with line.getresponse() as response:

@@ -9,6 +9,8 @@ import socket
 import time
 from typing import TYPE_CHECKING, Any, Final
 
+from actcd.net.keep_alive import keep_alive
+
 if TYPE_CHECKING:
     import asyncio
     from collections.abc import Callable, Sequence
@@ -35,6 +37,7 @@ def connect(host: str, port: int, timeout_s: float) -> socket.socket:
         made = None
         try:
             made = socket.socket(family, kind, protocol)
+            keep_alive(made)
             made.settimeout(min(left_s, max(SHARE_S_MIN, left_s / (len(addresses) - tried))))
             made.connect(address)
             made.settimeout(max(deadline_s - time.monotonic(), 0.001))
@@ -96,6 +99,7 @@ async def _attempt(address: Address, prepare: Callable[[socket.socket], object])
     made = socket.socket(*address[:3])
     try:
         made.setblocking(False)
+        keep_alive(made)
         prepare(made)
         await asyncio.get_running_loop().sock_connect(made, address[4])
     except BaseException:

@@ -28,8 +28,6 @@ if TYPE_CHECKING:
     from actcd.daemon.discovery.cancellation import CancellationToken
 
 REQUEST_TIMEOUT_S = 5.0
-KEEPALIVE_S = 30
-"""Idle time after which the kernel checks whether the registry still exists."""
 
 ANSWER_BYTES_MAX = 1 << 20
 KEY_NOT_FOUND = 100
@@ -127,7 +125,7 @@ class V2Registry:
             connection.connect()
             connection.sock.settimeout(timeout_s)
             if timeout_s is None:
-                keep_alive(connection.sock, KEEPALIVE_S)
+                keep_alive(connection.sock)
             headers = {"Content-Type": "application/x-www-form-urlencoded"} if body is not None else {}
             if self._proxy is not None and not self._secure:
                 target = f"http://{self._authority()}{target}"

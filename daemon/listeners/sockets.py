@@ -9,12 +9,15 @@ import stat
 from contextlib import ExitStack, suppress
 from typing import TYPE_CHECKING
 
+from actcd.net.keep_alive import keep_alive
+
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from actcd.config.urls import Url
 
-LISTEN_BACKLOG = 1024
+LISTEN_BACKLOG = 65_535
+"""The kernel lowers it to its own limit, which Go asks for."""
 ALL_ADDRESSES = frozenset({"", "0.0.0.0", "::"})  # noqa: S104 - only if the operator asks for it
 """Hosts that stand for all addresses of the machine, of IPv4 and IPv6, as in Go."""
 
@@ -66,6 +69,7 @@ def listen_tcp(host: str, port: int, *, reuse_port: bool = False, both_families:
             made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
         if is_dual:
             made.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
+        keep_alive(made)
         made.bind(address)
         made.listen(LISTEN_BACKLOG)
         made.setblocking(False)

@@ -15,6 +15,7 @@ import grpc.aio
 
 from actcd.net.grpcio.calls import AioStream, AioUnary
 from actcd.net.http2.request import unknown_method
+from actcd.net.keep_alive import keep_port_alive
 from actcd.net.rpc_counters import RpcCounters
 
 if TYPE_CHECKING:
@@ -113,6 +114,7 @@ class GrpcioListener:
             bound = server.add_insecure_port(address)
         else:
             bound = server.add_secure_port(address, self._credentials)
+        keep_port_alive(bound)
         await server.start()
         return bound
 

@@ -6,7 +6,6 @@ Connections are reused after a complete response.  Used on one event loop only.
 from __future__ import annotations
 
 import asyncio
-import socket
 from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 from urllib.parse import urlsplit
@@ -15,12 +14,12 @@ from actcd.net.dialing import connect_async
 from actcd.net.event_loop import drop_tracebacks
 from actcd.net.http1.chunks import LAST_CHUNK, BodyFault, chunk
 from actcd.net.http_proxy import DIRECT, Proxies, connect_proxy, tunnel_async
-from actcd.net.keep_alive import keep_alive
 from actcd.net.rafthttp.response import ResponseReader
 from actcd.net.tls.context import TlsConfigurationError
 from actcd.override import override
 
 if TYPE_CHECKING:
+    import socket
     from collections.abc import AsyncIterator, Callable, Sequence
 
     from actcd.net.tls.context import ClientTls
@@ -30,9 +29,6 @@ ANSWER_BYTES_MAX = 64 << 20
 
 IDLE_PER_URL_MAX = 4
 """Idle connections kept per URL (etcd's pipeline uses as many)."""
-
-KEEP_ALIVE_S = 10
-"""Interval of the TCP keep-alive probes that detect a dead machine."""
 
 TIMEOUT_S_MIN = 5.0
 """Shortest read or write timeout.  Peers send heartbeats every third of it (BEAT_S in net.rafthttp.peer)."""
@@ -148,13 +144,6 @@ class _Exchange(asyncio.Protocol):
     def write(self, data: bytes) -> None:
         assert self.transport is not None, "not connected"
         self.transport.write(data)
-
-    def keep_alive(self) -> None:
-        """Enable TCP keep-alive, so that a dead machine is detected even when nothing is sent for long."""
-        assert self.transport is not None, "not connected"
-        connection = self.transport.get_extra_info("socket")
-        if connection.family != socket.AF_UNIX:
-            keep_alive(connection, KEEP_ALIVE_S)
 
     async def drained(self) -> None:
         """Wait until the peer has read enough of the sent data."""
@@ -310,7 +299,6 @@ class PeerClient:
         """
         exchange = await self.dial(url, _Exchange)
         try:
-            exchange.keep_alive()
             answered = exchange.begin()
             chunked = [*headers, ("Transfer-Encoding", "chunked"), ("Connection", "close")]
             exchange.write(request_head("POST", path, url, chunked, self.proxies))

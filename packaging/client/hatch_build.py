@@ -22,6 +22,8 @@ MODULES: Final = (
     *(f"files/{name}.py" for name in ("__init__", "datasync", "owners", "replace")),
     "net/__init__.py",
     "net/dialing.py",
+    "net/keep_alive.py",
+    "net/tls/internals.py",
     "net/dns_srv.py",
     "net/http_proxy.py",
     *(f"net/tls/{name}.py" for name in ("anchors", "certificates")),

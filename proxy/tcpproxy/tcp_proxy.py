@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING
 from actcd.config.durations import format_duration
 from actcd.net.accepting import accept_connections, cancel_and_wait
 from actcd.net.dialing import connect_async
-from actcd.net.keep_alive import keep_alive
 from actcd.net.lingering_close import unmapped
 
 if TYPE_CHECKING:
@@ -27,8 +26,6 @@ if TYPE_CHECKING:
 
 DIAL_TIMEOUT_S = 5.0
 PIECE_BYTES_MAX = 1 << 16
-KEEPALIVE_S = 15
-"""Idle time after which the kernel checks whether the other end still exists (Go's default)."""
 
 
 class TcpProxy:
@@ -65,7 +62,7 @@ class TcpProxy:
             return
         local = _end(outgoing.getsockname())
         try:
-            _keep_alive(incoming)
+            _send_at_once(incoming)
             await pass_on(incoming, outgoing)
         finally:
             self._outgoing.pop(local, None)
@@ -95,7 +92,7 @@ class TcpProxy:
         attempts: list[socket.socket] = []
 
         def prepare(outgoing: socket.socket) -> None:
-            _keep_alive(outgoing)
+            _send_at_once(outgoing)
             attempts.append(outgoing)
             self._dialling[outgoing] = remote
 
@@ -163,7 +160,6 @@ def _end(address: object) -> object:
     return (unmapped(address[0]), address[1]) if isinstance(address, tuple) else address
 
 
-def _keep_alive(connection: socket.socket) -> None:
-    keep_alive(connection, KEEPALIVE_S)
+def _send_at_once(connection: socket.socket) -> None:
     with suppress(OSError):  # macOS rejects options after a reset
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
