@@ -9,6 +9,8 @@ client.  Spec: Prometheus exposition formats; the metric families are in service
 from __future__ import annotations
 
 import gzip
+import re
+from decimal import Decimal
 from functools import cache, lru_cache
 from itertools import accumulate
 from typing import TYPE_CHECKING
@@ -17,7 +19,6 @@ from prometheus_client import PROCESS_COLLECTOR, CollectorRegistry
 from prometheus_client.core import Metric
 from prometheus_client.exposition import generate_latest
 from prometheus_client.registry import Collector
-from prometheus_client.utils import floatToGoString
 
 from actcd.core.metrics import Distribution, Sample
 from actcd.services.http.metric_families import FAMILIES, OwnSample
@@ -32,6 +33,9 @@ CHECK_RESULTS = frozenset(("etcd_server_healthcheck",))
 
 SERIES_CACHED_MAX = 4096
 """Series whose text is kept.  A member has about a third as many."""
+
+_VALUE = re.compile(r"^([^#\n].* )(\S+)\n", re.MULTILINE)
+"""A sample's line, split before its value, which prometheus-client does not spell as Go does."""
 
 Values = dict[tuple[str, ...], float | Distribution]
 """The values of one family, by their labels."""
@@ -73,7 +77,7 @@ def exposition(samples: Sequence[Sample], *, zipped: bool) -> bytes:
     registry = CollectorRegistry(auto_describe=False)
     registry.register(others)
     page = "".join([_family(name, values) for name, values in families.items() if values]).encode()
-    page += generate_latest(registry)
+    page += _VALUE.sub(lambda line: line[1] + _number(float(line[2])), generate_latest(registry).decode()).encode()
     return gzip.compress(page, 1) if zipped else page
 
 
@@ -112,7 +116,8 @@ def _histogram_series(name: str, labels: tuple[str, ...], bounds: tuple[float, .
 
 
 def _named(name: str, labels: Iterable[tuple[str, str]]) -> str:
-    pairs = [(label, _escaped(value).replace('"', r"\"")) for label, value in sorted(labels)]
+    ordered = sorted(labels, key=lambda pair: (pair[0] == "le", pair))
+    pairs = [(label, _escaped(value).replace('"', r"\"")) for label, value in ordered]
     listed = ",".join(f'{label}="{value}"' for label, value in pairs)
     return f"{name}{{{listed}}} " if listed else f"{name} "
 
@@ -124,7 +129,7 @@ def _escaped(text: str) -> str:
 @lru_cache(256)  # most values are zero, or repeat in the buckets of a histogram
 def _number(value: float) -> str:
     """Return the end of a line."""
-    return f"{floatToGoString(value)}\n"  # type: ignore[no-untyped-call]  # prometheus-client has no types for it
+    return f"{go_float(value)}\n"
 
 
 def worse(one: float | Distribution, other: float | Distribution) -> float | Distribution:
@@ -141,7 +146,12 @@ def added(one: float | Distribution, other: float | Distribution) -> float | Dis
     return one + other
 
 
-def go_float(bound: float) -> str:
-    """Format *bound* as Go does, so that bucket labels equal etcd's."""
-    text = str(floatToGoString(bound))  # type: ignore[no-untyped-call]  # prometheus-client has no types for it
-    return text.removesuffix(".0")
+def go_float(value: float) -> str:
+    """Format *value* as Go does, because scripts and the labels of buckets depend on the spelling."""
+    text = repr(value + 0.0)
+    if abs(value) < 1e6:
+        return text.removesuffix(".0")
+    if not text[-1].isdigit():
+        return {"inf": "+Inf", "-inf": "-Inf", "nan": "NaN"}[text]
+    digits, exponent = f"{Decimal(text):e}".split("e+")
+    return f"{digits.rstrip('0').rstrip('.')}e+{exponent:0>2}"

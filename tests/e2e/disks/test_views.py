@@ -48,6 +48,6 @@ def test_requests_leave_no_view_open(engine: str) -> None:
 
         def none_open() -> bool:
             with urlopen(f"{metrics}/metrics", timeout=CALL_TIMEOUT_S) as page:
-                return b"\nactcd_store_views 0.0\n" in page.read()
+                return b"\nactcd_store_views 0\n" in page.read()
 
         wait_for(none_open, CALL_TIMEOUT_S, "no view is open")

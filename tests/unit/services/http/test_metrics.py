@@ -51,15 +51,15 @@ def test_the_page_has_etcds_form() -> None:
     histogram.observe(0.0015)
     assert lines(Sample("etcd_disk_wal_fsync_duration_seconds", histogram.distribution()))[1:] == [
         "# TYPE etcd_disk_wal_fsync_duration_seconds histogram",
-        'etcd_disk_wal_fsync_duration_seconds_bucket{le="0.001"} 0.0',
-        'etcd_disk_wal_fsync_duration_seconds_bucket{le="0.002"} 1.0',
-        'etcd_disk_wal_fsync_duration_seconds_bucket{le="+Inf"} 1.0',
-        "etcd_disk_wal_fsync_duration_seconds_count 1.0",
+        'etcd_disk_wal_fsync_duration_seconds_bucket{le="0.001"} 0',
+        'etcd_disk_wal_fsync_duration_seconds_bucket{le="0.002"} 1',
+        'etcd_disk_wal_fsync_duration_seconds_bucket{le="+Inf"} 1',
+        "etcd_disk_wal_fsync_duration_seconds_count 1",
         "etcd_disk_wal_fsync_duration_seconds_sum 0.0015",
     ]
     assert lines(Sample("etcd_server_health_failures", 2))[1:] == [
         "# TYPE etcd_server_health_failures counter",
-        "etcd_server_health_failures 2.0",
+        "etcd_server_health_failures 2",
     ]
     assert [go_float(bound) for bound in (1, 0.5, 1e-4, TTL_BOUNDS_S[20])] == ["1", "0.5", "0.0001", "1.048576e+06"]
 
@@ -79,10 +79,10 @@ def test_listeners_are_added_up() -> None:
     histogram = Histogram((1,))
     histogram.observe(5)
     both = [Sample("etcd_disk_wal_fsync_duration_seconds", histogram.distribution())] * 2
-    assert "etcd_disk_wal_fsync_duration_seconds_sum 10.0" in lines(*both)
-    assert "etcd_server_proposals_pending 5.0" in lines(*(Sample("etcd_server_proposals_pending", n) for n in (2, 3)))
+    assert "etcd_disk_wal_fsync_duration_seconds_sum 10" in lines(*both)
+    assert "etcd_server_proposals_pending 5" in lines(*(Sample("etcd_server_proposals_pending", n) for n in (2, 3)))
     checks = [Sample("etcd_server_healthcheck", well, ("livez", "x")) for well in (1, 0)]
-    assert 'etcd_server_healthcheck{name="x",type="livez"} 0.0' in lines(*checks)
+    assert 'etcd_server_healthcheck{name="x",type="livez"} 0' in lines(*checks)
 
 
 @pytest.mark.parametrize("name", sorted(FAMILIES))
@@ -141,13 +141,13 @@ def test_ends_of_calls_are_counted_by_code() -> None:
     text = "\n".join(lines(*grpc_samples(routes)))
     labels = 'grpc_method="Range",grpc_service="etcdserverpb.KV",grpc_type="unary"'
     for line in (
-        f'grpc_server_handled_total{{grpc_code="OK",{labels}}} 3.0',
-        f'grpc_server_handled_total{{grpc_code="NotFound",{labels}}} 1.0',
-        'grpc_server_msg_sent_total{grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream"} 3.0',
-        'etcd_server_client_requests_total{client_api_version="3.5",type="unary"} 5.0',
-        'etcd_server_client_requests_total{client_api_version="unknown",type="stream"} 1.0',
-        "etcd_network_client_grpc_received_bytes_total 14.0",
-        "etcd_mvcc_range_total 3.0",
+        f'grpc_server_handled_total{{grpc_code="OK",{labels}}} 3',
+        f'grpc_server_handled_total{{grpc_code="NotFound",{labels}}} 1',
+        'grpc_server_msg_sent_total{grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream"} 3',
+        'etcd_server_client_requests_total{client_api_version="3.5",type="unary"} 5',
+        'etcd_server_client_requests_total{client_api_version="unknown",type="stream"} 1',
+        "etcd_network_client_grpc_received_bytes_total 14",
+        "etcd_mvcc_range_total 3",
     ):
         assert line in text
 
@@ -172,4 +172,9 @@ def test_a_worker_writes_the_page() -> None:
     at_once = responder.done
     node.run_jobs()
     assert (at_once, responder.status, responder.headers["content-encoding"]) == (False, 200, "gzip")
-    assert b"etcd_server_has_leader 1.0" in gzip.decompress(responder.body)
+    assert b"etcd_server_has_leader 1" in gzip.decompress(responder.body)
+
+
+def test_numbers_are_spelled_as_in_go():
+    texts = ["0", "-1", "999999", "1e+06", "-1.5e+07", "1e-05", "1.7179869184e+10", "1e+21", "+Inf", "-Inf", "NaN"]
+    assert [go_float(float(text)) for text in texts] == texts
