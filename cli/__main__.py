@@ -10,6 +10,7 @@ from io import TextIOWrapper
 from typing import NoReturn
 
 from actcd.cli.names import command_first, is_for_client
+from actcd.cli.process import prepare_process
 from actcd.cli.signals import end_on
 
 
@@ -20,7 +21,7 @@ def main() -> NoReturn:
     the start.
     """
     gc.disable()
-    end_on(signal.SIGTERM)  # until a command has a handler of its own
+    prepare_process()
     if os.environ.get("ACTCD_IMAGE") or sys.argv[0].endswith(("/etcdctl", "/etcdutl")):
         from actcd.cli.image.programs import actcd_arguments
 

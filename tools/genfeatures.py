@@ -94,6 +94,33 @@ work after `actcd`.
   A repeated `--endpoints` adds to the list.
 - A command can be abbreviated, as in `etcdctl endp stat`. After `actcd`, the first word must be complete.
 - A flag overrides its variable, where etcdctl fails. Surplus words and negative numbers are refused.
+
+## What etcd gets from Go
+
+As in etcd, TCP connections are probed after 15 s of silence, SIGQUIT prints the stacks of all threads, signals such as
+SIGUSR1 are ignored, and metrics have Go's spelling of numbers. `pidof etcd` finds a member that was started by a link
+with that name. These differences remain:
+
+| subject | actcd | reason |
+| --- | --- | --- |
+| authorities named in the request for a client's certificate | none with `engine: grpcio`, above 30 kB of names, or \
+on a Python that hides OpenSSL's functions, as uv's builds may. A client with several certificates must then be told \
+which to use | grpcio and Python's `ssl` have no setting for it; Java rejects longer lists |
+| responses to requests with gzip | uncompressed below 256 bytes, and with `engine: grpcio` | small ones would grow; \
+grpcio hides the request's encoding |
+| TCP keep-alive to buckets and to collectors of traces | left to their libraries | each request has a timeout |
+| TLS session resumption | none | a resumed session would bypass changed authorities and revocation lists |
+| TLS 1.2 with CBC | suites with SHA-256 instead of SHA-1, unless `cipher-suites` names others | Python's defaults |
+| protocols in ALPN | a client that offers only unknown ones is served | Python's `ssl` cannot reject it |
+| `go_*` metrics | none; see [migrating](migrating.md) | there is no Go runtime |
+| `/metrics` | only the text format; `gzip;q=0` counts as gzip | Prometheus needs no more |
+| JSON | other spaces, escapes and texts of parse errors; errors also have the field `error` | another parser; \
+clients of etcd 3.5 read that field |
+| an unknown route below `/v3/` | 404 with plain text, not JSON | as in etcd 3.5, on which most clients of the gateway \
+were built |
+| unclean paths on the peer port | not redirected | members send none |
+| the end by SIGQUIT | by that signal, not with the code 2 | it must work while a thread keeps the GIL |
+| LevelDB's files | mode 0644 in a private folder, and no `O_CLOEXEC` | LevelDB opens them |
 """
 
 Row = tuple[str, str]
