@@ -15,7 +15,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16\x61\x63tcd/proto/keys.proto\x12\x05\x61\x63tcd\"R\n\x03Key\x12\x0b\n\x03key\x18\x01 \x01(\x0c\x12\x17\n\x0f\x63reate_revision\x18\x02 \x01(\x03\x12\x14\n\x0cmod_revision\x18\x03 \x01(\x03\x12\x0f\n\x07version\x18\x04 \x01(\x03\"\x1f\n\x04Keys\x12\x17\n\x03kvs\x18\x02 \x03(\x0b\x32\n.actcd.Keyb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x16\x61\x63tcd/proto/keys.proto\x12\x05\x61\x63tcd\"a\n\x03Key\x12\x0b\n\x03key\x18\x01 \x01(\x0c\x12\x17\n\x0f\x63reate_revision\x18\x02 \x01(\x03\x12\x14\n\x0cmod_revision\x18\x03 \x01(\x03\x12\x0f\n\x07version\x18\x04 \x01(\x03\x12\r\n\x05lease\x18\x06 \x01(\x03\"\x1f\n\x04Keys\x12\x17\n\x03kvs\x18\x02 \x03(\x0b\x32\n.actcd.Keyb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -23,7 +23,7 @@ _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'actcd.proto.keys_pb2', _glo
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_KEY']._serialized_start=33
-  _globals['_KEY']._serialized_end=115
-  _globals['_KEYS']._serialized_start=117
-  _globals['_KEYS']._serialized_end=148
+  _globals['_KEY']._serialized_end=130
+  _globals['_KEYS']._serialized_start=132
+  _globals['_KEYS']._serialized_end=163
 # @@protoc_insertion_point(module_scope)

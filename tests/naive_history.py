@@ -125,7 +125,6 @@ class NaiveHistory:
             response.kvs.add().CopyFrom(kv)
             if request.keys_only:
                 response.kvs[-1].value = b""
-                response.kvs[-1].lease = 0
         return response
 
     def events(self, start_revision: int) -> list[tuple[int, list[tuple[EventType, bytes, KeyValue, KeyValue | None]]]]:

@@ -249,5 +249,5 @@ def _positions_within_bounds(kvs: list[Any], request: RangeRequest) -> list[int]
 
 def _keys_of(records: list[bytes]) -> Keys:
     keys = Keys.FromString(b"".join(records))
-    keys.DiscardUnknownFields()  # values and leases
+    keys.DiscardUnknownFields()  # the values
     return keys

@@ -18,7 +18,7 @@ from tests.e2e.client import CALL_TIMEOUT_S, Stubs
 
 EXCEPTIONS: Final[dict[str, str]] = {
     "sort enums out of range": "3.6 returns 'invalid sort option', 3.5.1 panics or ignores them. Never sent.",
-    "lease of a keys_only answer": "3.7 answers from the index, which has no lease. Not compared.",
+    "lease of a keys_only answer": "3.7 omits it, unlike 3.6 and actcd. Compared only with the naive history.",
     "hash_revision": "New in 3.6. Not compared.",
     "HashKV at or below the compact revision": "3.6 accepts the compact revision and keeps the hashes of the last "
     "compactions, 3.5.1 rejects both. Only sent for revisions without a compaction, which both reject.",

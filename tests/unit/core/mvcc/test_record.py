@@ -66,7 +66,6 @@ def _key_only(kv: KeyValue) -> KeyValue:
     shown = KeyValue()
     shown.CopyFrom(kv)
     shown.ClearField("value")
-    shown.ClearField("lease")
     return shown
 
 
