@@ -4,7 +4,6 @@
 def make_steps_small(monkeypatch, rows_count):
     """Steps end after *rows_count* keys, and ranges use all their ways to find keys."""
     monkeypatch.setattr("actcd.core.steps.ROWS_PER_STEP", rows_count)
-    monkeypatch.setattr("actcd.core.mvcc.range_reader.LOOKED_UP_MAX", 1)
     monkeypatch.setattr("actcd.core.mvcc.index.past_keys.UNDONE_MIN", 1)
 
 

@@ -234,16 +234,8 @@ class ApplyActor(NodeActor[_Message]):
 
     def _resume(self, *, at_once: bool = True) -> None:
         """Continue with whatever has waited for the end of a job, or of a write."""
-        applier, store = self._applier, self._applier.store
         if self._is_applying or self._installing:
             return
-        if store.frozen is not None:
-            # A very large deletion is written before it is published, because scans take long in its staged rows.
-            if store.staging.is_divided and not applier.lacks_space:
-                self._writer.write()
-                return
-            store.frozen = None
-            self._compaction.resume()
         self._announce()
         install, self._next_install = self._next_install, None
         if install is not None:
@@ -276,7 +268,8 @@ class ApplyActor(NodeActor[_Message]):
                 steps = self._applier.begin(entry, self._latest.term)
                 if steps is not None:
                     for _ in steps:
-                        self._pause_within_entry(is_first=not is_large)
+                        if not is_large:
+                            self._pause_within_entry()
                         is_large = True
                         yield
             except Exception as error:
@@ -287,15 +280,12 @@ class ApplyActor(NodeActor[_Message]):
             if entries:
                 yield
 
-    def _pause_within_entry(self, *, is_first: bool) -> None:
+    def _pause_within_entry(self) -> None:
         request_id = self._applier.unfinished
-        if is_first and request_id is not None:
+        if request_id is not None:
             self._announce()
             self._began_s = self._clock.monotonic_s()
             self._subscribers.defer(request_id)  # it is committed, so it must not time out
-        store = self._applier.store
-        if store.frozen is None and store.staging.is_divided:
-            self._subscribers.freeze()
 
     def _end_job(self, _: None) -> None:
         self._is_applying = False

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import google_crc32c
 
+from actcd.actors.apply.store_writer import BATCH_BYTES
 from actcd.actors.runtime.scheduler import UPKEEP
 from actcd.core import steps
 from actcd.core.mvcc.upkeep.hashing import hash_compaction_steps
@@ -39,6 +40,9 @@ SCANNED_PER_PUT: Final = 2
 OWED_MAX = 4000
 """Maximum number of revisions by which a compaction may fall behind the pace of SCANNED_PER_PUT. Beyond it, entries
 wait. Under lighter loads, the compaction's regular batches keep up."""
+
+SKIPPED_PAUSE_S_MAX = 0.01
+"""A pause up to the default's length only makes way for clients. A longer one is always kept: it may spare a disk."""
 
 
 class CompactionRate(NamedTuple):
@@ -81,6 +85,8 @@ class BackgroundCompaction:
         self._unhashed: deque[tuple[View, ScheduledCompaction, CompactionHashes]] = deque(maxlen=HASHES_WAITING_MAX)
         self._is_hashing = False
         self._owed_count = self._puts_count = self._scanned_count = 0
+        self._seen_index = 0
+        """The applied index at the end of the previous batch."""
 
     def is_behind(self) -> bool:
         """Return whether further entries have to wait for `catch_up`. Call it before each one."""
@@ -128,7 +134,7 @@ class BackgroundCompaction:
     def _batch(self) -> Steps[float]:
         """Complete the key index, and remove one batch of revisions. Return the time of the removal in seconds.
 
-        A frozen store is left alone, because it is being replaced, or too slow to scan.
+        A frozen store is left alone, because it is being replaced.
         """
         left_count, took_s = self._rate.revisions_per_batch, 0.0
         while left_count > 0 and (store := self._applier.store).frozen is None:
@@ -158,12 +164,23 @@ class BackgroundCompaction:
                 )
                 self._subscribers.renew_views()  # the history of limited prefixes is counted again
             self._metrics.compaction_step(took_s, now_s, self._clock.wall_s(), finished=is_done)
-        if not is_done:
+        if not is_done and self._may_skip_pause():
+            self._scheduled = True
+            self.step()
+        elif not is_done:
             self._schedule()
         elif self._waited_for:
             answer = self._applier.headers.encode(store.revision, self._subscribers.term)
             self._subscribers.complete([(request_id, answer) for request_id in self._waited_for])
             self._waited_for = []
+
+    def _may_skip_pause(self) -> bool:
+        """Return whether no client has read or written since the last call, and the store's writer keeps up."""
+        store = self._applier.store
+        reads = store.key_index.reads
+        is_idle = store.applied_index == self._seen_index and not reads.has_any
+        self._seen_index, reads.has_any = store.applied_index, False
+        return is_idle and self._rate.pause_s <= SKIPPED_PAUSE_S_MAX and store.staging.staged_bytes < BATCH_BYTES
 
     def _schedule(self) -> None:
         if not self._scheduled:

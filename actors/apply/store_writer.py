@@ -48,10 +48,6 @@ BATCH_BYTES: Final = 4 << 20
 UNWRITTEN_BYTES_MAX: Final = 192 << 20
 """Maximum memory for unwritten changes, which a bulk load fills in some seconds."""
 
-MARKS_PUBLISHED_MAX: Final = 250_000
-"""LevelDB keeps a mark for each deleted row until a merge removes it, and a scan takes 50 ms for this many marks.
-A deletion with more is merged before it is published, because such scans would hold up the loop."""
-
 
 class _Attempt(NamedTuple):
     has_found_space: bool
@@ -95,6 +91,11 @@ class StoreWriter:
         self._syncs: list[Callable[[], None]] = []
         """The functions to call when everything applied so far is durable."""
         self._syncing: list[Callable[[], None]] = []
+        self._merging_count = 0
+        """The number of the store's emptied ranges whose batches are sealed."""
+        self._unfreed: list[tuple[int, list[Generation]]] = []
+        """The written rows of large deletions, each with the last snapshot whose view may share them. They outlast
+        these views, which would otherwise free all of them without a pause."""
 
     @property
     def full(self) -> bool:
@@ -115,8 +116,14 @@ class StoreWriter:
                 self._write_after(GATHER_S)
 
     def tick(self) -> None:
-        """Renew the backend if it asks for that, even without any changes."""
-        if self._applier.store.backend.wants_renewal:
+        """Free the rows that no view needs any more, and renew the backend if it asks for that."""
+        backend, waiting, self._unfreed = self._applier.store.backend, self._unfreed, []
+        for last, generations in waiting:
+            if backend.open_snapshots.any_between(generations[-1].snapshots_count, last):
+                self._unfreed.append((last, generations))
+            else:
+                self._scheduler.run(_free(generations), lambda _: None, UPKEEP, at_once=False)
+        if backend.wants_renewal:
             self.write()
 
     def due(self) -> None:
@@ -158,12 +165,11 @@ class StoreWriter:
             self._replies.run_in_worker(self._worker, prepare, self._end_preparation)
         elif store.unsealed or self._syncs:
             self._syncing, self._syncs = self._syncs, []
-            emptied, store.emptied = store.emptied, []
+            emptied, self._merging_count = store.emptied[self._merging_count :], len(store.emptied)
             # After a sync, a snapshot may replace the store, so no merge may follow it.
-            merges_first = bool(self._syncing) or sum([each.rows_count for each in emptied]) > MARKS_PUBLISHED_MAX
-            before, after = (emptied, []) if merges_first else ([], emptied)
+            before, after = (emptied, []) if self._syncing else ([], emptied)
             write = partial(_write, store.seal(), store.backend, before, sync=bool(self._syncing))
-            self.persist(self._worker, write, partial(self._end_batch, after))
+            self.persist(self._worker, write, partial(self._end_batch, len(before), after))
 
     def _end_preparation(self, _: bool) -> None:
         self._is_busy = False
@@ -189,14 +195,19 @@ class StoreWriter:
         job = partial(_attempt, self._applier.store.backend, write, self._clock.monotonic_s)
         self._replies.run_in_worker(worker, job, end)
 
-    def _end_batch(self, unmerged: list[Emptied], took_s: float) -> None:
+    def _end_merge(self, count: int) -> None:
+        del self._applier.store.emptied[:count]
+        self._merging_count -= count
+
+    def _end_batch(self, merged_count: int, unmerged: list[Emptied], took_s: float) -> None:
+        self._end_merge(merged_count)
         if unmerged:  # on the writer's thread, so that a later sync also waits for it
             merge = partial(_merge, self._applier.store.backend, unmerged)
-            self._replies.run_in_worker(self._worker, merge, lambda _: None)
+            self._replies.run_in_worker(self._worker, merge, lambda _: self._end_merge(len(unmerged)))
         self._metrics.commit_times.observe(took_s)
         generations = self._applier.store.settle()
         if len(generations) > 1:
-            self._scheduler.run(_free(generations), lambda _: None, UPKEEP, at_once=False)
+            self._unfreed.append((self._applier.store.backend.open_snapshots.newest, generations))
         synced, self._syncing = self._syncing, []
         for then in synced:
             then()

@@ -68,6 +68,13 @@ class PinnedView(NamedTuple):
         return applier.store.view().pin()
 
 
+class ScannableView(NamedTuple):
+    """A pinned view for a scan of all rows; None while that would have to pass the rows of a large deletion."""
+
+    def answer(self, applier: Applier) -> View | None:
+        return None if applier.store.has_many_deleted_rows else applier.store.view().pin()
+
+
 class RaftSnapshot(NamedTuple):
     """The raft snapshot of the applied state, and a pinned view of the same state."""
 

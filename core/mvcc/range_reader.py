@@ -1,6 +1,6 @@
 """Reads a range of keys at one revision, a step at a time.
 
-An index has the count and the keys (core/mvcc/index/past_keys.py), so the cost of a page depends on the page alone.
+An index has the count, keys and rows (core/mvcc/index/past_keys.py), so the cost of a page depends on the page alone.
 Records are in the form of responses (core/mvcc/record.py). The iterators here charge the meter for each list that they
 yield, and the caller pauses between two lists.
 """
@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING
 from actcd.core import steps
 from actcd.core.mvcc.index.past_keys import keys_at
 from actcd.core.mvcc.index.sorted_keys import SortedKeys
-from actcd.core.mvcc.key_encoding import CURRENT, FROM_KEY, bounds
-from actcd.core.mvcc.record import key_of, revision_of_row, untagged
-from actcd.core.steps import next_pairs, next_rows, size_of
+from actcd.core.mvcc.key_encoding import FROM_KEY, record_start
+from actcd.core.mvcc.record import POINTER_TAG, revision_of_row
+from actcd.core.steps import size_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -22,10 +22,6 @@ if TYPE_CHECKING:
     from actcd.core.mvcc.backend import Find
     from actcd.core.mvcc.view import View
     from actcd.core.steps import Meter, Steps
-
-LOOKED_UP_MAX = 64
-"""Up to this many keys are looked up one by one. That finds recent rows in memory, whereas a scan steps over all old
-versions that LevelDB has not merged yet, of which the keys of a lock have thousands."""
 
 
 class RangeReader:
@@ -44,27 +40,24 @@ class RangeReader:
 
     def records(self, limit: int = 0) -> Iterator[list[bytes]]:
         """Yield the records in key order, at most *limit* unless that is 0."""
-        left = min(limit or self.count, self.count)
-        if left <= LOOKED_UP_MAX or self.revision != self.view.reader.revision:
-            for names in self.names(left):
-                yield from self.records_of(names)
-            return
-        # The count ends the scan, which would otherwise continue through deleted keys after the last live one.
-        scan = self.view.reader.scan_values(*bounds(CURRENT, self._key, self._range_end))
-        key = self._key
-        while left and (rows := next_rows(scan, _step_count(self._keys, key, left))):
-            left -= len(rows)
-            for records in self._resolved(rows):
-                if left:
-                    key = key_of(untagged(records[-1])) + b"\x00"
-                yield records
+        left, key, keys = min(limit or self.count, self.count), self._key, self._keys
+        is_newest = keys is self.view.reader.live_keys and self.revision == self.view.reader.revision
+        while left:
+            count = step_count(keys, key, left)
+            rows, rest = keys.first_rows(key, count)
+            if not (all(rows) if is_newest else self._are_right(rows)):
+                rows = self._corrected(keys.first(key, count), rows)
+            left, key = left - count, rest
+            if left and keys is self._keys:  # writes may change the live index during the pause
+                keys = keys.copy()
+            yield from self._resolved(rows)
 
     def names(self, limit: int = 0) -> Iterator[list[bytes]]:
         """Yield the keys in order, at most *limit* unless that is 0."""
         left, key = min(limit or self.count, self.count), self._key
         keys = self._keys
         while left:
-            names = keys.first(key, _step_count(keys, key, left))
+            names = keys.first(key, step_count(keys, key, left))
             left, key = left - len(names), names[-1] + b"\x00"
             if left and keys is self._keys:  # writes may change the live index during the pause
                 keys = keys.copy()
@@ -72,20 +65,28 @@ class RangeReader:
 
     def records_of(self, names: list[bytes]) -> Iterator[list[bytes]]:
         """Yield the records of some sorted keys of the range."""
+        return self._resolved(self._corrected(names, [self._keys.row(name) or b"" for name in names]))
+
+    def _are_right(self, rows: list[bytes]) -> bool:
+        """Return True if all *rows* are pointers to records up to the revision. Pointers sort by their revisions."""
+        return all(rows) and max(rows) < POINTER_TAG + record_start(self.revision + 1)
+
+    def _corrected(self, names: list[bytes], rows: list[bytes]) -> list[bytes]:
+        """Return the rows of *names* at the revision, given their *rows* in the index, which may be empty or newer."""
         reader = self.view.reader
-        scanned: dict[bytes, bytes] = {}
-        if len(names) > LOOKED_UP_MAX:  # any number of newer keys may lie between them
-            scanned = dict(next_pairs(reader.scan(CURRENT + names[0], CURRENT + names[-1] + b"\x00"), 2 * len(names)))
-        rows: list[bytes] = []
+        corrected: list[bytes] = []
         find: Find | None = None
-        for name in names:
-            row = scanned.get(CURRENT + name) or reader.get_current(CURRENT + name)
+        for at, name in enumerate(names):
+            if rows[at] and revision_of_row(rows[at])[0] <= self.revision:
+                corrected.append(rows[at])
+                continue
+            row = reader.live_row(name)  # the index may also be newer than the reader
             if row is None or revision_of_row(row)[0] > self.revision:
                 find = find or reader.finder()
                 row = self.view.replaced_row(name, self.revision, find)
             if row is not None:
-                rows.append(row)
-        return self._resolved(rows)
+                corrected.append(row)
+        return corrected
 
     def _resolved(self, rows: list[bytes]) -> Iterator[list[bytes]]:
         if len(rows) > 1 and self.view.reader.records_bytes(rows) > steps.BYTES_PER_STEP:
@@ -105,12 +106,12 @@ def read_range(view: View, key: bytes, range_end: bytes, revision: int, meter: M
     if range_end:
         keys = yield from keys_at(view, key, None if range_end == FROM_KEY else range_end, revision, meter)
     else:
-        keys = SortedKeys()
-        if view.row(key, revision) is not None:
-            keys.add(key)
+        keys = SortedKeys(has_rows=True)
+        if (row := view.row(key, revision)) is not None:
+            keys.put(keys.locate(key), key, row)
     return RangeReader(view, key, range_end, revision, keys, meter)
 
 
-def _step_count(keys: SortedKeys, start: bytes, left: int) -> int:
+def step_count(keys: SortedKeys, start: bytes, left: int) -> int:
     """Return how many of the *left* keys from *start* on one step reads."""
     return left if left <= 1 else keys.count_within(start, min(left, steps.ROWS_PER_STEP), steps.BYTES_PER_STEP)

@@ -30,7 +30,7 @@ from actcd.core.mvcc.upkeep.compaction import Compaction
 from actcd.core.mvcc.view import View
 from actcd.core.mvcc.write_buffer import WriteBuffer
 from actcd.core.mvcc.write_txn import Emptied, WriteTxn
-from actcd.core.steps import next_keys
+from actcd.core.steps import next_pairs
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -83,9 +83,9 @@ class Store:
         self.applied_index = applied_index
         self.applied_term = applied_term
         self.frozen: View | None = None
-        """The view that view() returns while the store itself is slow or impossible to read; None at other times."""
+        """The view that view() returns while the store itself is being replaced; None at other times."""
         self.emptied: list[Emptied] = []
-        """The ranges that the staged changes empty. The writer may compact them."""
+        """The ranges that large deletions have emptied, until the writer has compacted them."""
         self._sealed_index = applied_index
         self.staging.revision = self.revision
         self.staging.applied_index, self.staging.applied_term = applied_index, applied_term
@@ -105,6 +105,11 @@ class Store:
     def compact_revision(self) -> int:
         """The oldest revision that can be read; -1 before the first compaction."""
         return self.compaction.revision
+
+    @property
+    def has_many_deleted_rows(self) -> bool:
+        """Whether a scan of the written live rows may have to pass those of a large deletion without a pause."""
+        return self.staging.is_divided or bool(self.emptied)
 
     def transaction(self, leases: LeaseAttachments = _NO_LEASES) -> WriteTxn:
         """Return a transaction for one entry. Until its end(), the store must not be sealed."""
@@ -165,9 +170,10 @@ class Store:
         """Add up to *limit* keys to the key index. Return True when it is complete."""
         frontier = self.key_index.frontier
         if frontier is not None:
-            scan = self.staging.scan_keys(CURRENT + frontier, after(CURRENT))
-            keys = [at[1:] for at in next_keys(scan, limit)]
-            self.key_index.extend(keys, last=len(keys) < limit and next(scan, None) is None)
+            scan = self.staging.scan(CURRENT + frontier, after(CURRENT))
+            some = next_pairs(scan, limit)
+            is_last = len(some) < limit and next(scan, None) is None
+            self.key_index.extend([at[1:] for at, _ in some], [row for _, row in some], last=is_last)
         return self.key_index.frontier is None
 
     def begin_compaction(self, revision: int) -> None:

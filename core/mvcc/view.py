@@ -28,7 +28,7 @@ from actcd.core.mvcc.key_encoding import (
     revision_suffix,
     unescape,
 )
-from actcd.core.mvcc.range_reader import read_range
+from actcd.core.mvcc.range_reader import read_range, step_count
 from actcd.core.mvcc.record import POINTER_TAG, revision_of_row
 from actcd.core.steps import Meter, finish
 
@@ -59,6 +59,7 @@ class View:
 
     def checked(self, revision: int) -> int:
         """Return *revision*, or that of the view for 0 or less. Raises FutureRevision or Compacted."""
+        self.reader.key_index.reads.has_any = True
         if revision <= 0 or revision == self.revision:
             return self.revision
         if revision > self.revision:
@@ -84,7 +85,7 @@ class View:
     def row(self, key: bytes, revision: int) -> bytes | None:
         """Return the live row that *key* had at a checked *revision*, or None."""
         reader = self.reader
-        row = reader.get(CURRENT + key)
+        row = reader.live_row(key)
         if revision == reader.revision or (row is not None and revision_of_row(row)[0] <= revision):
             return row
         return self.replaced_row(key, revision, reader.finder())
@@ -137,6 +138,28 @@ class View:
         """Return (lease id, key) of every live key that has a lease."""
         return map(attached_parts, self.reader.scan_keys(b"a", b"b"))
 
+    def live_rows(self, key: bytes, range_end: bytes) -> Iterator[tuple[bytes, bytes]]:
+        """Yield the keys of [key, range_end) in order, with their rows at the reader's revision.
+
+        Unless the view is pinned by then, only keys that were yielded may change.
+        """
+        keys = self.reader.live_keys
+        if keys is None:
+            yield from _unprefixed(self.reader.scan(*bounds(CURRENT, key, range_end)))
+            return
+        left = keys.count_range(key, range_end)
+        while left:
+            keys = self.reader.live_keys  # hold() may have replaced the reader
+            assert keys is not None
+            count = step_count(keys, key, left)
+            names = keys.first(key, count, caches=False)
+            rows, key = keys.first_rows(key, count)
+            left -= count
+            for at in range(count):
+                row = rows[at] or self.reader.written_row(names[at])
+                assert row is not None, "the key index has a key without a live row"
+                yield names[at], row
+
     def versions_at(self, key: bytes, range_end: bytes, revision: int) -> Iterator[tuple[bytes, bytes]]:
         """Yield the keys of [key, range_end) that were live at *revision*, in order, with their live rows then.
 
@@ -144,8 +167,8 @@ class View:
         """
         replaced = self._replaced_at(key, range_end, revision)
         other, other_row = next(replaced, _NO_VERSION)
-        for at, row in self.reader.scan(*bounds(CURRENT, key, range_end)):
-            name, older_row = at[1:], b""
+        for name, row in self.live_rows(key, range_end):
+            older_row = b""
             while other is not None and other <= name:
                 if other == name and other_row:
                     older_row = other_row
@@ -159,7 +182,7 @@ class View:
 
     def last_change(self, key: bytes, revision: int) -> tuple[int, int, bool] | None:
         """Return the latest stored change of *key* up to *revision*: main, sub, and whether it is a tombstone."""
-        row = self.reader.get(CURRENT + key)
+        row = self.reader.live_row(key)
         if row is not None:
             main, sub = revision_of_row(row)
             if main <= revision and sub >= 0:

@@ -13,7 +13,7 @@ from __future__ import annotations
 from itertools import repeat
 from typing import TYPE_CHECKING, Final
 
-from actcd.core.mvcc.key_encoding import APPLIED_INDEX, APPLIED_TERM
+from actcd.core.mvcc.key_encoding import APPLIED_INDEX, APPLIED_TERM, CURRENT
 from actcd.core.mvcc.record import POINTER_SIZE_BYTES, RECORD_TAG, tagged, untagged
 from actcd.core.mvcc.record_parts import parts_of, sizes_of
 from actcd.core.mvcc.staged_rows import Generation
@@ -25,11 +25,6 @@ if TYPE_CHECKING:
     from actcd.core.mvcc.index.key_index import KeyIndex
     from actcd.core.mvcc.index.sorted_keys import SortedKeys
 
-RECENT_ROWS_MAX: Final = 50_000
-"""Maximum number of recently used live rows that are kept in memory. There are two such sets. A row needs some 100
-bytes."""
-BULK_KEYS_MIN: Final = 3000
-"""A batch with this many new keys is part of a bulk load, which does not read its rows again."""
 ROW_SIZE_BYTES: Final = 200
 """Approximate memory use of a staged row without its record."""
 
@@ -74,9 +69,15 @@ class LayeredReader:
                 return rows[key]
         return self._committed.get(key)
 
-    def get_current(self, key: bytes) -> bytes | None:
-        """Return the live row with this *key*, or None."""
-        return self.get(key)
+    def live_row(self, key: bytes) -> bytes | None:
+        """Return the live row of the user's *key*, or None."""
+        keys = self.key_index.covering(key)
+        row = b"" if keys is None else keys.row(key)
+        return None if row is None else row or self.written_row(key)
+
+    def written_row(self, key: bytes) -> bytes | None:
+        """Like live_row(), from the staged and committed rows instead of the key index."""
+        return self.get(CURRENT + key)
 
     def resolve(self, rows: list[bytes], *, may_stop: bool = False) -> list[bytes]:
         """Return the records that live *rows* refer to, in the form of responses."""
@@ -145,12 +146,7 @@ class LayeredReader:
         self, items: Iterator[tuple[bytes, bytes]], start: bytes, stop: bytes, reverse: bool
     ) -> Iterator[tuple[bytes, bytes]]:
         for layer in reversed(self._layers):
-            staged = layer.space(start)
-            keys = staged.between(start, stop)
-            if keys:
-                if reverse:
-                    keys.reverse()
-                items = merge_buffer(items, keys, staged.values_of(keys), reverse=reverse)
+            items = layer.space(start).over(items, start, stop, reverse)
         return items
 
     def scan_keys(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[bytes]:
@@ -168,24 +164,31 @@ class LayeredReader:
 
     def record_parts(self, start: bytes, stop: bytes, ignored: list[bytes]) -> Iterator[list[bytes]]:
         """Yield keys without their prefix and values alternately, of committed and then of staged records."""
-        staged_keys, added = self._staged_records(start, stop, ignored)
-        yield from self._committed.record_parts(start, stop, staged_keys)
+        boundary, left_out, added = self._staged_records(start, stop, ignored)
+        yield from self._committed.record_parts(start, boundary, left_out)
         yield from added
 
     def record_part_sizes(self, start: bytes, stop: bytes, ignored: list[bytes]) -> Iterator[list[int]]:
         """Yield the sizes of record_parts()."""
-        staged_keys, added = self._staged_records(start, stop, ignored)
-        yield from self._committed.record_part_sizes(start, stop, staged_keys)
+        boundary, left_out, added = self._staged_records(start, stop, ignored)
+        yield from self._committed.record_part_sizes(start, boundary, left_out)
         yield from map(sizes_of, added)
 
     def _staged_records(
         self, start: bytes, stop: bytes, ignored: list[bytes]
-    ) -> tuple[list[bytes], Iterator[list[bytes]]]:
-        """Return the keys to ignore among the committed records, and the parts of new ones, which follow these."""
-        staged = self._staged_between(start, stop)
-        staged.update(dict.fromkeys(ignored))
-        keys = sorted(staged)
-        return keys, parts_of([(at, kv) for at in keys if (kv := staged[at]) is not None], ())
+    ) -> tuple[bytes, list[bytes], Iterator[list[bytes]]]:
+        """Return where the staged records begin, the keys to ignore before that, and the parts from there on.
+
+        Records are added in ascending order, so all after the first staged one are staged, too.
+        """
+        boundary = stop
+        for layer in reversed(self._layers):
+            boundary = layer.records.first_present(start, boundary)
+        nothing: list[tuple[bytes, bytes]] = []
+        added = parts_of(self._with_staged(iter(nothing), boundary, stop, False), set(ignored))
+        removed = self._staged_between(start, boundary)
+        removed.update(dict.fromkeys(ignored))
+        return boundary, sorted(removed), added
 
     def pin(self) -> LayeredReader:
         """Return a reader that stays in the current state, and that any thread may use."""
@@ -230,9 +233,6 @@ class WriteBuffer(LayeredReader):
 
     __slots__ = (
         "_earlier",
-        "_older",
-        "_recent",
-        "_remembered",
         "_sealed",
         "_sealed_batch",
         "applied_index",
@@ -251,8 +251,6 @@ class WriteBuffer(LayeredReader):
         self.is_pinned = False
         self.backend = backend
         self.applied_index = self.applied_term = 0
-        self._recent: dict[bytes, bytes | None] = {}
-        self._older: dict[bytes, bytes | None] = {}
         self._earlier: list[Generation] = []
         """The generations of the same batch before *staged*, the newest first."""
         self._sealed: list[Generation] = []
@@ -261,15 +259,14 @@ class WriteBuffer(LayeredReader):
         self._begin()
 
     def _begin(self) -> None:
-        self.staged = Generation()
+        self.staged = Generation(self.backend.open_snapshots.newest)
         self._layers = [self.staged, *self._earlier, *self._sealed]
         self.records = self.staged.records.rows
         self.current = self.staged.current.rows
         self.history = self.staged.history.rows
-        self._note_remembered()
 
     def __len__(self) -> int:
-        return len(self.staged)
+        return len(self.staged) + sum(map(len, self._earlier)) if self._earlier else len(self.staged)
 
     @property
     def openings_count(self) -> int:
@@ -322,13 +319,14 @@ class WriteBuffer(LayeredReader):
             self.change(key, value)
 
     def divide(self) -> None:
-        """Continue the batch in a new generation. The caller stages a row next."""
+        """Continue the batch in a new generation."""
+        self.staged.close()
         self._earlier.insert(0, self.staged)
         self._begin()
 
     @property
     def is_divided(self) -> bool:
-        """Whether an unwritten batch has several generations. Scans then take long."""
+        """Whether an unwritten batch has several generations."""
         return bool(self._earlier) or len(self._sealed) > 1
 
     @property
@@ -353,18 +351,7 @@ class WriteBuffer(LayeredReader):
     def settle(self) -> list[Generation]:
         """Drop the sealed rows, which the backend contains now, and return them."""
         sealed, self._sealed = self._sealed, []
-        rows = sealed[0].current.rows
-        if (
-            len(sealed) == 1
-            and len(rows) - len(sealed[0].history.rows) < BULK_KEYS_MIN
-            and len(rows) <= RECENT_ROWS_MAX
-        ):
-            self._recent.update(rows)
-        else:
-            self._recent, self._older = {}, {}
         self._layers = [self.staged, *self._earlier]
-        self._note_remembered()
-        self._limit_recent()
         return sealed
 
     def progress(self) -> dict[bytes, bytes | None]:
@@ -380,57 +367,6 @@ class WriteBuffer(LayeredReader):
         newest.others.rows.update(self.progress())
         return LayeredReader(self.backend.snapshot(), [newest, *self._layers[1:]], self.revision, self.key_index.copy())
 
-    def get_current(self, key: bytes) -> bytes | None:
-        """Return the live row of *key*, or None. Recently used rows are not read again.
-
-        Most writes read the row that they replace, which the same client has often written just before.
-        """
-        for rows in self._remembered:
-            if key in rows:
-                return rows[key]
-        if key not in self._older and self.key_index.lacks(key[1:]):
-            # reading a missing row would take longer, and cause LevelDB to merge the tables that it searched
-            return None
-        return self._read_current(key)
-
-    def get_expected(self, key: bytes) -> bytes | None:
-        """Like get_current, for a key that should exist and is about to be deleted. The key index is not searched."""
-        for rows in self._remembered:
-            if key in rows:
-                return rows[key]
-        return self._older[key] if key in self._older else self.backend.get(key)
-
-    def take_current(self, key: bytes) -> bytes | None:
-        """Like get_current, for a key that is about to be put. It is also added to the key index."""
-        for rows in self._remembered:
-            if key in rows:
-                row = rows[key]
-                if row is None:
-                    self.key_index.created(key[1:])
-                return row
-        if key not in self._older and self.key_index.create(key[1:]):
-            return None
-        row = self._read_current(key)
-        if row is None:
-            self.key_index.created(key[1:])
-        return row
-
-    def _read_current(self, key: bytes) -> bytes | None:
-        row = self._older[key] if key in self._older else self.backend.get(key)
-        self._recent[key] = row
-        self._limit_recent()
-        return row
-
-    def _limit_recent(self) -> None:
-        if len(self._recent) > RECENT_ROWS_MAX:
-            # Drop the rows that were not used since the previous time.
-            self._older, self._recent = self._recent, {}
-            self._note_remembered()
-
-    def _note_remembered(self) -> None:
-        """List the sources of live rows before the backend, the newest first."""
-        self._remembered = [layer.current.rows for layer in self._layers] + [self._recent]
-
 
 def _size_bytes(generation: Generation) -> int:
     return generation.size_bytes + ROW_SIZE_BYTES * len(generation)
@@ -444,32 +380,3 @@ def _keys(items: Iterator[tuple[bytes, bytes]]) -> Iterator[bytes]:
 def _values(items: Iterator[tuple[bytes, bytes]]) -> Iterator[bytes]:
     for _, value in items:
         yield value
-
-
-def merge_buffer(
-    committed: Iterator[tuple[bytes, bytes]], keys: list[bytes], values: list[bytes | None], *, reverse: bool
-) -> Iterator[tuple[bytes, bytes]]:
-    """Yield the rows of *committed*, replaced by staged *keys* in the same order. None in *values* deletes a key.
-
-    They are two lists, because the garbage collector would visit each pair.
-    """
-    at = 0
-    end = len(keys)
-    for item in committed:
-        key = item[0]
-        while at < end and (keys[at] > key if reverse else keys[at] < key):
-            value = values[at]
-            if value is not None:
-                yield keys[at], value
-            at += 1
-        if at < end and keys[at] == key:
-            value = values[at]
-            at += 1
-            if value is not None:
-                yield key, value
-        else:
-            yield item
-    for rest in range(at, end):
-        value = values[rest]
-        if value is not None:
-            yield keys[rest], value

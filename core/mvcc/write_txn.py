@@ -9,14 +9,13 @@ If its keys' lease is known, it does not even read their records.
 
 from __future__ import annotations
 
-from itertools import islice
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from actcd.core import steps
 from actcd.core.mvcc.key_encoding import (
     CURRENT,
     TOMBSTONE,
     attached_key,
-    bounds,
     history_key,
     record_key,
 )
@@ -58,7 +57,6 @@ class Emptied(NamedTuple):
 
     start: bytes
     stop: bytes
-    rows_count: int
 
 
 class LargeDeletion(ManyEvents):
@@ -134,7 +132,7 @@ class WriteTxn:
 
     def get(self, key: bytes) -> bytes | None:
         """Return the encoded KeyValue of *key*, or None."""
-        row = self._staging.get_current(CURRENT + key)
+        row = self._staging.live_row(key)
         if row is None:
             return None
         kv = self._staging.live_kv(row)
@@ -147,8 +145,11 @@ class WriteTxn:
         A lease of 0 detaches the key from its lease.
         """
         staging = self._staging
-        live_key = CURRENT + key
-        row = staging.take_current(live_key)
+        keys = staging.key_index.covering(key)
+        position = (0, 0, 0, False) if keys is None else keys.locate(key)  # one search finds the row and replaces it
+        row = b"" if keys is None else keys.row_at(position)
+        if row is not None and not row:
+            row = staging.written_row(key)
         before: bytes | None = None
         create_revision = self._encoded_main
         version = 1
@@ -167,7 +168,10 @@ class WriteTxn:
         self.put_bytes += len(kv)
         at = record_key(self._main, self._count)
         staging.revision = self._main
-        staging.put_current(live_key, staging.put_record(at, kv))
+        new_row = staging.put_record(at, kv)
+        staging.put_current(CURRENT + key, new_row)
+        if keys is not None:
+            keys.put(position, key, new_row)
         if lease != old_lease:
             self._move(key, old_lease, lease)
         if self._large is None:
@@ -183,7 +187,7 @@ class WriteTxn:
 
         Without *prev_kv*, the KeyValues may be empty.
         """
-        rows = iter(self._live_rows(key, range_end))
+        rows = self.view().live_rows(key, range_end) if range_end else self._rows_of([[key]])
         deleted = self._delete_step(rows, None)
         is_long = self.meter.is_full
         yield deleted
@@ -191,11 +195,17 @@ class WriteTxn:
             lease = None if prev_kv or self._leases.may_have_keys(key, range_end) else 0
             while deleted := self._delete_step(rows, lease):
                 yield deleted
+                while self._extends_index():
+                    yield []
+
+    def delete(self, key: bytes) -> bool:
+        """Delete one key, and return whether it existed."""
+        return len(self._delete_step(self._rows_of([[key]]), None)) > 0
 
     def delete_attached(self, lease: int, keys: SortedKeys) -> Steps[None]:
         """Delete the *keys* of a *lease* in order."""
-        rows = self._rows_of(keys)
-        while self._delete_step(rows, lease):
+        rows = self._rows_of(keys.batches())
+        while self._extends_index() or self._delete_step(rows, lease):
             if self.meter.ends_step():
                 yield
 
@@ -208,31 +218,32 @@ class WriteTxn:
         if not self._count:
             return None
         self._store.revision = self._main
+        if self._divided_at:  # views copy the newest generation when they are pinned
+            self._staging.divide()
         large, keys = self._large, self._staging.live_keys
         if large is None:
             return make_tuple(RevisionEvents, (self._main, self._events))
         first, end = large.key_min, large.key_max + b"\x00"
         if self._divided_at and (keys is None or keys.count(first, end) <= _KEPT_PER_DELETED_MAX * self._count):
-            self._store.emptied.append(Emptied(CURRENT + first, CURRENT + end, self._count))
+            self._store.emptied.append(Emptied(CURRENT + first, CURRENT + end))
         return RevisionEvents(self._main, large)
 
-    def _live_rows(self, key: bytes, range_end: bytes) -> Iterable[tuple[bytes, bytes]]:
-        staging = self._staging
-        if not range_end:
-            row = staging.get_current(CURRENT + key)
-            return () if row is None else [(CURRENT + key, row)]
-        # The count ends the scan, which would otherwise continue through deleted keys after the last live one.
-        keys = staging.live_keys
-        count = None if keys is None else keys.count_range(key, range_end)
-        return () if count == 0 else islice(staging.scan(*bounds(CURRENT, key, range_end)), count)
+    def _extends_index(self) -> bool:
+        """Spend a step on the key index if this is a very large deletion, and return False once it is complete.
 
-    def _rows_of(self, keys: SortedKeys) -> Iterator[tuple[bytes, bytes]]:
-        for some in keys.batches():
-            for key in some:
-                live_key = CURRENT + key
-                row = self._staging.get_expected(live_key)
+        Without the index, its own construction and each list would have to pass all deleted rows.
+        """
+        if not self._divided_at or self._store.build_key_index_step(steps.ROWS_PER_STEP):
+            return False
+        self.meter.spend(steps.ROWS_PER_STEP)
+        return True
+
+    def _rows_of(self, batches: Iterable[list[bytes]]) -> Iterator[tuple[bytes, bytes]]:
+        for keys in batches:
+            for key in keys:
+                row = self._staging.live_row(key)
                 if row is not None:
-                    yield live_key, row
+                    yield key, row
 
     def _delete_step(self, rows: Iterator[tuple[bytes, bytes]], lease: int | None) -> list[bytes]:
         """Delete the next live *rows*, which are sorted, until the step is full. Return their KeyValues.
@@ -241,12 +252,12 @@ class WriteTxn:
         """
         keys: list[bytes] = []
         deleted: list[bytes] = []
-        for live_key, row in rows:
-            key, before, own_lease = live_key[1:], b"", lease
+        for key, row in rows:
+            before, own_lease = b"", lease
             if own_lease is None or self._large is None:
                 before = self._staging.live_kv(row)
                 _, _, own_lease = succession(before, key)
-            self._stage_deletion(live_key, key, row)
+            self._stage_deletion(key, row)
             self._move(key, own_lease, 0)
             keys.append(key)
             deleted.append(before)
@@ -258,7 +269,7 @@ class WriteTxn:
             self._keep_deletions(keys, deleted)
         return deleted
 
-    def _stage_deletion(self, live_key: bytes, key: bytes, row: bytes) -> None:
+    def _stage_deletion(self, key: bytes, row: bytes) -> None:
         staging, main, sub = self._staging, self._main, self._count
         if sub - self._divided_at >= KEYS_PER_GENERATION:  # growing or freeing a large dictionary keeps the GIL
             self._divided_at = sub
@@ -267,7 +278,7 @@ class WriteTxn:
         staging.revision = main
         staging.put_record(record_key(main, sub) + TOMBSTONE, encode_key_only(key))
         staging.put_history(history_key(key, main, sub), TOMBSTONE)
-        staging.put_current(live_key, None)
+        staging.put_current(CURRENT + key, None)
         self._store.key_index.churn.add(main)
         self._count += 1
 

@@ -5,10 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from actcd.core.mvcc.key_encoding import (
-    CURRENT,
     REVISION_SIZE_BYTES,
     TOMBSTONE,
-    bounds,
     history_bounds,
     history_revision,
     prefix_range,
@@ -35,12 +33,12 @@ def stored_versions(view: View, prefix: bytes) -> Iterator[list[Version]]:
 
 def _live(view: View, key: bytes, range_end: bytes) -> Iterator[list[Version]]:
     has_newer = view.reader.revision != view.revision
-    scan = view.reader.scan(*bounds(CURRENT, key, range_end))
+    scan = view.live_rows(key, range_end)
     while rows := next_pairs(scan):
         sizes = view.reader.kv_sizes([row for _, row in rows])
         yield [
-            (at[1:], 0 if has_newer and revision_of_row(row)[0] > view.revision else sizes[number])
-            for number, (at, row) in enumerate(rows)
+            (name, 0 if has_newer and revision_of_row(row)[0] > view.revision else sizes[number])
+            for number, (name, row) in enumerate(rows)
         ]
 
 
@@ -62,6 +60,6 @@ def _replaced(view: View, key: bytes, range_end: bytes) -> Iterator[list[Version
 
 def _is_live(view: View, key: bytes, at: bytes) -> bool:
     """Whether the history row *at* is that of the live version. The store's first layout has such rows."""
-    row = view.reader.get(CURRENT + key)
+    row = view.reader.live_row(key)
     main, sub = history_revision(at)
     return row is not None and revision_of_row(row) in {(main, sub), (main, -1)}

@@ -34,7 +34,7 @@ from actcd.actors.messages.disk_space import StoreSizeUpdate
 from actcd.actors.messages.lease import AppliedIndex
 from actcd.actors.messages.raft import Applied, ConfChangeApplied, Propose, SnapshotInstalled
 from actcd.actors.messages.serve import AuthUpdate, Completed, CompletionDeferred, Published
-from actcd.actors.messages.state_questions import CurrentRevision, PinnedView
+from actcd.actors.messages.state_questions import CurrentRevision, PinnedView, ScannableView
 from actcd.actors.messages.wal import SaveSnapshot
 from actcd.actors.messages.watch import RevisionsApplied
 from actcd.actors.messages.worker import Work
@@ -293,10 +293,9 @@ def test_a_snapshot_is_installed_after_the_entry_in_progress(machine, monkeypatc
 
 
 @pytest.mark.parametrize("earlier_write", [False, True])
-def test_a_very_large_deletion_is_written_before_it_is_published(machine, monkeypatch, earlier_write):
-    """Reads would take long in its staged rows, and in LevelDB's marks of the deleted ones."""
+def test_a_very_large_deletion_is_published_before_it_is_written(machine, monkeypatch, earlier_write):
+    """Only the check of all rows waits until the marks of the deleted ones are merged."""
     make_revisions_large(monkeypatch, events_count=1)
-    monkeypatch.setattr("actcd.actors.apply.store_writer.MARKS_PUBLISHED_MAX", 2)
     compacted = []
     monkeypatch.setattr(machine.backend, "compact", lambda *bounds: compacted.append(bounds))
     log = machine.log
@@ -304,34 +303,33 @@ def test_a_very_large_deletion_is_written_before_it_is_published(machine, monkey
     machine.apply(*[log.put(key) for key in (b"a", b"b", b"c")])
     if earlier_write:
         machine.tell(_WriteDue())
-    earlier = machine.writer.take()
     machine.apply(log.request(delete_range=DELETE_ALL)[0], log.put(b"d"))
-    for work in earlier:
-        machine.tell(Reply(work.token, work.job()))
-    assert machine.of(Published)[-1].view.count(b"a", b"z") == 3
-    [write] = machine.writer.take()
-    machine.tell(Reply(write.token, write.job()))
-    assert (Store.open(machine.backend).applied_index, compacted) == (4, [(b"ca", b"cc\x00")])
-    machine.write()
     assert [applied.index for applied in machine.of(Applied)] == [3, 4, 5]
     assert machine.of(Published)[-1].view.count(b"a", b"z") == 1
     keys = [event.key for told in machine.of(RevisionsApplied) for each in told.revisions for event in each.events]
-    assert b"".join(keys) == b"abcabcd"
+    assert (b"".join(keys), Store.open(machine.backend).applied_index) == (b"abcabcd", 0)
+    while not compacted:
+        assert ScannableView().answer(machine.applier) is None
+        machine.tell(_WriteDue())
+        [work] = machine.writer.take()
+        machine.tell(Reply(work.token, work.job()))
+    assert (Store.open(machine.backend).applied_index, compacted) == (5, [(b"ca", b"cc\x00")])
+    assert ScannableView().answer(machine.applier) is not None
 
 
-def test_a_large_deletion_and_later_writes_do_not_wait_for_the_merge_of_its_marks(machine, monkeypatch):
+def test_the_rows_of_a_large_deletion_are_freed_after_the_views_that_share_them(machine, monkeypatch):
     make_revisions_large(monkeypatch, events_count=1)
-    compacted = []
-    monkeypatch.setattr(machine.backend, "compact", lambda *bounds: compacted.append(bounds))
-    log = machine.log
+    log, store, writer = machine.log, machine.applier.store, machine.actor._writer
     machine.apply(*[log.put(key) for key in (b"a", b"b", b"c")])
-    machine.apply(log.request(delete_range=DELETE_ALL)[0], log.put(b"d"))
-    [write] = machine.writer.take()
-    machine.tell(Reply(write.token, write.job()))
-    assert ([applied.index for applied in machine.of(Applied)], compacted) == ([3, 4, 5], [])
+    views = [store.view().pin()]
     machine.write()
-    assert compacted == [(b"ca", b"cc\x00")]
-    assert Store.open(machine.backend).applied_index == 5
+    machine.apply(log.request(delete_range=DELETE_ALL)[0])
+    views.append(store.view().pin())
+    machine.write()
+    for count in (1, 0):
+        writer.tick()
+        assert len(writer._unfreed) == count
+        views.pop()
 
 
 @pytest.mark.parametrize(
@@ -711,19 +709,20 @@ def test_compaction_runs_in_steps_with_pauses(machine: Machine) -> None:
     assert len(left) > 2
 
 
-def test_a_compaction_waits_for_a_large_deletion_without_polling(machine, monkeypatch):
-    make_revisions_large(monkeypatch, events_count=3)
+@pytest.mark.parametrize("client", ["none", "reader", "writer"])
+def test_a_compaction_pauses_only_for_clients(machine, monkeypatch, client):
+    monkeypatch.setattr("actcd.actors.apply.background_compaction.SKIPPED_PAUSE_S_MAX", PAUSE_S)
     log, store, later = machine.log, machine.applier.store, machine.dispatcher.later
-    machine.apply(*[log.put(b"a%02d" % (number % 20)) for number in range(40)])
-    machine.apply(log.request(compaction=CompactionRequest(revision=41))[0], log.request(delete_range=DELETE_ALL)[0])
-    for _ in range(3):
-        later.advance(GATHER_S + PAUSE_S)
+    machine.apply(*[log.put(b"a") for _ in range(20)])
+    machine.apply(log.request(compaction=CompactionRequest(revision=21))[0])
+    for _ in range(4):
+        if client == "reader":
+            store.view().pin().get(b"a")
+        elif client == "writer":
+            machine.apply(log.put(b"b"))
+        later.advance(PAUSE_S)
         machine.dispatcher.run()
-    assert store.frozen is not None
-    assert not later
-    for _ in range(100):
-        machine.write()
-    assert not store.compaction.running
+    assert store.compaction.running == (client != "none")
 
 
 def test_watchers_know_of_a_compaction_before_it_removes_anything(machine, monkeypatch):

@@ -15,7 +15,6 @@ from actcd.core.mvcc.backend import JobCancelled, MemoryBackend
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.hashing import hash_kv
 from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
-from actcd.core.mvcc.write_buffer import BULK_KEYS_MIN
 from actcd.core.steps import finish
 from actcd.storage import leveldb
 from actcd.storage.bbolt.export import Export, export
@@ -379,17 +378,6 @@ def test_a_streamed_snapshot_equals_the_written_one(tmp_path, monkeypatch):
     assert len(data) == streamed.size_bytes
     assert pair.backend.open_snapshots.count == 0
     pair.backend.close()
-
-
-def test_a_key_that_changes_during_a_bulk_load_is_read_as_changed():
-    store = Store.open(MemoryBackend())
-    for keys in ([b"hot"], [b"hot", *(b"%d" % number for number in range(BULK_KEYS_MIN))]):
-        transaction = store.transaction()
-        for key in keys:
-            transaction.put(key, b"%d" % len(keys))
-        transaction.end()
-        store.flush()
-    assert store.transaction().get(b"hot") == store.view().get(b"hot")
 
 
 def test_cached_records_do_not_outlive_the_store(tmp_path):

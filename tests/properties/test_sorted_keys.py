@@ -42,6 +42,27 @@ def test_ranges_are_those_of_a_sorted_set(shape):
         assert keys.first(b"", len(model) + 1) == sorted(model)
 
 
+@pytest.mark.parametrize("shape", SHAPES)
+def test_each_copy_keeps_the_rows_of_its_keys(shape):
+    """Rows that do not fit a slot are empty."""
+    random, sets = Random(1), [(SortedKeys(has_rows=True), {})]
+    for _ in range(25):
+        keys, model = random.choice(sets[-2:])
+        for key in [SHAPES[shape](random) for _ in range(200)] + random.sample(list(model), len(model) // 20):
+            assert keys.row(key) == model.get(key)
+            row = random.randbytes(random.choice([19, 31, 32]))
+            keys.put(keys.locate(key), key, row)
+            model[key] = row if len(row) < 32 else b""
+        sets.append((keys.copy(), model.copy()))
+        removed = sorted(model)[random.randrange(len(model)) :][: random.choice([1, 300])]
+        keys.remove_all(removed)
+        for key in removed:
+            del model[key]
+    for keys, model in sets:
+        some, start = keys.first_rows(b"", 150)
+        assert some + keys.first_rows(start, len(model))[0] == [model[key] for key in sorted(model)]
+
+
 @pytest.mark.parametrize("shape", ["short", "zeros and prefixes", "paths"])
 def test_halves_are_as_small_as_packed_blocks(shape):
     random = Random(1)

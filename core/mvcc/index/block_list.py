@@ -13,6 +13,7 @@ from actcd.core.mvcc.index.key_block import (
     with_key,
     without_keys,
 )
+from actcd.core.mvcc.index.row_block import SLOT_BYTES
 
 
 def total(counts: list[int], first: int, end: int) -> int:
@@ -26,9 +27,11 @@ def total(counts: list[int], first: int, end: int) -> int:
 class BlockList:
     """Holds the keys from its start up to that of the next block list."""
 
-    __slots__ = ("_starts", "blocks", "counts", "owner")
+    __slots__ = ("_are_shared", "_starts", "blocks", "counts", "owner", "rows")
 
-    def __init__(self, starts: Block, blocks: list[Block], counts: list[int], owner: object) -> None:
+    def __init__(
+        self, starts: Block, blocks: list[Block], counts: list[int], rows: list[bytearray], owner: object
+    ) -> None:
         self.owner = owner
         """Identifies the only set that may change this block list."""
         self._starts = starts
@@ -37,13 +40,23 @@ class BlockList:
         """Only the first may be empty."""
         self.counts = counts
         """The number of keys in each block."""
+        self.rows = rows
+        """The rows of each block (core/mvcc/index/row_block.py). The list is empty in a set without rows."""
+        self._are_shared = [True] * len(rows)
+        """For each block, whether another block list may have the same array of rows."""
 
     @property
     def start(self) -> bytes:
         return key_at(self._starts, 0)
 
     def copy(self, owner: object) -> BlockList:
-        return BlockList(self._starts, self.blocks.copy(), self.counts.copy(), owner)
+        return BlockList(self._starts, self.blocks.copy(), self.counts.copy(), self.rows.copy(), owner)
+
+    def own_rows(self, at: int) -> bytearray:
+        """Return the rows of a block in an array that no other block list has. Only such an array may be changed."""
+        if self._are_shared[at]:
+            self.rows[at], self._are_shared[at] = self.rows[at].copy(), False
+        return self.rows[at]
 
     def find(self, key: bytes) -> tuple[int, int, bool]:
         """Return the index of the block for *key*, the key's place in that block, and whether it is present."""
@@ -70,16 +83,21 @@ class BlockList:
             count = 1
         self.blocks[at] = without_keys(self.blocks[at], place, count)
         self.counts[at] -= count
+        if self.rows:
+            del self.own_rows(at)[place * SLOT_BYTES : (place + count) * SLOT_BYTES]
         if at and not self.counts[at]:
             self._starts = without_keys(self._starts, at, 1)
             del self.blocks[at]
             del self.counts[at]
+            del self.rows[at : at + 1], self._are_shared[at : at + 1]
         return count
 
     def replace(self, at: int, blocks: list[Block]) -> list[BlockList]:
-        """Replace a block by one or more. Return the block lists that take the place of this one."""
+        """Replace a block by one or more, whose rows it has already. Return the block lists that replace this one."""
         self.blocks[at : at + 1] = blocks
         self.counts[at : at + 1] = [count_of(block) for block in blocks]
+        if self.rows:
+            self._divide_rows(at, len(blocks))
         added = [separator(blocks[number - 1], blocks[number]) for number in range(1, len(blocks))]
         if len(added) == 1:
             packed = with_key(self._starts, at + 1, added[0])
@@ -93,5 +111,16 @@ class BlockList:
         end = 0
         for block in packed:
             first, end = end, end + count_of(block)
-            block_lists.append(BlockList(block, self.blocks[first:end], self.counts[first:end], self.owner))
+            counts, rows = self.counts[first:end], self.rows[first:end]
+            block_lists.append(BlockList(block, self.blocks[first:end], counts, rows, self.owner))
         return block_lists
+
+    def _divide_rows(self, at: int, blocks_count: int) -> None:
+        rows, end = self.rows[at], 0
+        divided: list[bytearray] = []
+        for count in self.counts[at : at + blocks_count]:
+            first, end = end, end + count * SLOT_BYTES
+            divided.append(rows[first:end])
+        assert end == len(rows), (end, len(rows))
+        self.rows[at : at + 1] = divided
+        self._are_shared[at : at + 1] = [False] * blocks_count

@@ -49,9 +49,13 @@ def pack(keys: list[bytes]) -> list[Block]:
 
 
 def unpack(block: Block) -> list[bytes]:
+    return keys_between(block, 0, count_of(block))
+
+
+def keys_between(block: Block, first: int, end: int) -> list[bytes]:
     start, size = _slots_start(block), _slot_size(block)
     prefix = block[_HEADER_SIZE_BYTES:start]
-    return [prefix + _rest(block, at, size) for at in range(start, len(block), size)]
+    return [prefix + _rest(block, start + place * size, size) for place in range(first, end)]
 
 
 def count_of(block: Block) -> int:
@@ -120,7 +124,7 @@ def _part(block: Block, first: int, end: int) -> list[Block]:
     start, size = _slots_start(block), _slot_size(block)
     slots = bytearray(block[start + first * size : start + end * size])
     if _UNPADDED & 0xFF not in slots[size - 1 :: size]:  # the longest keys are elsewhere
-        return pack(unpack(block)[first:end])
+        return pack(keys_between(block, first, end))
     prefix = _common_prefix(key_at(block, first), key_at(block, end - 1))
     for _ in range(_HEADER_SIZE_BYTES + len(prefix) - start):
         del slots[::size]

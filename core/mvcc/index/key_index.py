@@ -1,4 +1,4 @@
-"""What the store knows about its keys in memory: the live keys, and shortcuts into their past.
+"""What the store knows about its keys in memory: the live keys with their rows, and shortcuts into their past.
 
 The set of live keys is built in small steps between requests, in ascending order. At any time, it contains exactly the
 live keys below the frontier, so changes beyond it are left to later steps. Belongs to the store's thread.
@@ -22,17 +22,37 @@ KEY_RECORDS_MAX: Final = 100_000
 repeatedly."""
 
 
+class Reads:
+    """Whether keys were read. All views of a store share it, on any threads."""
+
+    __slots__ = ("has_any",)
+
+    def __init__(self) -> None:
+        self.has_any = False
+
+
 class KeyIndex:
     """The live keys up to *frontier*. The index is complete when *frontier* is None."""
 
-    __slots__ = ("_idle_count", "_is_shared", "_keys", "_records", "churn", "frontier", "past_keys", "predecessors")
+    __slots__ = (
+        "_idle_count",
+        "_is_shared",
+        "_keys",
+        "_records",
+        "churn",
+        "frontier",
+        "past_keys",
+        "predecessors",
+        "reads",
+    )
 
     def __init__(self, revision: int = 0) -> None:
         """*revision* is that of the store at the start."""
-        self._keys = SortedKeys()
+        self._keys = SortedKeys(has_rows=True)
         self.churn = Churn(revision)
         self.past_keys = PastKeys()
         self.predecessors = Predecessors()
+        self.reads = Reads()
         self._records: dict[bytes, bytes] = {}
         self._is_shared = False
         """Whether copies use the same records, which is right only until a key changes."""
@@ -64,24 +84,20 @@ class KeyIndex:
             copied._keys, copied.frontier = self._keys.copy(), None
         copied.churn, copied.predecessors = self.churn.copy(), self.predecessors.copy()
         copied.past_keys, copied._records, self._is_shared = self.past_keys, self._records, True
+        copied.reads = self.reads
         return copied
 
-    def extend(self, keys: Sequence[bytes], *, last: bool) -> None:
-        """Add the next live keys in ascending order from the frontier. *last*: there are no more."""
-        self._keys.extend(keys)
+    def extend(self, keys: Sequence[bytes], rows: Sequence[bytes], *, last: bool) -> None:
+        """Add the next live keys and their *rows* in ascending order from the frontier. *last*: there are no more."""
+        self._keys.extend(keys, rows)
         if last:
             self.frontier = None
         elif keys:
             self.frontier = keys[-1] + b"\x00"
 
-    def created(self, key: bytes) -> None:
-        """Add a key that did not exist before."""
-        if self.frontier is None or key < self.frontier:
-            self._keys.add(key)
-
-    def create(self, key: bytes) -> bool:
-        """Add a live *key*. Return True only if it is certain that it did not exist before."""
-        return (self.frontier is None or key < self.frontier) and self._keys.add(key)
+    def covering(self, key: bytes) -> SortedKeys | None:
+        """Return the live keys, unless *key* is beyond the frontier."""
+        return self._keys if self.frontier is None or key < self.frontier else None
 
     def changed(self, key: bytes) -> None:
         """Record that a live key has a new record."""
@@ -95,10 +111,6 @@ class KeyIndex:
         for key in keys:
             self.changed(key)
         self._keys.remove_all(keys if self.frontier is None else keys[: bisect_left(keys, self.frontier)])
-
-    def lacks(self, key: bytes) -> bool:
-        """Whether it is certain that *key* is not live."""
-        return (self.frontier is None or key < self.frontier) and key not in self._keys
 
     def forget(self, revision: int) -> None:
         """Drop what is known about the changes up to the compacted *revision*."""

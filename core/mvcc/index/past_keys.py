@@ -3,6 +3,8 @@
 It is a copy of the live keys in which the creations and deletions since then are undone. If there are more such changes
 than the range has keys, the range is scanned instead. The result is kept for a while, so that each further page of a
 list costs only as much as the page.
+
+Each row of the result is empty, or was live at that revision or later. So it is the right one unless it is newer.
 """
 
 from __future__ import annotations
@@ -10,14 +12,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.index.sorted_keys import SortedKeys
-from actcd.core.mvcc.key_encoding import CURRENT, FROM_KEY, bounds, record_start
+from actcd.core.mvcc.key_encoding import FROM_KEY, record_start
 from actcd.core.mvcc.record import key_of, succession
 from actcd.core.mvcc.record_parts import is_tombstone
 from actcd.core.steps import next_pairs, size_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from actcd.core.mvcc.view import View
     from actcd.core.steps import Meter, Steps
 
@@ -103,19 +103,12 @@ def _undo(keys: SortedKeys, parts: list[bytes], key: bytes, stop: bytes | None) 
 
 
 def _scanned(view: View, key: bytes, range_end: bytes, revision: int, meter: Meter) -> Steps[SortedKeys]:
-    keys = SortedKeys()
-    if revision == view.reader.revision:
-        versions = _unprefixed(view.reader.scan(*bounds(CURRENT, key, range_end)))
-    else:
-        versions = view.versions_at(key, range_end, revision)
+    keys = SortedKeys(has_rows=True)
+    is_newest = revision == view.reader.revision
+    versions = view.live_rows(key, range_end) if is_newest else view.versions_at(key, range_end, revision)
     while some := next_pairs(versions):
-        keys.extend([name for name, row in some if row])
+        keys.extend([name for name, row in some if row], [row for _, row in some if row])
         meter.spend(len(some), size_of([name for name, _ in some]))
         if meter.ends_step():
             yield
     return keys
-
-
-def _unprefixed(rows: Iterator[tuple[bytes, bytes]]) -> Iterator[tuple[bytes, bytes]]:
-    for at, row in rows:
-        yield at[1:], row

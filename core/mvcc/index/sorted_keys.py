@@ -1,11 +1,11 @@
-"""A sorted set of keys, for millions of live keys in memory.
+"""A sorted set of keys, optionally with a live row for each, for millions of live keys in memory.
 
 It is a tree of three levels: block lists (core/mvcc/index/block_list.py), their blocks, and the keys packed
 in these. With fewer levels, a search would spend most of its time on cache misses. A single search both finds and
 inserts a key. A range is counted by the sizes of the block lists and blocks between its ends.
 
-Blocks never change, and a block list that copies share is copied before its first change. So a copy of the set is
-cheap.
+Blocks never change, and block lists and rows that copies share are copied before their first change. So a copy of the
+set is cheap.
 """
 
 from __future__ import annotations
@@ -14,7 +14,8 @@ from bisect import bisect_right
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.index.block_list import BlockList, total
-from actcd.core.mvcc.index.key_block import EMPTY, Block, key_at, pack, unpack, with_key
+from actcd.core.mvcc.index.key_block import EMPTY, Block, key_at, keys_between, pack, unpack, with_key
+from actcd.core.mvcc.index.row_block import append_rows, insert_row, row_at, rows_between, set_row
 from actcd.core.mvcc.key_encoding import FROM_KEY
 
 if TYPE_CHECKING:
@@ -25,15 +26,18 @@ UNPACKED_MAX: Final = 1024
 
 _FIRST_START: Final = pack([b""])[0]
 
+Position = tuple[int, int, int, bool]
+"""The block list, block and place where a key belongs, and whether it is present. Valid until the set changes."""
+
 
 class SortedKeys:
-    """A sorted set of keys."""
+    """A sorted set of keys. With *has_rows*, each has a row. An empty row stands for one that is not known here."""
 
     __slots__ = ("_block_lists", "_count", "_counts", "_owner", "_starts", "_unpacked")
 
-    def __init__(self) -> None:
+    def __init__(self, *, has_rows: bool = False) -> None:
         self._owner = object()
-        self._block_lists = [BlockList(_FIRST_START, [EMPTY], [0], self._owner)]
+        self._block_lists = [BlockList(_FIRST_START, [EMPTY], [0], [bytearray()] if has_rows else [], self._owner)]
         """Only the first may be empty."""
         self._starts = [b""]
         """The start of each block list."""
@@ -47,15 +51,37 @@ class SortedKeys:
     def __contains__(self, key: bytes) -> bool:
         return self._block_lists[self._block_list_for(key)].find(key)[2]
 
-    def add(self, key: bytes) -> bool:
-        """Add *key*. Return False if it was present."""
+    def locate(self, key: bytes) -> Position:
         number = self._block_list_for(key)
-        block_list = self._block_lists[number]
-        at, place, found = block_list.find(key)
-        if found:
+        at, place, found = self._block_lists[number].find(key)
+        return number, at, place, found
+
+    def row(self, key: bytes) -> bytes | None:
+        """Return the row of *key*, or None if the key is missing."""
+        return self.row_at(self.locate(key))
+
+    def row_at(self, position: Position) -> bytes | None:
+        number, at, place, found = position
+        return row_at(self._block_lists[number].rows[at], place) if found else None
+
+    def add(self, key: bytes) -> bool:
+        """Add *key* with an empty row. Return False if it was present."""
+        position = self.locate(key)
+        if position[3]:
             return False
-        self._count += 1
+        self.put(position, key, b"")
+        return True
+
+    def put(self, position: Position, key: bytes, row: bytes) -> None:
+        """Set the *row* of the *key* at *position*, and add the key if it is missing."""
+        number, at, place, found = position
         block_list = self._own(number)
+        if found:
+            set_row(block_list.own_rows(at), place, row)
+            return
+        if block_list.rows:
+            insert_row(block_list.own_rows(at), place, row)
+        self._count += 1
         blocks = with_key(block_list.blocks[at], place, key)
         if len(blocks) == 1:
             block_list.blocks[at] = blocks[0]
@@ -63,13 +89,14 @@ class SortedKeys:
             self._counts[number] += 1
         else:
             self._replace(number, block_list.replace(at, blocks))
-        return True
 
-    def extend(self, keys: Sequence[bytes]) -> None:
-        """Add *keys*, which are sorted and greater than all present ones."""
+    def extend(self, keys: Sequence[bytes], rows: Sequence[bytes] = ()) -> None:
+        """Add *keys*, which are sorted and greater than all present ones. A set with rows needs their *rows*."""
         if keys:
             self._count += len(keys)
             block_list = self._own(len(self._block_lists) - 1)
+            if block_list.rows:
+                append_rows(block_list.own_rows(-1), rows)
             blocks = pack([*unpack(block_list.blocks[-1]), *keys])
             self._replace(len(self._block_lists) - 1, block_list.replace(len(block_list.blocks) - 1, blocks))
 
@@ -106,23 +133,39 @@ class SortedKeys:
             return int(key in self)
         return self.count(key, None if range_end == FROM_KEY else range_end)
 
-    def first(self, start: bytes, count: int) -> list[bytes]:
-        """Return the first *count* keys from *start* on."""
-        number = self._block_list_for(start)
-        at, place, _ = self._block_lists[number].find(start)
+    def first(self, start: bytes, count: int, *, caches: bool = True) -> list[bytes]:
+        """Return the first *count* keys from *start* on. With *caches*, the next call for them is faster."""
         found: list[bytes] = []
-        while len(found) < count and number < len(self._block_lists):
-            blocks = self._block_lists[number].blocks
-            found += self._keys_of(blocks[at])[place : place + count - len(found)]
-            at, place = at + 1, 0
-            if at == len(blocks):
-                number, at = number + 1, 0
+        for block_list, at, first, end in self._spans(start, count):
+            block = block_list.blocks[at]
+            found += self._keys_of(block)[first:end] if caches else keys_between(block, first, end)
         return found
+
+    def first_rows(self, start: bytes, count: int) -> tuple[list[bytes], bytes]:
+        """Return the rows of the first *count* keys from *start* on, and the start for the next call."""
+        found: list[bytes] = []
+        for block_list, at, first, end in self._spans(start, count):
+            found += rows_between(block_list.rows[at], first, end)
+            start = key_at(block_list.blocks[at], end - 1) + b"\x00"
+        return found, start
+
+    def _spans(self, start: bytes, count: int) -> list[tuple[BlockList, int, int, int]]:
+        """Return the blocks with the first *count* keys from *start* on, each with the places that bound them."""
+        number, at, place, _ = self.locate(start)
+        spans: list[tuple[BlockList, int, int, int]] = []
+        while count > 0 and number < len(self._block_lists):
+            block_list = self._block_lists[number]
+            end = min(place + count, block_list.counts[at])
+            if place < end:
+                spans.append((block_list, at, place, end))
+            count, at, place = count - (end - place), at + 1, 0
+            if at == len(block_list.blocks):
+                number, at = number + 1, 0
+        return spans
 
     def count_within(self, start: bytes, count_max: int, size_bytes: int) -> int:
         """Return about how many keys from *start* on have *size_bytes* together, from 1 to *count_max*."""
-        number = self._block_list_for(start)
-        at, place, _ = self._block_lists[number].find(start)
+        number, at, place, _ = self.locate(start)
         count = 0
         while count < count_max and number < len(self._block_lists):
             block_list = self._block_lists[number]

@@ -1,9 +1,9 @@
 """Check that the data derived from the records is consistent with them.
 
 HashKV, with which members are compared, covers only the records. But reads are served from derived data: histories,
-live rows, attachments to leases. So two members with equal hashes have the same data only if each of them also passes
-this check. It compares keys, revisions and leases, but not values, which would need a lookup each. It reads the whole
-pinned view, in steps.
+live rows, attachments to leases, and the key index in memory. So two members with equal hashes have the same data only
+if each of them also passes this check. It compares keys, revisions and leases, but not values, which would need a
+lookup each. It reads the whole pinned view, in steps.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from actcd.core.mvcc.key_encoding import (
     unescape,
 )
 from actcd.core.mvcc.record import key_of, mod_revision_of, revision_of_row, succession
-from actcd.core.steps import Meter, next_keys
+from actcd.core.steps import Meter, next_keys, next_pairs
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -37,12 +37,35 @@ if TYPE_CHECKING:
     from actcd.core.mvcc.write_buffer import LayeredReader
     from actcd.core.steps import Steps
 
+_WRONG_INDEX = "its index of keys differs from its files"
 _ROWS_PER_KEY = 4
 """Checking a key takes about as long as reading this many rows."""
 
 
 def check_integrity_steps(view: View) -> Steps[str]:
     """Return the first inconsistency in the derived data of *view*, or "". The text contains no keys."""
+    fault = yield from _check_rows(view)
+    return fault or (yield from _check_index(view.reader))
+
+
+def _check_index(reader: LayeredReader) -> Steps[str]:
+    """Compare the key index, if it is complete, with the live rows of the files."""
+    keys = reader.live_keys
+    if keys is None:
+        return ""
+    written, start, count = reader.scan(CURRENT, after(CURRENT)), b"", 0
+    while some := next_pairs(written):
+        names = keys.first(start, len(some), caches=False)
+        rows, start = keys.first_rows(start, len(some))
+        for name, row, (at, written_row) in zip(names, rows, some, strict=False):
+            if name != at[1:] or (row and row != written_row):
+                return _WRONG_INDEX
+        count += len(some)
+        yield
+    return "" if count == len(keys) else _WRONG_INDEX
+
+
+def _check_rows(view: View) -> Steps[str]:
     meter = Meter()
     reader = view.reader
     # Records and histories are in different orders, so their sums are compared instead of the items.

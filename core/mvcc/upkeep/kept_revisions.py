@@ -9,7 +9,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.key_encoding import (
-    CURRENT,
     FROM_KEY,
     HISTORY,
     RECORDS,
@@ -114,7 +113,7 @@ def from_live_rows(view: View, revision: int, last: int) -> Steps[KeptRevisions]
 def live_rows(view: View, revision: int, meter: Meter) -> Iterator[bytes]:
     """Return the rows of the keys that are live at *revision*, some of them repeatedly, and empty ones for pauses."""
     if revision == view.reader.revision:
-        return _metered(view.reader.scan(CURRENT, after(CURRENT)), meter)
+        return _metered(view.live_rows(b"", FROM_KEY), meter)
     return _earlier_rows(view, revision, meter)
 
 
@@ -124,7 +123,7 @@ def _earlier_rows(view: View, revision: int, meter: Meter) -> Iterator[bytes]:
             yield from _metered(view.versions_at(b"", FROM_KEY, revision), meter)
             return
         yield b""
-    for row in _metered(view.reader.scan(CURRENT, after(CURRENT)), meter):
+    for row in _metered(view.live_rows(b"", FROM_KEY), meter):
         yield row if revision_of_row(row)[0] <= revision else b""
     for main, sub in _replaced_since(view, revision, meter):
         yield POINTER_TAG + record_key(main, sub) if main else b""

@@ -47,7 +47,6 @@ class Reads:
         for name, value in {
             "core.steps.ROWS_PER_STEP": 16,
             "core.steps.BYTES_PER_STEP": 16 << 10,
-            "core.mvcc.range_reader.LOOKED_UP_MAX": 2,
             "core.mvcc.watch.event.EVENTS_AT_A_TIME": 16,
             "core.mvcc.watch.event.EVENT_BYTES_AT_A_TIME": 16 << 10,
             "storage.records.reader.READ_SIZE_BYTES_MAX": 2048,

@@ -387,9 +387,13 @@ def test_a_read_only_transaction_reads_a_view(fixture: Fixture) -> None:
 
 
 class SteppingBackend(MemoryBackend):
-    """Counts the steps of its scans."""
+    """Counts the steps of its scans, and its lookups."""
 
     steps_count = 0
+
+    def get(self, key):
+        self.steps_count += 1
+        return super().get(key)
 
     def scan_values(self, start: bytes, stop: bytes) -> Iterator[bytes]:
         return self._stepping(super().scan_values(start, stop))
@@ -406,9 +410,8 @@ class SteppingBackend(MemoryBackend):
             yield item
 
 
-def test_a_scan_stops_at_the_last_live_key(monkeypatch) -> None:
-    """Behind it there may be 100,000 deleted records. LevelDB would need a quarter of a second to skip them."""
-    monkeypatch.setattr("actcd.core.mvcc.range_reader.LOOKED_UP_MAX", 0)
+def test_gets_pages_overwrites_and_deletions_read_no_live_row_of_the_backend() -> None:
+    """There may be 100,000 deleted rows. LevelDB would need a quarter of a second to skip them."""
     backend = SteppingBackend()
     fixture = Fixture(backend)
     for key in (b"a", b"b", b"c"):
@@ -419,14 +422,14 @@ def test_a_scan_stops_at_the_last_live_key(monkeypatch) -> None:
     backend.steps_count = 0
     found = fixture.range(RangeRequest(key=b"a", range_end=b"z"))
     assert [kv.key for kv in found.kvs] == [b"a", b"b"]
-    assert backend.steps_count == 2
+    assert fixture.range(RangeRequest(key=b"a")).count == 1
+    fixture.put(b"a")
     assert fixture.range(RangeRequest(key=b"a", range_end=b"z", limit=1)).count == 2
-    assert backend.steps_count == 3
     assert fixture.range(RangeRequest(key=b"c", range_end=b"z")).count == 0
     assert DeleteRangeResponse.FromString(finish(fixture.kv.delete_range(b"c", b"z"))).deleted == 0
-    assert backend.steps_count == 3
+    assert backend.steps_count == 0
     assert DeleteRangeResponse.FromString(finish(fixture.kv.delete_range(b"a", b"z"))).deleted == 2
-    assert backend.steps_count == 5
+    assert backend.steps_count == 0
 
 
 def test_attributes_of_listed_keys_are_cached() -> None:
