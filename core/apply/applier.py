@@ -26,7 +26,7 @@ from actcd.core.apply.foreign_entry import decode_like_go, flatten
 from actcd.core.apply.kv import KvExecutor
 from actcd.core.apply.lease_moves import LeaseMoves
 from actcd.core.apply.membership import MembershipApplier
-from actcd.core.apply.operations import Txn
+from actcd.core.apply.operations import Delete, Txn
 from actcd.core.apply.v2_request import v2_request
 from actcd.core.errors import EtcdError, LeaseExists, NoSpace, without_traceback
 from actcd.core.lease.lease_events import Checkpointed, Granted, Promote, Revoked
@@ -304,12 +304,15 @@ class Applier:
             self._effects.outcomes.append((request_id, outcome))
         return None
 
-    def _apply_plain(self, entry: Entry, request: Put | Txn, request_id: RequestId) -> Steps[None] | None:
+    def _apply_plain(self, entry: Entry, request: Put | Delete | Txn, request_id: RequestId) -> Steps[None] | None:
         if isinstance(request, Txn):
             return self._run(entry, request_id, self._kv.txn(request))
         outcome: bytes | EtcdError
         try:
-            outcome = self._kv.put(request.key, request.value, request.lease)
+            if isinstance(request, Delete):
+                outcome = self._kv.delete(request.key)
+            else:
+                outcome = self._kv.put(request.key, request.value, request.lease)
         except EtcdError as error:
             outcome = without_traceback(error)
         self._effects.outcomes.append((request_id, outcome))

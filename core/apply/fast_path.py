@@ -1,7 +1,8 @@
 """Decode the most common requests without protobuf.
 
-A plain put has a key, a value and optionally a lease. A plain transaction compares, puts and gets single keys; it has
-at least one put, and no two puts of a key in a branch. A plain get has only a key, and may be serializable.
+A plain put has a key, a value and optionally a lease. A plain transaction compares, puts and gets single keys, and
+reads ranges with a small limit and an order, as locks do. It has at least one put, and no two puts of a key in a
+branch. A plain deletion has only a key, and so has a plain get, which may be serializable.
 
 Each write is decoded twice, when it is received and when it is applied, and creating protobuf's objects takes longer
 than everything else that is done with them. The functions return None for any other request, even if it is only encoded
@@ -12,10 +13,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from actcd.core.apply.operations import Put, Txn
+from actcd.core.apply.operations import Delete, Put, Txn
 from actcd.core.types import RequestId
 from actcd.core.wire import tags
 from actcd.core.wire.varint import read_varint, signed
+from actcd.proto.rpc_pb2 import RangeRequest
 
 if TYPE_CHECKING:
     from actcd.core.apply.operations import Comparison, Operation
@@ -23,6 +25,8 @@ if TYPE_CHECKING:
 _SERIALIZABLE: Final = tags.RANGE_SERIALIZABLE + b"\x01"
 _RESULTS_COUNT: Final = 4
 _OF_VALUE: Final = 3
+_SORT_ORDERS_COUNT: Final = 3
+_SORT_TARGETS_COUNT: Final = 5
 
 ITEMS_MAX: Final = 512
 """Maximum number of compares and operations in a plain transaction. Larger ones may be rejected for their size before
@@ -48,6 +52,14 @@ def parse_put(data: bytes, at: int, end: int) -> Put | None:
         return None
 
 
+def parse_delete(data: bytes, at: int, end: int) -> Delete | None:
+    """Return the DeleteRangeRequest in ``data[at:end]`` if it is a plain one."""
+    try:
+        return _delete(data, at, end)
+    except (_Unusual, IndexError):
+        return None
+
+
 def parse_txn(data: bytes, at: int, end: int) -> Txn | None:
     """Return the TxnRequest in ``data[at:end]`` if it is a plain one."""
     try:
@@ -67,11 +79,11 @@ def parse_get(data: bytes) -> tuple[bytes, bool] | None:
     return (key, True) if data[at:] == _SERIALIZABLE else None
 
 
-def parse_entry(data: bytes) -> tuple[Put | Txn, RequestId] | None:
+def parse_entry(data: bytes) -> tuple[Put | Delete | Txn, RequestId] | None:
     """Return the request and its id from an entry's *data*, if the request is plain and its header has only an id."""
     try:
-        is_put = data[0] == tags.ENTRY_PUT[0]
-        if not is_put and data[0] != tags.ENTRY_TXN[0]:
+        kind = data[0]
+        if kind not in (tags.ENTRY_PUT[0], tags.ENTRY_TXN[0], tags.ENTRY_DELETE_RANGE[0]):
             return None
         at, end = _sized(data, 1, len(data))
         count = data[end + 2] - 1
@@ -82,8 +94,10 @@ def parse_entry(data: bytes) -> tuple[Put | Txn, RequestId] | None:
             or start + count != len(data)
         ):
             return None
-        request = _put(data, at, end) if is_put else _txn(data, at, end)
-        return request, RequestId(_long_varint(data, start, count))
+        request_id = RequestId(_long_varint(data, start, count))
+        if kind == tags.ENTRY_PUT[0]:
+            return _put(data, at, end), request_id
+        return _txn(data, at, end) if kind == tags.ENTRY_TXN[0] else _delete(data, at, end), request_id
     except (_Unusual, IndexError):
         return None
 
@@ -151,6 +165,13 @@ def _put(data: bytes, at: int, end: int) -> Put:
     return Put(key, value, _number(data, at + 1, end))
 
 
+def _delete(data: bytes, at: int, end: int) -> Delete:
+    key, at = _key(data, tags.DELETE_RANGE_KEY[0], at, end)
+    if at != end:
+        raise _Unusual
+    return Delete(key)
+
+
 def _txn(data: bytes, at: int, end: int) -> Txn:
     compares: list[Comparison] = []
     success: list[Operation] = []
@@ -193,9 +214,19 @@ def _op(data: bytes, at: int, end: int) -> Operation:
     if tag != tags.OP_RANGE[0]:
         raise _Unusual
     key, stop = _key(data, tags.RANGE_KEY[0], start, end)
-    if stop != end:
+    if stop == end:
+        return key
+    _, at = _key(data, tags.RANGE_RANGE_END[0], stop, end)
+    at = _after_option(data, at, end, tags.RANGE_LIMIT[0], 0x80)
+    at = _after_option(data, at, end, tags.RANGE_SORT_ORDER[0], _SORT_ORDERS_COUNT)
+    if _after_option(data, at, end, tags.RANGE_SORT_TARGET[0], _SORT_TARGETS_COUNT) != end:
         raise _Unusual
-    return key
+    return RangeRequest.FromString(data[start:end])
+
+
+def _after_option(data: bytes, at: int, end: int, tag: int, values_count: int) -> int:
+    """Skip the field at *at* if it has this *tag*, and a number of one byte below *values_count*."""
+    return at + 2 if at + 2 <= end and data[at] == tag and data[at + 1] < values_count else at
 
 
 def _compare(data: bytes, at: int, end: int) -> Comparison:

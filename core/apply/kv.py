@@ -96,6 +96,15 @@ class KvExecutor:
         header = self._header(transaction)
         return header + field(tags.PUT_RESPONSE_PREV_KV, before) if prev_kv and before is not None else header
 
+    def delete(self, key: bytes) -> bytes:
+        """Apply the deletion of one key, which needs no steps, and return its response."""
+        self.counts.add(deletes=1)
+        transaction = self._store.transaction(self._leases)
+        has_existed = transaction.delete(key)
+        self._end(transaction)
+        header = self._header(transaction)
+        return header + tags.DELETE_RANGE_RESPONSE_DELETED + b"\x01" if has_existed else header
+
     def delete_range(self, key: bytes, range_end: bytes = b"", prev_kv: bool = False) -> Steps[bytes]:
         """Apply a deletion and return its response."""
         self.counts.add(ranges=int(prev_kv), deletes=1)

@@ -1,4 +1,4 @@
-"""Puts and transactions in the form in which they are applied, whether protobuf or the fast path has decoded them."""
+"""Writes in the form in which they are applied, whether protobuf or the fast path has decoded them."""
 
 from __future__ import annotations
 
@@ -33,6 +33,15 @@ class Put:
         self.prev_kv = prev_kv
         self.ignore_value = ignore_value
         self.ignore_lease = ignore_lease
+
+
+class Delete:
+    """A DeleteRangeRequest that has only a key."""
+
+    __slots__ = ("key",)
+
+    def __init__(self, key: bytes) -> None:
+        self.key = key
 
 
 Operation = Put | bytes | RangeRequest | DeleteRangeRequest | TxnRequest

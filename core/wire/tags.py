@@ -28,7 +28,13 @@ REQUEST_HEADER_AUTH_REVISION: Final = b"\x18"
 
 # Requests.
 RANGE_KEY: Final = b"\x0a"
+RANGE_RANGE_END: Final = b"\x12"
+RANGE_LIMIT: Final = b"\x18"
+RANGE_SORT_ORDER: Final = b"\x28"
+RANGE_SORT_TARGET: Final = b"\x30"
 RANGE_SERIALIZABLE: Final = b"\x38"
+
+DELETE_RANGE_KEY: Final = b"\x0a"
 PUT_KEY: Final = b"\x0a"
 PUT_VALUE: Final = b"\x12"
 PUT_LEASE: Final = b"\x18"

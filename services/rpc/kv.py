@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.core.apply.auth import check_txn as check_txn_permission
 from actcd.core.apply.cost import put_cost, range_deletions, txn_cost
-from actcd.core.apply.fast_path import parse_get, parse_put, parse_txn
+from actcd.core.apply.fast_path import parse_delete, parse_get, parse_put, parse_txn
 from actcd.core.apply.range import get_response, range_response
 from actcd.core.apply.txn import read_only_txn_response
 from actcd.core.apply.validation import (
@@ -64,6 +64,10 @@ class KvService:
             self._writes.propose(call, tags.ENTRY_PUT, reencode(request))
 
     def delete_range(self, call: Call, payload: bytes) -> None:
+        size_bytes = len(payload)
+        if size_bytes <= self._writes.fits_bytes and parse_delete(payload, 0, size_bytes) is not None:
+            self._writes.propose(call, tags.ENTRY_DELETE_RANGE, payload)
+            return
         request = decode_entry(call, DeleteRangeRequest, tags.ENTRY_DELETE_RANGE, payload, check_delete)
         if request is not None and self._writes.check_deletions(call, request):
             self._writes.propose(call, tags.ENTRY_DELETE_RANGE, reencode(request))

@@ -23,7 +23,7 @@ from actcd.client.outcome import WireError
 from actcd.core.apply import fast_path
 from actcd.core.apply.foreign_entry import decode_like_go
 from actcd.core.apply.metrics import operation
-from actcd.core.apply.operations import OPERANDS, Put
+from actcd.core.apply.operations import OPERANDS, Delete, Put
 from actcd.core.apply.v2_request import decode_v2_request, v2_request
 from actcd.core.mvcc import record
 from actcd.core.raft.confchange import holds_changes
@@ -102,6 +102,8 @@ def assert_same_request(plain, request):
     """Compare the result of a fast path with protobuf's message, which must have nothing else."""
     if isinstance(plain, Put):
         assert request == pb.PutRequest(key=plain.key, value=plain.value, lease=plain.lease)
+    elif isinstance(plain, Delete):
+        assert request == pb.DeleteRangeRequest(key=plain.key)
     else:
         found = [(c.result, c.target, c.key, c.range_end, getattr(c, OPERANDS[c.target])) for c in request.compare]
         assert plain.compares == found
@@ -109,6 +111,8 @@ def assert_same_request(plain, request):
             for op, message in zip(ops, messages, strict=True):
                 if isinstance(op, bytes):
                     assert message == pb.RequestOp(request_range={"key": op})
+                elif isinstance(op, pb.RangeRequest):
+                    assert message == pb.RequestOp(request_range=op)
                 else:
                     assert_same_request(op, message.request_put)
 
@@ -124,7 +128,15 @@ def put(data):
     check_request(fast_path.parse_put, pb.PutRequest, data)
 
 
-@decoder(TXN)
+@decoder(pb.DeleteRangeRequest(key=b"key"))
+def delete(data):
+    check_request(fast_path.parse_delete, pb.DeleteRangeRequest, data)
+
+
+OWNER = pb.RangeRequest(key=b"lock/", range_end=b"lock0", limit=1, sort_order="ASCEND", sort_target="CREATE")
+
+
+@decoder(TXN, pb.TxnRequest(success=[{"request_put": PUT}, {"request_range": OWNER}]))
 def txn(data):
     check_request(fast_path.parse_txn, pb.TxnRequest, data)
 

@@ -9,10 +9,10 @@ from google.protobuf.message import DecodeError
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from actcd.core.apply.fast_path import ITEMS_MAX, parse_entry, parse_get, parse_put, parse_txn
+from actcd.core.apply.fast_path import ITEMS_MAX, parse_delete, parse_entry, parse_get, parse_put, parse_txn
 from actcd.core.apply.header import ResponseHeaders
 from actcd.core.apply.kv import KvExecutor
-from actcd.core.apply.operations import Operation, Put, Txn
+from actcd.core.apply.operations import Delete, Operation, Put, Txn
 from actcd.core.apply.validation import check_txn, is_read_only
 from actcd.core.errors import EtcdError
 from actcd.core.mvcc.backend import MemoryBackend
@@ -110,7 +110,20 @@ COMPARES = st.builds(
     st.sampled_from([b"", b"x", b"y"]),
 )
 PLAIN_PUTS = st.builds(PutRequest, key=SHORT_KEYS, value=st.sampled_from([b"", b"x", b"y"]), lease=st.integers(0, 2))
-GETS = st.builds(RequestOp, request_range=st.builds(RangeRequest, key=SHORT_KEYS))
+
+
+def ranges(limit_max, order_max, target_max):
+    return st.builds(
+        RangeRequest,
+        key=SHORT_KEYS,
+        range_end=SHORT_KEYS,
+        limit=st.sampled_from([0, 1, limit_max]),
+        sort_order=st.integers(0, order_max),
+        sort_target=st.integers(0, target_max),
+    )
+
+
+GETS = st.builds(RequestOp, request_range=st.builds(RangeRequest, key=SHORT_KEYS) | ranges(0x7F, 2, 4))
 PLAIN_BRANCHES = st.builds(
     lambda before, puts, after: [*before, *(RequestOp(request_put=put) for put in puts), *after],
     st.lists(GETS, max_size=1),
@@ -122,6 +135,7 @@ PLAIN_TXNS = st.builds(
 )
 OPS = st.one_of(
     GETS,
+    st.builds(RequestOp, request_range=ranges(0x80, 3, 5)),
     st.builds(RequestOp, request_put=PLAIN_PUTS),
     st.builds(RequestOp, request_put=PUTS),
     st.builds(RequestOp, request_range=st.builds(RangeRequest, key=SHORT_KEYS, limit=st.integers(0, 1))),
@@ -151,6 +165,8 @@ def rebuilt(txn: Txn) -> TxnRequest:
     def op(plain: Operation) -> RequestOp:
         if isinstance(plain, bytes):
             return RequestOp(request_range=RangeRequest(key=plain))
+        if isinstance(plain, RangeRequest):
+            return RequestOp(request_range=plain)
         key, value, lease = fields(plain)
         return RequestOp(request_put=PutRequest(key=key, value=value, lease=lease))
 
@@ -271,9 +287,21 @@ def test_other_bytes_are_not_parsed_as_a_different_get():
             assert RangeRequest.FromString(data) == RangeRequest(key=plain[0], serializable=plain[1])
 
 
+DELETES = st.builds(DeleteRangeRequest, key=KEYS, range_end=st.sampled_from([b"", b"", b"z"]), prev_kv=st.booleans())
+
+
+@given(delete=DELETES)
+def test_only_deletions_of_one_key_without_options_are_parsed_by_hand(delete):
+    data = delete.SerializeToString()
+    plain = parse_delete(data, 0, len(data))
+    is_plain = 0 < len(delete.key) < 0x20_0000 and not (delete.range_end or delete.prev_kv)
+    assert (plain and plain.key) == (delete.key if is_plain else None)
+
+
 REQUESTS = st.one_of(
     st.builds(InternalRaftRequest, lease_grant=GRANTS),
     st.builds(InternalRaftRequest, put=PUTS),
+    st.builds(InternalRaftRequest, delete_range=DELETES),
     st.builds(InternalRaftRequest, txn=st.one_of(PLAIN_TXNS, TXNS)),
 )
 
@@ -294,6 +322,8 @@ def test_damaged_entries_are_left_to_protobuf(
         if isinstance(plain, Txn):
             without_zeros(read.txn)
             assert read == InternalRaftRequest(header=header, txn=rebuilt(plain))
+        elif isinstance(plain, Delete):
+            assert read == InternalRaftRequest(header=header, delete_range={"key": plain.key})
         else:
             key, value, lease = fields(plain)
             assert read == InternalRaftRequest(header=header, put=PutRequest(key=key, value=value, lease=lease))

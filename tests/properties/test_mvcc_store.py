@@ -173,6 +173,14 @@ class StoreMachine(RuleBasedStateMachine):
         assert list(got.prev_kvs) == (doomed if request.prev_kv else [])
         self._applied()
 
+    @rule(key=KEYS)
+    def delete_one(self, key: bytes) -> None:
+        doomed = self.model.delete(key, b"")
+        self.model.end()
+        got = DeleteRangeResponse.FromString(self.kv.delete(key))
+        assert (got.header.revision, got.deleted) == (self.model.revision, len(doomed))
+        self._applied()
+
     @rule(request=txns())
     def txn(self, request: TxnRequest) -> None:
         try:
