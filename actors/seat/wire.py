@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.seats.report import REPORT_PATH, NoReport, decode_answer, encode_report
+from actcd.net.rafthttp.causes import TLS_FAILED
 from actcd.net.rafthttp.client import PeerUnreachable
 from actcd.services.http.status import JSON, NO_SNIFF, PLAIN
 
@@ -22,7 +23,7 @@ async def ask_seat(client: PeerClient, url: str) -> Report | NoReport:
     try:
         answer = await client.ask(url, "GET", REPORT_PATH, (), b"", ASK_TIMEOUT_S)
     except PeerUnreachable as error:
-        return NoReport(str(error))
+        return NoReport(str(error), has_tls_fault=TLS_FAILED in str(error))
     return decode_answer(answer.status, answer.body)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import datetime as dt
 import os
 import secrets
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.cli.cert.authority import Authority, browser_file, holder_of, is_pair, new_authority, new_key
@@ -42,6 +42,8 @@ class Folder:
         self._renews = renews
         self._path = path
         certificate, key = path / "ca.pem", path / "ca.key"
+        with suppress(FileNotFoundError):
+            key.lstat()  # raises PermissionError: the folder of another user would look empty
         is_new = not any(map(os.path.lexists, (certificate, key, *path.glob("*/member.pem"))))
         if is_new and renews:
             raise NotUsable(f"{path} has no CA. To renew, give the folder of the cluster's CA with --dir")

@@ -57,6 +57,8 @@ def run(arguments: Sequence[str], environ: Mapping[str, str]) -> int:
         return _failed(str(error), next(code for kind, code in kinds if isinstance(error, kind)))
     except CommandError as error:
         return _failed(str(error), error.exit_code)
+    except PermissionError as error:
+        return _failed(str(error), EXIT_FAILED)
     except UnicodeEncodeError as error:  # keys and values can be any bytes, but names of users and members cannot
         return _failed(f"{os.fsencode(error.object)!r} is not UTF-8", EXIT_FAILED)
     return 0

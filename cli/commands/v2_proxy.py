@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from actcd.cli.commands.grpc_proxy import RECEIVE_BYTES_MAX, ProxyPlan, ProxyStartError, run_plan
 from actcd.config.tls import peers_side
+from actcd.core.secret import without_secrets
 from actcd.daemon.bootstrap.existing_cluster import fetch_remote_cluster
 from actcd.daemon.listeners.engines import client_limits
 from actcd.daemon.listeners.peer_dialer import proxies_of
@@ -44,7 +45,7 @@ def run(config: Config, notes: Sequence[ConfigWarning]) -> int:
     try:
         logger = make_logger(config.logging)
     except OSError as error:
-        sys.stderr.write(f"cannot open a log output: {error}\n")
+        sys.stderr.write(f"cannot open a log output: {without_secrets(str(error))}\n")
         return EXIT_FAILED
     route_standard_library(logger, config.logging)
     write_notes(logger, notes)

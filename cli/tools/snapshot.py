@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import signal
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -93,6 +94,8 @@ def _save_directory(given: Invocation) -> None:
     if path.is_dir() or not path.parent.is_dir():
         raise BadArguments(f"{path} must be a file in a folder that exists")
     own_wal = SeatFolder(folder.path).wal
+    with suppress(FileNotFoundError, NotADirectoryError):
+        own_wal.stat()  # raises PermissionError, which a search hides
     if any(own_wal.glob("*.wal")) and own_wal.resolve() != folder.wal.resolve():  # as each folder in aside/ has
         raise BadArguments(
             f"{folder.path} has its own log: leave out --wal-dir. If {own_wal} is an outdated copy, move it away"

@@ -113,6 +113,8 @@ def missing_majority(member: Report, survey: Survey) -> str:
     if not voters or len(voters) - len(absent) >= quorum(len(voters)):
         return "an election"
     advice = "" if member.is_blank else ". If their data is lost for good, run `actcd cluster recover`"
+    if any(isinstance(answer := survey.answer(seat), NoReport) and answer.has_tls_fault for seat in absent):
+        advice = ". Check the certificates and settings of peer-transport-security"
     return (
         f"a majority, {quorum(len(voters))} of {names(place_of(each, survey.listed) for each in voters)}: "
         f"{'; '.join(_absence(seat, survey) for seat in sorted(absent))}{advice}"

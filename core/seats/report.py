@@ -130,6 +130,8 @@ class NoReport(NamedTuple):
     reason: str
     has_no_list: bool = False
     """Whether a member answered that does not follow a list: an etcd, or an actcd without `members`."""
+    has_tls_fault: bool = False
+    """Whether the seat runs, but one side has rejected the handshake."""
 
 
 def encode_report(report: Report) -> bytes:

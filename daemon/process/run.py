@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from actcd.config.load import Loaded
+from actcd.core.secret import without_secrets
 from actcd.daemon.discovery.cancellation import Cancelled
 from actcd.daemon.logging.backlog import finish_logs
 from actcd.daemon.logging.logger import make_logger, route_standard_library, write_notes
@@ -56,7 +57,7 @@ def run(config: Config, notes: Sequence[ConfigWarning], path: str = "") -> int:
         logger = make_logger(config.logging)
     except OSError as error:
         place = f"{error.filename}: " if error.filename else ""
-        sys.stderr.write(f"cannot open a log output: {place}{error.strerror}\n")
+        sys.stderr.write(without_secrets(f"cannot open a log output: {place}{error.strerror}\n"))
         return EXIT_REFUSED
     route_standard_library(logger, config.logging)
     logger.info("actcd release", version=VERSION, commit=COMMIT, python=sys.version.split()[0])

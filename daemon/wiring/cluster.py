@@ -156,9 +156,7 @@ def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
         ),
         known=booted.known,
         listed=config.seats.members,
-        make_client=lambda: peer_client(
-            config, env.listeners.peer_tls, env.log_of("peer").bind(local_member_id=f"{wiring.member_id:x}")
-        ),
+        make_client=lambda: peer_client(config, env.listeners.peer_tls, env.log_of("peer")),
         make_engine=lambda http, take_over: make_peer_engine(
             http, take_over, env.listeners.peers, env.host.crashed, env.log_of("peer")
         ),
@@ -172,7 +170,7 @@ def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
         timeout_s=wiring.request_timeout_s,
         clock=env.clock,
         removed=lambda: env.ticker.after(RETIRE_AFTER_S, Delivery(ShutdownRef(env.host), None)),
-        logger=env.log_of("peer"),
+        logger=env.log_of("peer").bind(local_member_id=f"{wiring.member_id:x}"),
     )
     membership = wiring.spawn(
         MembershipActor,

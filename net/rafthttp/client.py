@@ -14,6 +14,7 @@ from actcd.net.dialing import connect_async
 from actcd.net.event_loop import drop_tracebacks
 from actcd.net.http1.chunks import LAST_CHUNK, BodyFault, chunk
 from actcd.net.http_proxy import DIRECT, Proxies, connect_proxy, tunnel_async
+from actcd.net.rafthttp.causes import cause_after_handshake, cause_of
 from actcd.net.rafthttp.response import ResponseReader
 from actcd.net.tls.context import TlsConfigurationError
 from actcd.override import override
@@ -93,7 +94,7 @@ async def dial(
             return connected
     except (OSError, ValueError, TimeoutError, TlsConfigurationError) as error:
         drop_tracebacks(error)
-        raise PeerUnreachable(f"{url}: {str(error) or type(error).__name__}") from error
+        raise PeerUnreachable(f"{url}: {cause_of(error)}") from error
 
 
 def request_head(
@@ -124,6 +125,7 @@ class _Exchange(asyncio.Protocol):
         self._body: list[bytes] = []
         self._size_bytes = 0
         self._answered: asyncio.Future[Answer | str] | None = None
+        self._follows_handshake = False
         self._writable = asyncio.Event()
         self._writable.set()
 
@@ -158,9 +160,11 @@ class _Exchange(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         assert isinstance(transport, asyncio.Transport), transport
         self.transport = transport
+        self._follows_handshake = transport.get_extra_info("ssl_object") is not None
 
     @override
     def data_received(self, data: bytes) -> None:
+        self._follows_handshake = False
         try:
             piece = self._reader.feed(data)
         except BodyFault as fault:
@@ -186,7 +190,7 @@ class _Exchange(asyncio.Protocol):
         try:
             self._reader.end()
         except BodyFault as fault:
-            self._fail(str(exc or fault))
+            self._fail(cause_after_handshake(exc) if self._follows_handshake else cause_of(exc or fault))
         else:
             self._succeed()
 

@@ -13,6 +13,7 @@ from http import HTTPStatus
 from typing import TYPE_CHECKING, Final
 
 from actcd.net.http1.chunks import BodyFault, chunk
+from actcd.net.rafthttp.causes import cause_of
 from actcd.net.rafthttp.response import ResponseReader
 from actcd.override import override
 
@@ -124,7 +125,7 @@ class IncomingStream(asyncio.BufferedProtocol):
 
     @override
     def connection_lost(self, exc: Exception | None) -> None:
-        self.fault = self.fault or str(exc or "the peer closed the connection")
+        self.fault = self.fault or cause_of(exc)
         self.opened.set()
         self.closed.set()
 

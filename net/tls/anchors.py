@@ -46,8 +46,8 @@ class Anchor(NamedTuple):
 def anchor_of(chain: Chain, use: Use) -> Anchor:
     """Return the issuer if OpenSSL accepts the leaf with it, and otherwise the leaf.
 
-    A server that sends only its leaf is trusted by that leaf.  OpenSSL would append a trusted issuer to the client's
-    own certificate, and the server would look up the issuer's serial in its revocation list.
+    A server that sends only its leaf is trusted by that leaf.  On a Python where `send_only_own_chain` has no effect,
+    OpenSSL would append a trusted issuer to the client's own certificate.
     """
     leaf, *above = chain.certificates
     has_intermediates = len(chain.shown) > 1

@@ -21,6 +21,8 @@ _PYTHON_MAX: Final = (3, 14)
 
 _PURPOSE_ANY: Final = 7
 """OpenSSL's X509_PURPOSE_ANY."""
+_CTRL_MODE: Final = 33
+_MODE_NO_AUTO_CHAIN: Final = 8
 
 
 def inspect_messages(context: ssl.SSLContext, inspect: Callable[[Any, str, int, int, int, bytes], None]) -> None:
@@ -37,6 +39,15 @@ def ignore_purposes(context: ssl.SSLContext) -> None:
     """
     if library := openssl():
         library.X509_STORE_set_purpose(library.SSL_CTX_get_cert_store(_pointer(context)), _PURPOSE_ANY)
+
+
+def send_only_own_chain(context: ssl.SSLContext) -> None:
+    """Stop OpenSSL from adding trusted certificates to those of this side's file.
+
+    The other side would look up their serials in its revocation list.  A session keeps the mode of its first context.
+    """
+    if library := openssl():
+        library.SSL_CTX_ctrl(_pointer(context), _CTRL_MODE, _MODE_NO_AUTO_CHAIN, None)
 
 
 def name_authorities(context: ssl.SSLContext, certificates: Iterable[bytes]) -> None:
@@ -65,6 +76,7 @@ def openssl() -> CDLL | None:
             (library.X509_STORE_set_purpose, c_int, (c_void_p, c_int)),
             (library.d2i_X509, c_void_p, (c_void_p, c_void_p, c_long)),
             (library.SSL_CTX_add_client_CA, c_int, (c_void_p, c_void_p)),
+            (library.SSL_CTX_ctrl, c_long, (c_void_p, c_int, c_long, c_void_p)),
             (library.X509_free, None, (c_void_p,)),
             (library.ERR_clear_error, None, ()),
         ):

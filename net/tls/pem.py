@@ -15,6 +15,8 @@ import sys
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from actcd.net.tls.internals import send_only_own_chain
+
 if TYPE_CHECKING:
     import ssl
     from collections.abc import Iterator
@@ -60,6 +62,7 @@ class Pair(NamedTuple):
 
     def load_into(self, context: ssl.SSLContext) -> None:
         """Have *context* show the certificate; raises OSError, which ssl.SSLError is, and ValueError."""
+        send_only_own_chain(context)
         with in_memory(tidy(self.certificate)) as certificate, in_memory(tidy(self.key)) as key:
             try:
                 # Without a password, OpenSSL would ask for the passphrase of an encrypted key on the terminal.

@@ -61,7 +61,7 @@ def test_changes_of_users_and_failed_logins(program, tmp_path):
 @pytest.mark.extended
 @PROGRAMS
 def test_elections_and_stalls(program, tmp_path):
-    with closing(Cluster(tmp_path, [program()] * 3)) as cluster:
+    with closing(Cluster(tmp_path, [program()] * 3, {"election-timeout": 2000})) as cluster:
         cluster.found(3)
         leader = cluster.leader()
         others = [each for each in cluster.members if each is not leader]

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from actcd.cli.cert.authority import Authority, Holder, new_key
 from tests.e2e.forked import run_command
 from tests.e2e.harness import ROOT, Server, etcd_tool, real_etcd, reserve_port, running_together
 from tests.e2e.seats import PATIENCE_S, Seats
@@ -113,3 +114,24 @@ def test_the_ca_is_rotated_under_writes_as_the_manual_says(seats, tmp_path):
     (tmp_path / "old.yaml").write_text(json.dumps(seats["a"].config() | {"peer-transport-security": security(old)}))
     rejected = run_command(["cluster", "status", f"--config-file={tmp_path}/old.yaml"], {})
     assert (rejected.returncode, rejected.stdout.count("silent")) == (1, 3)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("wrong", ["other/127.0.0.1/member.*", "other/ca.pem", "elsewhere/192.0.2.1/member.*"])
+def test_a_member_with_a_wrong_certificate_names_that_and_suggests_no_recovery(seats, tmp_path, wrong):
+    seats.found()
+    with seats.client() as client:
+        client.put("key", "value")
+    seats.complete()
+    (seat := seats["a"]).stop()
+    issue(tmp_path, "other")
+    (elsewhere := tmp_path / "elsewhere/192.0.2.1").mkdir(parents=True)
+    authority = Authority((tmp_path / "certs/ca.pem").read_bytes(), (tmp_path / "certs/ca.key").read_bytes())
+    (elsewhere / "member.key").write_bytes(key := new_key())
+    (elsewhere / "member.pem").write_bytes(authority.sign(Holder("actcd-peer", [elsewhere.name]), key, 1))
+    for file in tmp_path.glob(wrong):
+        install(seat.directory, file)
+    seat.log_path.write_text("")
+    seat.launch()
+    seat.wait_for_log("Check the certificates")
+    assert not re.search(r"TLS failed.*cluster recover|_ssl\.c|Errno", seat.log_path.read_text())

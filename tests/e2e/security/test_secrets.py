@@ -37,6 +37,7 @@ MISPLACED = {
     "key of tokens for its file": {"auth-token": f"jwt,sign-method=HS256,priv-key={MARKER}"},
     "padded key of tokens for its file": {"auth-token": f"jwt,sign-method=HS256,priv-key={MARKER}=="},
     "key for its file": tls(PEM),
+    "key for a log": {"log-outputs": [PEM]},
     "encoded key for its file": tls(ENCODED_PEM),
     "secret key for the public one": {"extensions": [archive(to="archive", encrypt_to=[AGE])]},
     "secret key without a list": {"extensions": [archive(to="archive", encrypt_to=AGE)]},

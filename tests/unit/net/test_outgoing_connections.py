@@ -72,8 +72,8 @@ def test_both_ends_verify_each_other(tmp_path: Path) -> None:
         "revoked": (pair(peer, authority, revoked=crl), f"certificate serial {peer.serial:x} revoked"),
         "distrusts": (pair(peer, other), "certificate signed by unknown authority"),
         "believes anybody": (TlsFiles(peer.pem, peer.key, anonymous=True), "True member"),
-        "shows a stranger's": (pair(other.issue("stranger"), authority), "ALERT_UNKNOWN_CA"),
-        "shows none": (TlsFiles(trusted_ca=authority.pem), "ALERT_CERTIFICATE_REQUIRED"),
+        "shows a stranger's": (pair(other.issue("stranger"), authority), "unknown ca"),
+        "shows none": (TlsFiles(trusted_ca=authority.pem), "certificate required"),
         "knows nothing of TLS": (None, "requires TLS"),
     }
 
