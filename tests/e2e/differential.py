@@ -6,6 +6,7 @@ difference is a failure.
 """
 
 import os
+import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import groupby
 from typing import Final, NamedTuple
@@ -36,8 +37,8 @@ EXCEPTIONS: Final[dict[str, str]] = {
 }
 """Differences that are left out of the comparison, with the reason."""
 
-TTL_TOLERANCE_S: Final = 2
-"""The two servers grant a lease at slightly different times."""
+TTL_TOLERANCE_S: Final = 1
+"""TTLs are rounded to seconds. Twins adds the time between the calls to the two servers."""
 
 
 def seeds(defaults: Sequence[int]) -> Sequence[int]:
@@ -216,6 +217,8 @@ class Twins:
         self._label = label
         self.sent_count = 0
         self.ttl_tolerance_s: float = TTL_TOLERANCE_S
+        self._lease_call_s = 0.0
+        """The longest time that a pair of calls about a lease has taken."""
 
     def call(self, method: str, request: Message) -> Outcome:
         """Send *request* to both servers; *method* is like ``kv.Put``.
@@ -228,7 +231,13 @@ class Twins:
             stub = getattr(getattr(stubs, service), name)
             return outcome(lambda: stub(request, timeout=CALL_TIMEOUT_S))
 
+        return self._compare(method, request, send)
+
+    def _compare(self, method, request, send):
+        began_s = time.monotonic()
         expected, got = send(self._reference), send(self._subject)
+        if method.startswith("lease."):
+            self._lease_call_s = max(self._lease_call_s, time.monotonic() - began_s)
         self.check(method, request, got=got, expected=expected)
         return expected
 
@@ -238,9 +247,7 @@ class Twins:
         def send(stubs: Stubs) -> Outcome:
             return outcome(lambda: next(stubs.lease.LeaseKeepAlive(iter([request]), timeout=CALL_TIMEOUT_S)))
 
-        expected, got = send(self._reference), send(self._subject)
-        self.check("lease.LeaseKeepAlive", request, got=got, expected=expected)
-        return expected
+        return self._compare("lease.LeaseKeepAlive", request, send)
 
     def grant_unnamed(self, request: rpc_pb2.LeaseGrantRequest) -> tuple[int, int]:
         """Grant a lease with an id that each server chooses. Returns both ids, which mean the same lease."""
@@ -265,7 +272,8 @@ class Twins:
     def check(self, method: str, request: Message, *, got: Outcome, expected: Outcome) -> None:
         """Raise an AssertionError with the request and both responses unless these are equivalent."""
         self.sent_count += 1
-        assert equal(request, got, expected, self.ttl_tolerance_s), (
+        tolerance_s = self.ttl_tolerance_s + 2 * self._lease_call_s  # for the grant or renewal, and for this call
+        assert equal(request, got, expected, tolerance_s), (
             f"{self._label}, request {self.sent_count}, {method}: answers differ\n"
             f"--- request {shown(request)}\n--- subject {shown(normalised(request, got))}\n"
             f"--- etcd 3.5.1 {shown(normalised(request, expected))}"

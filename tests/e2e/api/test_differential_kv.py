@@ -190,7 +190,8 @@ def test_the_store_equals_etcds_after_a_kill(pair: tuple[Server, Server], seed: 
     for server in pair:
         server.start()
     with twins_of(*pair, f"seed {seed}, after the restart") as twins:
-        twins.ttl_tolerance_s += time.monotonic() - started_s  # each server renews its leases when it starts
+        # Each server renews its leases when it starts, from a rounded TTL.
+        twins.ttl_tolerance_s += 1 + time.monotonic() - started_s
         conversation.twins = twins
         conversation.compare_everything()
         conversation.run(REQUEST_COUNT // 3)
