@@ -10,6 +10,7 @@ With --preload, gunicorn's main process holds the registration and runs the job.
 
 import atexit
 import json
+import logging
 import os
 import threading
 import time
@@ -32,7 +33,17 @@ def report(stop):
         client.txn(when=[election.held], then=[Put("/report", text)])
 
 
-threading.Thread(target=election.run, args=(report, address), daemon=True).start()
+def stand_for_election():
+    """Stay a candidate until the client is closed.  run() outlasts the store's trouble, but raises other errors."""
+    while True:
+        try:
+            return election.run(report, address)
+        except Exception:
+            logging.getLogger(__name__).exception("the report has failed; another instance may take over")
+            time.sleep(5)
+
+
+threading.Thread(target=stand_for_election, daemon=True).start()
 
 
 def app(environ, start_response):

@@ -30,7 +30,7 @@ RULES: Final = [
         (r"``async with``", "``with``"),
         (r"\b__a(enter|exit|iter|next)__\b", r"__\1__"),
         (r"\bStopAsyncIteration\b", "StopIteration"),
-        (r"\bAwaitable\[((?:[^\[\]]|\[[^\[\]]*\])*)\]", r"\1"),
+        (r"\b(?:Awaitable\[|Coroutine\[Any, Any, )((?:[^\[\]]|\[[^\[\]]*\])*)\]", r"\1"),
         (r"\bAsync(?=[A-Z])", ""),
         (r"\btask(?=s?\b)", "thread"),
     )

@@ -61,7 +61,12 @@ class Connections(NamedTuple):
         workers, calls = Workers(), Caller(settings, login)
         watches = Caller(settings, login, calls.candidates)
         membership = Membership(calls, workers)
-        calls.on_connect = watches.on_connect = membership.start_syncing
+
+        def on_connect() -> None:
+            membership.start_syncing()
+            workers.resume()
+
+        calls.on_connect = watches.on_connect = on_connect
         renewer = Renewer(calls, workers)
         calls.on_other_cluster = renewer.check_all
         return cls(calls, watches, WatchStreams(watches, workers), renewer, membership, workers, namespace)

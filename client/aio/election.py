@@ -12,13 +12,22 @@ from actcd.client.aio.lease import wait_for_loss
 from actcd.client.aio.retries import Retries
 from actcd.client.aio.tenure import AsyncTenure
 from actcd.client.cursor import Watched
-from actcd.client.drivers.aio import Job, current, for_caller, now
-from actcd.client.errors import Closed, Compacted, EtcdError, LeaseLost, LeaseNotFound
+from actcd.client.drivers.aio import Job, coroutine_function, current, for_caller, now
+from actcd.client.errors import (
+    Closed,
+    Compacted,
+    Conflict,
+    EtcdError,
+    FutureRevision,
+    LeaseLost,
+    LeaseNotFound,
+    NoSpace,
+)
 from actcd.client.items import Item, encode, item_of, name_of, prefix_end
 from actcd.client.recipes import first_created, put_if_held
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Callable
+    from collections.abc import AsyncIterator, Callable, Coroutine
     from types import TracebackType
 
     from actcd.client.aio.connections import Connections
@@ -29,6 +38,9 @@ if TYPE_CHECKING:
     from actcd.client.recipes import Queueing
 
 T = TypeVar("T")
+
+_OF_THE_STORE = (Compacted, Conflict, FutureRevision, LeaseLost, LeaseNotFound, NoSpace)
+"""Errors that follow from the state of the store, which may be another one in the next term."""
 
 
 class AsyncElection(AsyncTenure):
@@ -74,14 +86,18 @@ class AsyncElection(AsyncTenure):
         """Give up the leadership, and end run().  Does nothing if this client is not a candidate."""
         await self._resign(may_raise=True)
 
-    async def run(self, job: JobFunction[T], value: Value = b"") -> T | None:
+    @coroutine_function
+    def run(self, job: JobFunction[T], value: Value = b"") -> Coroutine[Any, Any, T | None]:
         """Run *job* whenever this client leads: campaign with *value*, and again after each loss of the office.
 
         At a loss, the job is stopped: a blocking one by the threading.Event that is its argument, a coroutine function
         by cancellation.  If the job ends by itself, this resigns, and returns its result or raises its error; but after
-        errors of an outage it campaigns again.  It returns None after resign(), and when the client is closed.
+        errors of the store it campaigns again.  It returns None after resign(), and when the client is closed.
         """
-        encoded, resignations_count = encode(value), self._resignations_count
+        return self._run(job, value, self._resignations_count)  # counted now, because a new task begins later
+
+    async def _run(self, job: JobFunction[T], value: Value, resignations_count: int) -> T | None:
+        encoded = encode(value)
         retries = Retries(self._connections.calls, f"the election {self._name}")
 
         def is_wanted() -> bool:
@@ -98,15 +114,19 @@ class AsyncElection(AsyncTenure):
                 if place is not None and (done := await self._serve(place, term, is_wanted)) is not None:
                     return done[0]
                 retries.reset()
-            except EtcdError as error:
+            except (EtcdError, ExceptionGroup) as error:
+                causes = _causes_of(error)
+                errors = [each for each in causes if isinstance(each, EtcdError)]
+                if len(errors) < len(causes):
+                    raise
                 if not is_wanted():
                     break
                 # A refusal of the first request, or of the job's, shows a mistake of the program.
-                is_refusal = not (retries.is_passing(error) or isinstance(error, LeaseLost | LeaseNotFound))
+                is_refusal = not all(retries.is_passing(each) or isinstance(each, _OF_THE_STORE) for each in errors)
                 if is_refusal and (place is not None or not has_access):
                     raise
                 with suppress(Closed):
-                    await retries.pause(error)
+                    await retries.pause(errors[0])
         return None
 
     async def leader(self) -> Item | None:
@@ -203,3 +223,9 @@ class AsyncElection(AsyncTenure):
     async def _depose(self, job: Job[T]) -> None:
         job.stop()
         await notify(self._on_lost)
+
+
+def _causes_of(error: Exception) -> list[Exception]:
+    if isinstance(error, ExceptionGroup):
+        return [cause for each in error.exceptions for cause in _causes_of(each)]
+    return [error]

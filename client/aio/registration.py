@@ -45,10 +45,12 @@ class AsyncRegistration(Startable):
     @property
     def is_registered(self) -> bool:
         """Whether the key exists, as far as this client knows without a request."""
+        self._connections.workers.resume()
         return self._is_put and self._lease is not None and not self._lease.lost
 
     async def start(self) -> None:
         """Put the key, and keep it from then on.  Raises EtcdError if the first put fails."""
+        self._connections.workers.resume()
         async with self._starting:
             if not (self._is_started or self._is_closed):
                 try:
@@ -57,7 +59,7 @@ class AsyncRegistration(Startable):
                     if not self._is_put and self._lease is not None:
                         await self._lease.close()
                 self._is_started = True
-                self._connections.workers.start(self._keep, "etcd registration")
+                self._connections.workers.start_lasting(self._keep, "etcd registration")
                 note_fork(self)
 
     async def close(self) -> None:

@@ -74,9 +74,19 @@ class Renewer:
             self.remove(lease)
             raise Closed("the client is closed")
         self._changed.set()
+        await self._start()
+
+    async def _resume(self) -> None:
+        if self._leases and not self.is_closed:
+            await self._start()
+
+    async def _start(self) -> None:
         async with self._choosing:
             if self._reporting is None or not self._reporting.is_running:
                 self._reporting = self._workers.start(self._report, "etcd lost leases")
+                self._workers.on_resume(
+                    self._reporting, lambda: self._workers.start_lasting(self._resume, "etcd leases")
+                )
                 await self._close_callers()  # those of a former event loop
                 self._add_caller()
 

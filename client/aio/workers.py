@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from actcd.client.drivers.aio import Background, interrupts_client
+from actcd.client.drivers.aio import Background, current, interrupts_client
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -15,6 +15,8 @@ class Workers:
 
     def __init__(self) -> None:
         self._started: set[Background] = set()
+        self._lasting: dict[Background, Callable[[], object]] = {}
+        """The workers that have to outlast their event loop, each with the function that starts it again."""
 
     def start(self, function: Callable[[], Awaitable[None]], name: str) -> Background:
         """Run *function* in the background."""
@@ -22,6 +24,23 @@ class Workers:
         worker = Background(function, name)
         self._started.add(worker)
         return worker
+
+    def start_lasting(self, function: Callable[[], Awaitable[None]], name: str) -> None:
+        """Like start(), but resume() runs *function* again if its event loop has ended before it."""
+        self.on_resume(self.start(function, name), lambda: self.start_lasting(function, name))
+
+    def on_resume(self, worker: Background, restart: Callable[[], object]) -> None:
+        """Let resume() call *restart* if the event loop of *worker* has ended before it."""
+        for each in self._lasting.copy():
+            if not (each.is_running or each.is_aborted):
+                self._lasting.pop(each, None)
+        self._lasting[worker] = restart
+
+    def resume(self) -> None:
+        """Continue the lasting work of earlier event loops in the running one, if there is one."""
+        for each in self._lasting.copy():
+            if each.is_aborted and current() is not None:
+                self._lasting.pop(each)()
 
     async def join(self) -> None:
         """Wait until all have ended.

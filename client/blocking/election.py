@@ -13,8 +13,17 @@ from actcd.client.blocking.lease import wait_for_loss
 from actcd.client.blocking.retries import Retries
 from actcd.client.blocking.tenure import Tenure
 from actcd.client.cursor import Watched
-from actcd.client.drivers.blocking import Job, current, for_caller, now
-from actcd.client.errors import Closed, Compacted, EtcdError, LeaseLost, LeaseNotFound
+from actcd.client.drivers.blocking import Job, coroutine_function, current, for_caller, now
+from actcd.client.errors import (
+    Closed,
+    Compacted,
+    Conflict,
+    EtcdError,
+    FutureRevision,
+    LeaseLost,
+    LeaseNotFound,
+    NoSpace,
+)
 from actcd.client.items import Item, encode, item_of, name_of, prefix_end
 from actcd.client.recipes import first_created, put_if_held
 
@@ -30,6 +39,9 @@ if TYPE_CHECKING:
     from actcd.client.recipes import Queueing
 
 T = TypeVar("T")
+
+_OF_THE_STORE = (Compacted, Conflict, FutureRevision, LeaseLost, LeaseNotFound, NoSpace)
+"""Errors that follow from the state of the store, which may be another one in the next term."""
 
 
 class Election(Tenure):
@@ -75,14 +87,18 @@ class Election(Tenure):
         """Give up the leadership, and end run().  Does nothing if this client is not a candidate."""
         self._resign(may_raise=True)
 
+    @coroutine_function
     def run(self, job: JobFunction[T], value: Value = b"") -> T | None:
         """Run *job* whenever this client leads: campaign with *value*, and again after each loss of the office.
 
         At a loss, the job is stopped: a blocking one by the threading.Event that is its argument, a coroutine function
         by cancellation.  If the job ends by itself, this resigns, and returns its result or raises its error; but after
-        errors of an outage it campaigns again.  It returns None after resign(), and when the client is closed.
+        errors of the store it campaigns again.  It returns None after resign(), and when the client is closed.
         """
-        encoded, resignations_count = encode(value), self._resignations_count
+        return self._run(job, value, self._resignations_count)  # counted now, because a new thread begins later
+
+    def _run(self, job: JobFunction[T], value: Value, resignations_count: int) -> T | None:
+        encoded = encode(value)
         retries = Retries(self._connections.calls, f"the election {self._name}")
 
         def is_wanted() -> bool:
@@ -99,15 +115,19 @@ class Election(Tenure):
                 if place is not None and (done := self._serve(place, term, is_wanted)) is not None:
                     return done[0]
                 retries.reset()
-            except EtcdError as error:
+            except (EtcdError, ExceptionGroup) as error:
+                causes = _causes_of(error)
+                errors = [each for each in causes if isinstance(each, EtcdError)]
+                if len(errors) < len(causes):
+                    raise
                 if not is_wanted():
                     break
                 # A refusal of the first request, or of the job's, shows a mistake of the program.
-                is_refusal = not (retries.is_passing(error) or isinstance(error, LeaseLost | LeaseNotFound))
+                is_refusal = not all(retries.is_passing(each) or isinstance(each, _OF_THE_STORE) for each in errors)
                 if is_refusal and (place is not None or not has_access):
                     raise
                 with suppress(Closed):
-                    retries.pause(error)
+                    retries.pause(errors[0])
         return None
 
     def leader(self) -> Item | None:
@@ -202,3 +222,9 @@ class Election(Tenure):
     def _depose(self, job: Job[T]) -> None:
         job.stop()
         notify(self._on_lost)
+
+
+def _causes_of(error: Exception) -> list[Exception]:
+    if isinstance(error, ExceptionGroup):
+        return [cause for each in error.exceptions for cause in _causes_of(each)]
+    return [error]

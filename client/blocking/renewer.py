@@ -75,9 +75,19 @@ class Renewer:
             self.remove(lease)
             raise Closed("the client is closed")
         self._changed.set()
+        self._start()
+
+    def _resume(self) -> None:
+        if self._leases and not self.is_closed:
+            self._start()
+
+    def _start(self) -> None:
         with self._choosing:
             if self._reporting is None or not self._reporting.is_running:
                 self._reporting = self._workers.start(self._report, "etcd lost leases")
+                self._workers.on_resume(
+                    self._reporting, lambda: self._workers.start_lasting(self._resume, "etcd leases")
+                )
                 self._close_callers()  # those of a former event loop
                 self._add_caller()
 

@@ -32,6 +32,7 @@ __all__ = [
     "Signal",
     "Startable",
     "complete",
+    "coroutine_function",
     "current",
     "for_caller",
     "interrupts_client",
@@ -79,12 +80,16 @@ def for_caller(method: F) -> F:
     def call(*arguments: object, **options: object) -> object:
         return run(current(), *arguments, **options)
 
-    # Mocks and frameworks ask whether a function is a coroutine function.
+    return coroutine_function(cast("F", call))
+
+
+def coroutine_function(function: F) -> F:
+    """Mark a plain *function* that returns a coroutine, because mocks and frameworks ask for that."""
     if sys.version_info >= (3, 12):
-        inspect.markcoroutinefunction(call)
+        inspect.markcoroutinefunction(function)
     else:
-        vars(call)["_is_coroutine"] = vars(asyncio.coroutines)["_is_coroutine"]
-    return cast("F", call)
+        vars(function)["_is_coroutine"] = vars(asyncio.coroutines)["_is_coroutine"]
+    return function
 
 
 def interrupts_client() -> bool:

@@ -29,6 +29,7 @@ __all__ = [
     "Signal",
     "Startable",
     "complete",
+    "coroutine_function",
     "current",
     "for_caller",
     "interrupts_client",
@@ -54,6 +55,11 @@ def current() -> object:
 def for_caller(method: T) -> T:
     """Return *method*, which always runs on the thread that calls it."""
     return method
+
+
+def coroutine_function(function: T) -> T:
+    """Return *function*, which needs no mark here."""
+    return function
 
 
 def interrupts_client() -> bool:

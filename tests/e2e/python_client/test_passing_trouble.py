@@ -3,6 +3,7 @@
 Each object is a generator, which opens it, yields for the fault, and then checks it.
 """
 
+import asyncio
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
@@ -10,11 +11,11 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from actcd.client import HistoryLost, LeaseLost, PermissionDenied, Unauthenticated
+from actcd.client import AsyncClient, HistoryLost, LeaseLost, PermissionDenied, Unauthenticated
 from tests.e2e import releases
 from tests.e2e.harness import actcd, real_etcd, wait_for
 from tests.e2e.python_client import troubles
-from tests.e2e.python_client.forms import Terms, in_one_task
+from tests.e2e.python_client.forms import InLoop, Loop, Terms, in_one_task
 from tests.e2e.python_client.troubles import PATIENCE_S, Stage
 
 pytestmark = pytest.mark.e2e
@@ -157,6 +158,7 @@ FAULTS = {
     troubles.changed_roles: ("password", "jwt", "certificate"),
     troubles.failing_password: ("password", "jwt"),
     troubles.no_leader: ("password",),
+    troubles.full_store: ("none",),
     troubles.restore: ("none", "password"),
 }
 """Each fault, and the ways of logging in that it is tried with."""
@@ -182,7 +184,7 @@ def test_objects_outlast_a_passing_fault(program, fault, login, make_client, tmp
     token_ttl_s = 2 if fault is troubles.expired_token else 600
     with Stage(PROGRAMS[program](), tmp_path, login, members_count=members_count, token_ttl_s=token_ttl_s) as stage:
         stage.start()
-        if fault in {troubles.late_answers, troubles.expired_token, troubles.changed_roles}:
+        if fault in {troubles.late_answers, troubles.expired_token, troubles.changed_roles, troubles.full_store}:
             stage.add_relay()
         if fault is troubles.restore:
             stage.back_up()
@@ -191,6 +193,29 @@ def test_objects_outlast_a_passing_fault(program, fault, login, make_client, tmp
             for each in objects:
                 next(each)
             fault(stage, caplog)
+            for each in objects:
+                next(each, None)
+
+
+def test_objects_outlast_their_event_loop(tmp_path, monkeypatch):
+    """The other objects wait in a call, which ends with its loop."""
+
+    async def cancel_tasks():  # as asyncio.run() does at its end
+        while tasks := asyncio.all_tasks() - {asyncio.current_task()}:
+            await asyncio.wait([task for task in tasks if task.cancel()])
+
+    monkeypatch.setattr("actcd.client.lease_clock.RENEWALS", 1000)
+    with Stage(actcd(), tmp_path, "password") as stage, closing(Loop()) as loop:
+        stage.start()
+        with closing(InLoop(loop, AsyncClient(stage.endpoint, **stage.options))) as client:
+            objects = [each(Scene(client, stage, None, 300, False)) for each in (a_lease, a_lock, a_registration)]
+            for each in objects:
+                next(each)
+            for _ in range(2):
+                loop.run(cancel_tasks())
+                loop.close()
+                loop.__init__()
+                client.get("app/any")
             for each in objects:
                 next(each, None)
 

@@ -13,7 +13,7 @@ from datetime import timedelta
 import anyio
 import pytest
 
-from actcd.client import AsyncClient, Client, Closed, InvalidRequest, OutcomeUnknown, Put, TimedOut
+from actcd.client import AsyncClient, Client, Closed, InvalidRequest, NoSpace, OutcomeUnknown, Put, TimedOut
 from tests.e2e.harness import wait_for
 from tests.e2e.python_client.balancers import Relay
 from tests.e2e.python_client.forms import Terms, in_one_task
@@ -98,6 +98,17 @@ def test_the_task_that_has_started_a_run_does_not_share_its_office(member):
     asyncio.run(main())
 
 
+def test_resigning_ends_a_run_whose_task_has_not_begun(member):
+    async def main():
+        async with asyncio.timeout(WAIT_S), AsyncClient(member.endpoint, timeout=WAIT_S) as client:
+            election = client.election("unbegun")
+            running = asyncio.create_task(election.run(asyncio.Event().wait))
+            await election.resign()
+            assert await running is None
+
+    asyncio.run(main())
+
+
 def job_of(client, function):
     """Return *function* as a job in the form of *client*."""
 
@@ -113,10 +124,10 @@ def test_a_job_that_ends_by_itself_ends_the_run(client):
 
     election = client.election("e")
     assert election.run(job_of(client, lambda: election.lost), "ann") is False
-    for error in (KeyError("a"), InvalidRequest("a")):
+    for error in (KeyError("a"), InvalidRequest("a"), ExceptionGroup("mixed", [TimedOut("a"), KeyError("a")])):
         with pytest.raises(type(error)):
             election.run(job_of(client, lambda error=error: fail(error)))
-    errors = [TimedOut("an outage")]
+    errors = [TimedOut("an outage"), NoSpace("an alarm"), ExceptionGroup("a", [ExceptionGroup("b", [TimedOut("c")])])]
     assert election.run(job_of(client, lambda: fail(errors.pop()) if errors else "again")) == "again"
     assert client.count(prefix="e/") == 0
 

@@ -5,8 +5,12 @@ import time
 from contextlib import ExitStack, closing
 from types import SimpleNamespace
 
-from actcd.client import Client
+import pytest
+
+from actcd.client import Client, NoSpace
+from actcd.proto.rpc_pb2 import AlarmRequest, StatusRequest
 from tests.e2e import releases
+from tests.e2e.client import connect
 from tests.e2e.cluster import Cluster
 from tests.e2e.harness import ACTCD, reserve_port, wait_for
 from tests.e2e.python_client.balancers import Relay
@@ -166,3 +170,14 @@ def no_leader(stage, log):
 
 def restore(stage, log):
     stage.restore()
+
+
+def full_store(stage, log):
+    with connect(stage.member.endpoint) as stubs:
+        alarm = {"memberID": stubs.maintenance.Status(StatusRequest()).header.member_id, "alarm": "NOSPACE"}
+        stubs.maintenance.Alarm(AlarmRequest(action="ACTIVATE", **alarm))
+        with pytest.raises(NoSpace):
+            stage.root.put("app/more", "")
+        stage.relay.cut()
+        time.sleep(2)
+        stubs.maintenance.Alarm(AlarmRequest(action="DEACTIVATE", **alarm))
