@@ -82,7 +82,9 @@ def _signature(found: Any) -> str:
     if isinstance(found, type) and parameters and parameters[0].name in _INTERNAL_PARAMETERS:
         return ""
     plain = [each.replace(annotation=Parameter.empty, default=_literal(each.default)) for each in parameters]
-    return str(inspect.Signature(plain)) + (" -> awaited" if inspect.iscoroutinefunction(inspect.unwrap(found)) else "")
+    # Python 3.11 has only asyncio's marker for a function that returns a coroutine.
+    is_awaited = inspect.iscoroutinefunction(inspect.unwrap(found)) or hasattr(found, "_is_coroutine")
+    return str(inspect.Signature(plain)) + (" -> awaited" if is_awaited else "")
 
 
 def _literal(default: object) -> object:
@@ -138,4 +140,4 @@ def breaks(recorded: Iterable[str], present: Iterable[str]) -> Iterator[str]:
 
 if __name__ == "__main__":
     os.environ["ACTCD_PURE"] = "1"  # compiled functions have no signatures
-    print("\n".join(listed()))
+    print(f"# {import_module('actcd.release').VERSION}", *listed(), sep="\n")

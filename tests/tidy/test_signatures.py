@@ -1,5 +1,6 @@
 """Programs that were written against the released Python API keep working."""
 
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -13,7 +14,12 @@ RECORDED = Path(__file__).with_name("signatures.txt")
 
 def test_the_released_signatures_are_kept():
     present = subprocess.check_output([sys.executable, "-m", "tools.signatures"], cwd=RECORDED.parents[2], text=True)
-    assert list(breaks(RECORDED.read_text().splitlines(), present.splitlines())) == []
+    assert list(breaks(RECORDED.read_text().splitlines()[1:], present.splitlines())) == []
+
+
+def test_the_record_is_of_this_version_or_the_one_before():
+    versions = re.findall(r"^## (\d\S*)", (RECORDED.parents[2] / "CHANGELOG.md").read_text(), re.MULTILINE)
+    assert RECORDED.read_text().split()[1] in versions[:2], "record the last release, as CONTRIBUTING.md says"
 
 
 @pytest.mark.parametrize("new", ["f(a, b=b'', d=1, *, c=0, e=2)", "f(a=1, b=b'', c=0)", "f(a, b=b'', *d, c=0, **e)"])
