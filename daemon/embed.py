@@ -10,15 +10,15 @@ raised by start().  After a later crash, `failed` contains the exception, and st
 
 from __future__ import annotations
 
-import atexit
 import json
 import os
 import shutil
+import sys
 import tempfile
 import threading
 from abc import ABC, abstractmethod
 from concurrent.futures import Future
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path
 from secrets import token_hex
@@ -28,6 +28,7 @@ from actcd.actors.extensions.directory import Directory
 from actcd.config.errors import ConfigError, Fault
 from actcd.config.file import NOT_FOR_FILES, UNKNOWN_KEY
 from actcd.config.load import load_file
+from actcd.daemon.at_exit import AtExit
 from actcd.daemon.embedded_settings import actor_classes, plain_settings
 from actcd.daemon.logging.logger import make_logger
 from actcd.daemon.process.actor_system import ThreadActorSystem
@@ -56,6 +57,8 @@ OPEN_FILES_MIN = 4096
 QUICK: Mapping[str, object] = {"heartbeat-interval": 50, "election-timeout": 500, "log-level": "error"}
 """Settings for test suites: short elections, and few log messages."""
 
+ENDED_WITH_PROGRAM = "actcd: the program has ended, so its node stops; call wait_until_stopped() to serve, or close()\n"
+
 
 class NodeError(Exception):
     """An actor of the node has crashed.  `__cause__` is its exception."""
@@ -73,12 +76,18 @@ _launched: dict[Node, int] = {}
 """The nodes that have not been stopped, each with the id of its process: a forked child must leave them alone."""
 
 
-@atexit.register  # at the import, so that the program's later functions run first, and can still use their nodes
 def _close_launched() -> None:
+    running = [node for node, process_id in list(_launched.items()) if process_id == os.getpid()]
+    has_failed = hasattr(sys, "last_value")  # the program's traceback explains its end
+    if running and not has_failed and not any(node._is_awaited for node in running):  # noqa: SLF001 - its own module
+        with suppress(AttributeError, OSError, ValueError):  # standard error may be closed
+            sys.stderr.write(ENDED_WITH_PROGRAM)
     with ExitStack() as nodes:
-        for node, process_id in list(_launched.items()):
-            if process_id == os.getpid():
-                nodes.callback(node.close)
+        for node in running:
+            nodes.callback(node.close)
+
+
+_at_exit = AtExit(_close_launched)
 
 
 class ManagedServer(ABC):
@@ -156,7 +165,7 @@ class Node(ManagedServer):
         self._host: ThreadActorSystem | None = None
         self._thread: threading.Thread | None = None
         self._stop_wanted = threading.Event()
-        self._is_abandoned = False
+        self._is_abandoned = self._is_awaited = False
         self._ready = threading.Event()
         self._over = threading.Event()
         self._error: BaseException | None = None
@@ -241,6 +250,7 @@ class Node(ManagedServer):
                 target=self._run, args=(begin, launched), name=f"Node {self.name}", daemon=True
             )
             _launched[self] = os.getpid()
+            _at_exit.cover_this_process()
             self._thread.start()
             self._running = launched.result()
         except BaseException as error:
@@ -260,6 +270,7 @@ class Node(ManagedServer):
 
     def wait_until_stopped(self, timeout_s: float | None = None) -> bool:
         """Wait until it no longer serves, for any reason.  Return False if it still does after *timeout_s*."""
+        self._is_awaited = True
         return self._over.wait(timeout_s)
 
     def stop(self) -> None:

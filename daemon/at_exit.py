@@ -1,0 +1,48 @@
+"""Runs a function when the program that embeds nodes exits, after its threads and child processes have ended."""
+
+from __future__ import annotations
+
+import atexit
+import os
+import sys
+import threading
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+
+class AtExit:
+    """Create it at an import, so that the program's later `atexit` functions run before *function*."""
+
+    def __init__(self, function: Callable[[], None]) -> None:
+        self._function = function
+        self._child_id = 0
+        atexit.register(self._after_children)
+
+    def cover_this_process(self) -> None:
+        """Also run in a child that multiprocessing has forked, which does not call its parent's `atexit` functions."""
+        library = sys.modules.get("multiprocessing")
+        is_forked = library is not None and library.parent_process() and library.get_start_method() != "spawn"
+        if is_forked and self._child_id != os.getpid():
+            self._child_id = os.getpid()
+            self._after_children()
+
+    def _after_children(self) -> None:
+        util = sys.modules.get("multiprocessing.util")
+        if util is None or util.is_exiting():
+            self._after_threads()
+        else:  # with a negative priority, it is called once the children are joined
+            util.Finalize(None, self._after_threads, exitpriority=-1)
+
+    def _after_threads(self) -> None:
+        if self._child_id == os.getpid() and threading.main_thread().is_alive():  # before Python 3.13
+            threading.Thread(target=self._join_and_run, name="actcd exit", daemon=False).start()
+        else:
+            self._function()
+
+    def _join_and_run(self) -> None:
+        own = threading.current_thread()
+        while others := [each for each in threading.enumerate() if each.is_alive() and not each.daemon and each != own]:
+            others[0].join()
+        self._function()
