@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import dataclasses
 import inspect
+import re
 from functools import partial
 from inspect import Parameter
 from typing import TYPE_CHECKING, Any, get_type_hints
 
-from actcd.actors.extensions.options import NoOptions, OptionsError, read_options
+from actcd.actors.extensions.options import NoOptions, OptionsError, copy_of, read_options
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -29,14 +30,31 @@ def read_constructor(make: type[ExtensionActor], given: Mapping[str, object]) ->
     _, *parameters = inspect.signature(make.__init__).parameters.values()
     required = [each for each in parameters if each.default is Parameter.empty and each.kind is not each.VAR_KEYWORD]
     has_options = make.Options is not NoOptions
-    if len(required) == 2 and (has_options or not given):
+    if len(required) == 2 and (has_options or not given) and _takes_node(make, *required):
         return read_options(make.Options, given), make
     if not has_options:
         options = read_options(_options_for(make, parameters), given)
-        return options, partial(_create, make, vars(options))
+        defaults = {each.name: each.default for each in parameters}
+        arguments = {name: value for name, value in vars(options).items() if value is not defaults[name]}
+        return options, partial(_create, make, arguments)
     if names := [each.name for each in required if each.kind is not each.VAR_POSITIONAL]:
         raise OptionsError(f"a class with Options gets no argument {names[0]}; it can read self.node.options")
     return read_options(make.Options, given), partial(_create, make, {})
+
+
+def _takes_node(make: type[ExtensionActor], first: Parameter, second: Parameter) -> bool:
+    """Whether two parameters are for the dispatcher and the NodeApi: they are named so, or are passed on."""
+    if "dispatcher" in str(first).lower() or second.kind is second.VAR_POSITIONAL:
+        return True
+    try:
+        source = inspect.getsource(make.__init__)
+    except (OSError, TypeError):
+        return True
+    if not re.search(rf"\.__init__\(\s*(self,\s*)?{first.name},\s*{second.name}\b", source):
+        return False
+    base = [each for each in make.__mro__ if "__init__" in vars(each)][1]
+    inherited = list(inspect.signature(vars(base)["__init__"]).parameters.values())[1:3]
+    return len(inherited) < 2 or inherited[0].kind is first.VAR_POSITIONAL or _takes_node(base, *inherited)
 
 
 def _options_for(make: type[ExtensionActor], parameters: list[Parameter]) -> type[Any]:
@@ -65,6 +83,6 @@ def _create(
     actor = make.__new__(make)
     actor._attach(dispatcher, node)  # noqa: SLF001 - private, so that proxies do not offer it
     ref = actor.actor_ref
-    make.__init__(actor, **arguments)
+    make.__init__(actor, **copy_of(arguments))
     actor.actor_urn, actor.actor_stopped = ref.actor_urn, ref.actor_stopped  # after ThreadingActor.__init__(self)
     return actor

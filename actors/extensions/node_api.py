@@ -23,6 +23,7 @@ from actcd.actors.extensions.checks import (
 from actcd.actors.extensions.jobs import Job, Timers, attempt
 from actcd.actors.extensions.links import Links
 from actcd.actors.extensions.log import ExtensionLogger
+from actcd.actors.extensions.options import copy_of
 from actcd.actors.extensions.own_metrics import OwnMetrics
 from actcd.actors.messages.common import SoftState
 from actcd.actors.messages.extension import (
@@ -130,6 +131,7 @@ class NodeApi(Generic[O_co]):
         self.timers = Timers(info)
         self._logger = ExtensionLogger(info.logger)
         self._info = info
+        self._options = copy_of(info.options)  # a restart must not inherit the changes of a crashed instance
         self._instance = instance
         self._supervisor = supervisor
         self.followers: list[Follower] = []
@@ -152,7 +154,7 @@ class NodeApi(Generic[O_co]):
     @property
     def options(self) -> O_co:
         """The extension's options, an instance of its Options."""
-        return cast("O_co", self._info.options)
+        return cast("O_co", self._options)
 
     @property
     def member_id(self) -> MemberId:

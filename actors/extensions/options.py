@@ -6,6 +6,7 @@ these. Those without a default are required. Keys are the names of the fields, w
 
 from __future__ import annotations
 
+import copy
 import dataclasses
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -107,3 +108,17 @@ def _described(kind: Any) -> str:
     if origin in (dict, Mapping) or dataclasses.is_dataclass(origin):
         return f"an object of {KINDS[parts[1]][1]}" if parts and parts[1] in KINDS else "an object"
     return KINDS[kind][0] if kind in KINDS else f"of the type {getattr(kind, '__name__', kind)}"
+
+
+def copy_of(value: Any) -> Any:
+    """Return options with their own collections and dataclasses. Other objects may not be copyable, and are shared."""
+    if type(value) in {list, tuple, set}:
+        return type(value)(map(copy_of, value))
+    if type(value) is dict:
+        return {key: copy_of(item) for key, item in value.items()}
+    if dataclasses.is_dataclass(value) and not isinstance(value, type):
+        value = copy.copy(value)
+        for field in dataclasses.fields(value):
+            if hasattr(value, field.name):
+                object.__setattr__(value, field.name, copy_of(getattr(value, field.name)))  # it may be frozen
+    return value
