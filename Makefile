@@ -1,4 +1,4 @@
-# All commands use a virtual environment in .venv, which they create with Python 3.11 or later from the path, or with
+# All commands use a virtual environment in .venv, which they create with Python 3.11 to 3.14 from the path, or with
 # PYTHON=program. This file must work with GNU Make 3.81 and BSD's tools, which macOS has.
 VENV := .venv
 BIN := $(VENV)/bin
@@ -258,7 +258,7 @@ proto: $(VENV)/dev.stamp ## the modules that are generated from .proto files
 # UPGRADE=1 also updates all versions.
 UPGRADE ?=
 lock: $(VENV)/dev.stamp ## update constraints.txt for new dependencies
-	$(BIN)/uv pip compile --quiet --universal --python-version 3.11 --extra dev --group console --group docs --no-annotate --no-header \
+	$(BIN)/uv pip compile --quiet --universal --python-version 3.11 --extra dev --group console --group docs --group wheels --no-annotate --no-header \
 		$(if $(UPGRADE),--upgrade) --output-file constraints.txt pyproject.toml
 
 # Takes two minutes for each release, once. Other checkouts can use the programs with ACTCD_REFERENCE=/path/to/reference.

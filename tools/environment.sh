@@ -1,14 +1,14 @@
 # Installs this checkout into a virtual environment: sh tools/environment.sh FOLDER EXTRA [PYTHON]
 #
-# Without PYTHON, it takes python3, or else the first python3.N on the path that is new enough.
+# Without PYTHON, it takes python3, or else the first python3.N on the path that actcd supports.
 # A shell script, because the machine's Python may be too old for any other file of actcd.
 set -eu
 folder=$1 extra=$2 given=${3:-}
 unfinished=$folder/unfinished
 
-# Prints the version of the interpreter $1, or nothing if it is too old or does not run.
+# Prints the version of the interpreter $1, or nothing if it is not supported or does not run.
 supported_version() {
-    "$1" -c 'import sys; sys.version_info >= (3, 11) and print("%d.%d" % sys.version_info[:2])' 2> /dev/null || true
+    "$1" -c 'import sys; (3, 11) <= sys.version_info < (3, 15) and print("%d.%d" % sys.version_info[:2])' 2> /dev/null || true
 }
 
 candidates() {
@@ -21,7 +21,7 @@ candidates() {
 # Prints the first interpreter that can create the environment, or fails with a line that says what to install.
 find_python() {
     candidates | {
-        advice="actcd needs Python 3.11 or later${given:+, which $given is not}: brew install python,"
+        advice="actcd needs Python 3.11 to 3.14${given:+, which $given is not}: brew install python@3.14,"
         advice="$advice apt install python3.11-venv, or dnf install python3.11"
         while read -r python; do
             version=$(supported_version "$python")

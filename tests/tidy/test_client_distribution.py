@@ -53,4 +53,5 @@ def test_its_wheel_from_the_source_package_of_actcd_equals_that_from_the_reposit
 
 def test_it_has_the_version_of_actcd():
     ours, whole = (tomllib.loads((each / "pyproject.toml").read_text())["project"] for each in (FOLDER, ROOT))
-    assert [ours[name] for name in ("version", "requires-python")] == [whole["version"], whole["requires-python"]]
+    assert ours["version"] == whole["version"]
+    assert ours["requires-python"] == whole["requires-python"].partition(",")[0], "only the server has an upper bound"

@@ -152,12 +152,13 @@ def test_the_quick_start_works_on_a_mac_once_a_new_python_is_installed(laptop, t
 @pytest.mark.parametrize(
     ("pythons", "arguments", "advice"),
     [
-        ({}, [], "actcd needs Python 3.11 or later: brew install python,"),
-        ({"python3": OLD, "python3.10": OLD}, [], "actcd needs Python 3.11 or later: brew install python,"),
-        ({"python3": OLD, NEW: None}, ["PYTHON=python3"], "actcd needs Python 3.11 or later, which python3 is not"),
+        ({}, [], "actcd needs Python 3.11 to 3.14: brew install python@3.14,"),
+        ({"python3": OLD, "python3.10": OLD}, [], "actcd needs Python 3.11 to 3.14: brew install python@3.14,"),
+        ({"python3": OLD, NEW: None}, ["PYTHON=python3"], "actcd needs Python 3.11 to 3.14, which python3 is not"),
+        ({"python3": "sys.version_info = (3, 15, 1)"}, [], "actcd needs Python 3.11 to 3.14: "),
         ({"python3": WITHOUT_VENV}, [], f"cannot create virtual environments: apt install {NEW}-venv"),
     ],
-    ids=["none", "old", "chosen", "without venv"],
+    ids=["none", "old", "chosen", "too new", "without venv"],
 )
 def test_one_line_says_which_python_to_install(laptop, pythons, arguments, advice):
     for name, defect in pythons.items():
