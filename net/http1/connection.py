@@ -246,7 +246,11 @@ class Http1Connection(SharedBufferProtocol):
     def _pass_on_eof(self) -> None:
         """Close a connection that has a new protocol if its input has ended, which asyncio reports only once."""
         if self._ended:
-            self._server.call_at_turn_end(self.abort, self._transport.close)
+            self._server.call_at_turn_end(self.abort, self._close_transport)
+
+    def _close_transport(self) -> None:
+        if not self._transport.is_closing():  # a TLS transport that is closed twice raises at its next abort()
+            self._transport.close()
 
     def _hand_over(self, take_over: TakeOver) -> bool:
         """Hand the connection over if *take_over* accepts the request that has begun; return whether it did."""
