@@ -111,11 +111,6 @@ class NativeListener:
         if self._server is not None:
             self._server.flush_alone()
 
-    @property
-    def connection_count(self) -> int:
-        """Number of open connections."""
-        return 0 if self._server is None else len(self._server.connections)
-
     async def drain(self, timeout_s: float) -> bool:
         """Stop accepting and finish the requests in flight; return whether they ended within *timeout_s*."""
         server = self._server

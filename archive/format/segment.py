@@ -110,11 +110,6 @@ class Segment:
         except (KeyError, TypeError, ValueError) as error:
             raise self._damaged(f"its directory cannot be read: {error!r}") from error
 
-    @classmethod
-    def of_bytes(cls, data: bytes, name: str = "segment") -> Segment:
-        """Read a segment in memory."""
-        return cls(lambda at, size: data[at : at + size], len(data), name)
-
     # -- rows --------------------------------------------------------------------------------------------------------
 
     def rows(self, first_revision: int = 0, last_revision: int | None = None) -> Iterator[Row]:

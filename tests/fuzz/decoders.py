@@ -15,7 +15,6 @@ from google.protobuf.message import DecodeError
 
 from actcd.archive.errors import DamagedSegment
 from actcd.archive.format import layout
-from actcd.archive.format.segment import Segment
 from actcd.archive.format.segment_writer import SegmentWriter
 from actcd.client import columns, http2
 from actcd.client.items import events_of
@@ -43,6 +42,7 @@ from actcd.wal import record as wal_record
 from actcd.wal.errors import WalCorrupt
 from tests.encoders import encode_entry
 from tests.fuzz.mutations import nested
+from tests.segments import segment_in
 
 BASE_S, PER_BYTE_S = 1.0, 20e-6
 """Processor time that one input may take: many times that of linear work, and far less than that of quadratic work."""
@@ -306,7 +306,7 @@ def written_segment():
 @decoder(written_segment())
 def archive_segment(data):
     with suppress(DamagedSegment):
-        segment = Segment.of_bytes(data)
+        segment = segment_in(data)
         assert list(segment.rows()) == ROWS
         segment.check()
 

@@ -8,10 +8,10 @@ import google_crc32c
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from actcd.archive.format.segment import Segment
 from actcd.archive.reading.state import Size, State, measure
 from actcd.core.mvcc.upkeep.hashing import hash_kv
 from tests.archives import Source
+from tests.segments import segment_in
 
 KEYS = [b"a", b"b", b"c"]
 
@@ -60,10 +60,10 @@ def test_every_revision_is_restored(steps, base_after, compacts_later):
     base, changes = None, []
     for number, step in enumerate(steps):
         if base is None and number >= base_after:
-            base = Segment.of_bytes(source.segment()[1])
+            base = segment_in(source.segment()[1])
         source.write(*((key, b"%d" % number) for key in sorted(step.puts)), deletes=sorted(step.deletes))
         if base is not None and step.saves and source.revision > source.archived:
-            changes.append(Segment.of_bytes(source.segment(source.archived + 1)[1]))
+            changes.append(segment_in(source.segment(source.archived + 1)[1]))
         compacted = source.revision - step.compacts
         # the recorder has seen everything that is compacted
         if (

@@ -13,6 +13,7 @@ from actcd.archive.format.segment import Segment
 from actcd.archive.format.segment_writer import SegmentWriter
 from actcd.core.mvcc.record import encode_key_only, encode_kv
 from actcd.core.wire.varint import varint
+from tests.segments import segment_in
 
 
 def put(revision, key, value=b"v", sub=0):
@@ -41,7 +42,7 @@ def test_all_rows_of_a_key_or_prefix_are_found(changes, block_size_bytes):
     for key, tombstone, step in changes:
         revision, sub = (revision + step, 0) if step else (revision, sub + 1)
         rows.append(Row(revision, sub, True, encode_key_only(key)) if tombstone else put(revision, key, sub=sub))
-    segment = Segment.of_bytes(written(rows, block_size_bytes))
+    segment = segment_in(written(rows, block_size_bytes))
     segment.check()
     assert list(segment.rows()) == rows
     assert segment.row_count == len(rows)
@@ -64,7 +65,7 @@ def test_other_contents_are_read_back():
         writer.add_late(LateChanges(2, 3, 1_765_000_000_000))
         writer.add_checkpoint(Checkpoint(4, 1, 0xFFFFFFFF))
 
-    segment = Segment.of_bytes(written([put(4, b"a")], fill=fill, first_revision=2))
+    segment = segment_in(written([put(4, b"a")], fill=fill, first_revision=2))
     assert (segment.first_revision, segment.last_revision, segment.compact_revision) == (2, 4, 1)
     assert segment.buckets == {"auth": ((b"authRevision", b"7"), (b"x", b"")), "lease": ()}
     assert segment.times == [(2, 1_766_000_000_000), (4, 1_766_000_000_001)]
@@ -96,14 +97,14 @@ def test_a_changed_byte_is_found(at):
     data = bytearray(written([put(revision, b"%d" % revision) for revision in range(2, 50)]))
     data[at] ^= 1
     with pytest.raises(DamagedSegment, match=r"^0001/x\.seg is damaged: "):
-        Segment.of_bytes(bytes(data), "0001/x.seg").check()
+        segment_in(bytes(data), "0001/x.seg").check()
 
 
 def test_a_segment_that_is_cut_off_is_damaged():
     data = written([put(2, b"a")])
     for size_bytes in range(len(data)):
         with pytest.raises(DamagedSegment, match="damaged"):
-            Segment.of_bytes(data[:size_bytes])
+            segment_in(data[:size_bytes])
 
 
 def test_rows_have_an_order():

@@ -11,7 +11,6 @@ from actcd.archive.buckets.objects import Bucket
 from actcd.archive.errors import NoSuchObject
 from actcd.archive.format.catalog import BASE, CHANGES, Entry, Timeline
 from actcd.archive.format.layout import ClockJump, LateChanges, Lease
-from actcd.archive.format.segment import Segment
 from actcd.archive.format.segment_writer import SegmentWriter
 from actcd.archive.timelines.identity import Refused, ensure_archive, read_identity
 from actcd.archive.timelines.upkeep import (
@@ -26,6 +25,7 @@ from actcd.archive.timelines.upkeep import (
 )
 from actcd.archive.timelines.writer_lock import RENEW_S, STALE_S, Progress, WriterLock, read_claim
 from actcd.core.mvcc.record import encode_key_only
+from tests.segments import segment_in
 
 
 def changes(first, last, time_ms=0, size_bytes=1000):
@@ -85,10 +85,10 @@ def test_a_merged_segment_has_everything():
         writer.add_late(LateChanges(revision, revision, 5))
         writer.add_clock_jump(ClockJump(revision, 2000))
         writer.finish()
-        parts.append(Segment.of_bytes(out.getvalue()))
+        parts.append(segment_in(out.getvalue()))
     out = io.BytesIO()
     merge(parts, out.write)
-    whole = Segment.of_bytes(out.getvalue())
+    whole = segment_in(out.getvalue())
     assert [row.revision for row in whole.rows()] == [2, 3, 4]
     assert whole.times == [(2, 2000), (3, 3000), (4, 4000)]
     assert [each.id for each in whole.leases] == [2, 3, 4]

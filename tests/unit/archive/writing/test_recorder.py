@@ -7,12 +7,12 @@ import pytest
 from actcd.archive.errors import BrokenTimeline
 from actcd.archive.format.digests import WINDOW, digests_of
 from actcd.archive.format.layout import ClockJump, LateChanges, Lease, Stamp
-from actcd.archive.format.segment import Segment
 from actcd.archive.writing import recorder as module
 from actcd.archive.writing.events import Fragments, read_events, read_puts, rows_of
 from actcd.archive.writing.recorder import Now, Recorder, SteadyClock
 from actcd.proto.kv_pb2 import Event, KeyValue
 from actcd.proto.rpc_pb2 import WatchResponse
+from tests.segments import segment_in
 
 
 def put(revision, key=b"a", value=b"v", lease=0, created=0):
@@ -41,7 +41,7 @@ def archive(recorder, leases=()):
     data = cut.encode(leases)
     recorder.packed(cut.last_revision, len(data))
     recorder.archived()
-    return Segment.of_bytes(data)
+    return segment_in(data)
 
 
 def test_changes_become_segments_of_whole_revisions():
@@ -146,7 +146,7 @@ def test_the_watch_ends_while_the_buffer_is_full(monkeypatch):
     for _ in packed:
         it.archived()
     assert it.has_room
-    found = [row.revision for data in packed for row in Segment.of_bytes(data).rows()]
+    found = [row.revision for data in packed for row in segment_in(data).rows()]
     assert found == list(range(1, revision + 1))
 
 

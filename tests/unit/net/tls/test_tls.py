@@ -426,7 +426,7 @@ def test_a_client_that_leaves_during_the_handshake_is_not_logged(pki: Pki, is_re
                 writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
             writer.close()
             async with asyncio.timeout(30):
-                while served.listener.connection_count:  # noqa: ASYNC110 - the listener has no event for it
+                while len(served.listener._server.connections):  # noqa: ASYNC110 - the listener has no event for it
                     await asyncio.sleep(0.01)
             assert served.logged == []
 
@@ -537,12 +537,12 @@ def test_unfinished_handshakes_are_bounded(pki: Pki, monkeypatch: pytest.MonkeyP
             for _, writer in silent[::2]:
                 writer.write(bytes([door.TLS_HANDSHAKE, 3, 1]))  # an incomplete record
             assert await served.answer(pki.context(pki.client)) == b"True client"
-            assert served.listener.connection_count <= 20
+            assert len(served.listener._server.connections) <= 20
             for reader, writer in silent:
                 with suppress(OSError):
                     assert await asyncio.wait_for(reader.read(), 10.0) == b""
                 writer.close()
-            assert served.listener.connection_count == 0
+            assert len(served.listener._server.connections) == 0
             assert sorted({reason for _, reason in served.logged}) == [
                 "handshake timed out",
                 "too many concurrent handshakes",
