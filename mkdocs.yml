@@ -72,6 +72,7 @@ nav:
           - sizing.md
           - maintenance.md
           - upgrading.md
+          - upgrading-older.md
           - proxies.md
       - Observe:
           - monitoring.md

@@ -1,4 +1,4 @@
-"""Modules under their former names, for programs that still import those."""
+"""Modules under their former names, for programs that still import those. The list is closed."""
 
 from __future__ import annotations
 

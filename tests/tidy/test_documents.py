@@ -66,7 +66,7 @@ def test_only_the_page_of_upgrades_names_earlier_releases() -> None:
     _, *earlier = re.findall(r"^## (\d\S*)", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)
     release = re.compile(rf"(?<![\d.])({'|'.join(map(re.escape, earlier))})\b")
     naming = {path.stem for path in (ROOT / "docs").glob("*.md") if release.search(path.read_text())}
-    assert naming - {"benchmark"} == {"upgrading"}
+    assert naming - {"benchmark"} == {"upgrading", "upgrading-older"}
 
 
 def test_each_use_of_a_librarys_internals_names_a_test_that_exists() -> None:

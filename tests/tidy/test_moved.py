@@ -4,7 +4,7 @@ from importlib import import_module
 
 import pytest
 
-from actcd.moved import MOVED
+from actcd.moved import FORMER, MOVED
 
 
 @pytest.mark.parametrize(
@@ -23,3 +23,8 @@ def test_a_former_name_imports_the_present_module(former, present):
 def test_a_package_has_the_names_of_its_former_module():
     assert import_module("actcd.actors.apply").ApplyActor is import_module("actcd.actors.apply.actor").ApplyActor
     assert import_module("actcd.archive.reading").Archive is import_module("actcd.archive").Archive
+
+
+def test_no_further_path_is_added():
+    """Internal paths are not promised, and each former one has to be kept for ever."""
+    assert len(MOVED) + len(FORMER) == 90
