@@ -261,7 +261,8 @@
 #compact-hash-check-time: 60000000000
 # Number of revisions that a compaction removes per batch (0 means 1000).
 #compaction-batch-limit: 0
-# Pause between two batches of a compaction that keeps up with the writes (0 means 10ms).
+# Pause between two batches of a compaction that keeps up with the writes (0 means 10ms). An idle member skips a pause
+# of up to 10ms.
 #compaction-sleep-interval: 0
 # Duration above which applying a batch of entries is logged as slow. Default: 100ms.
 #warning-apply-duration: 100000000
@@ -306,6 +307,8 @@
 #log-sync: kernel
 # Where the actors run: on one shared event loop, which is faster, or each on a thread of its own.
 #dispatcher: loop
+# With dispatcher: threads, keep the actors on one CPU that no other member has taken (Linux only).
+#pin-actors: false
 # Extensions to run, as a list of {actor: "package.module:Class", options: {...}}.
 #extensions: []
 # Limits, as a list of {prefix, keys, bytes, history-bytes}, {user, requests-per-second, bytes-per-second}, or the

@@ -770,7 +770,8 @@ class Features(NamedTuple):
         "compaction-sleep-interval",
         DURATION_S,
         0.0,
-        "Pause between two batches of a compaction that keeps up with the writes (0 means 10ms).",
+        "Pause between two batches of a compaction that keeps up with the writes (0 means 10ms). An idle member skips"
+        " a pause of up to 10ms.",
         zero_means=0.01,
         check=checks.not_negative_s("compaction-sleep-interval"),
     )
@@ -885,6 +886,12 @@ class ActcdOptions(NamedTuple):
         choice("loop", "threads"),
         "loop",
         "Where the actors run: on one shared event loop, which is faster, or each on a thread of its own.",
+    )
+    pin_actors: bool = setting(
+        "pin-actors",
+        SWITCH,
+        False,
+        "With dispatcher: threads, keep the actors on one CPU that no other member has taken (Linux only).",
     )
     extensions: tuple[ExtensionEntry, ...] = setting(
         "extensions",

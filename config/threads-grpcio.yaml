@@ -4,6 +4,9 @@
 # Each Pykka actor has a thread and a queue of its own. By default, the actors of the hot path share one event loop.
 dispatcher: threads
 
+# On Linux, these threads share one CPU, because passing Python's GIL between CPUs is slow.
+pin-actors: true
+
 # Google's library grpcio serves the clients. By default, actcd's own HTTP/2 does.
 engine: grpcio
 

@@ -59,6 +59,8 @@ def warnings(config: Config) -> Iterator[ConfigWarning]:
     if not is_bcrypt_cost(config.auth.bcrypt_cost):
         fields = {"key": "bcrypt-cost", "used": BCRYPT_COST_DEFAULT}
         yield ConfigWarning("warning", "the cost of hashing passwords is not from 4 to 31; the default is used", fields)
+    if config.own.pin_actors and config.own.dispatcher == "loop":
+        yield ConfigWarning("warning", "pin-actors has no effect without dispatcher: threads", {"key": "pin-actors"})
     yield from tls_warnings(config)
     for unknown in parse_token_options(config.auth.auth_token).unknown:
         yield ConfigWarning("warning", "ignored an unknown option of auth-token", {"key": unknown})

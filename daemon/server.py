@@ -44,6 +44,7 @@ from actcd.daemon.tls.self_signed import SelfSignedError
 from actcd.daemon.wiring.environment import DiskEnv, Environment, Listeners
 from actcd.daemon.wiring.extension_loader import EARLIER_NAMES, ExtensionLoadError, find_extensions
 from actcd.daemon.wiring.member import assemble
+from actcd.daemon.wiring.placement import placement_of
 from actcd.daemon.wiring.token_provider import new_token_provider
 from actcd.files.errors import FileLocked
 from actcd.files.filesystem import PosixFileSystem, UnsyncedFileSystem
@@ -281,6 +282,7 @@ def launch(
             root_password_hash=root_hash,
             certificates=partial(expiries, tls),
             directory=extension_directory,
+            placement=placement_of(config, logger, resources),
         )
         node = spawn_actors(config, booted, env, extensions, host)
         ticker.start()

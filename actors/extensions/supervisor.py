@@ -55,6 +55,8 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | Configure | _Flush]):
     because of an extension.
     """
 
+    starts_threads = True
+
     def __init__(
         self,
         dispatcher: Dispatcher,

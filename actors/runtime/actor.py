@@ -113,6 +113,8 @@ class NodeActor(pykka.ThreadingActor, Generic[M]):
 
     needs_loop: ClassVar[bool] = False
     """Whether the actor uses the running asyncio loop, for sockets or other descriptors."""
+    starts_threads: ClassVar[bool] = False
+    """Whether the actor starts threads for the code of users, which inherit its CPUs and its scheduling class."""
     use_daemon_thread = True  # the member stops its actors; they must not keep a program from reaching its exit
 
     @classmethod

@@ -9,8 +9,9 @@ from __future__ import annotations
 from itertools import count
 from typing import TYPE_CHECKING, Any, Concatenate, NamedTuple, ParamSpec, TypeVar, get_args
 
-from actcd.actors.messages.common import ConfigUpdate, Tick
+from actcd.actors.messages.common import Barrier, ConfigUpdate, Tick
 from actcd.actors.messages.metrics import Collect, RegisterCollector
+from actcd.actors.runtime.address import Delivery
 from actcd.actors.runtime.worker import WorkerActor
 from actcd.core.apply.header import ResponseHeaders
 from actcd.core.clock import request_timeout_s
@@ -116,6 +117,8 @@ class Environment(NamedTuple):
     """Returns the expiry times of the member's certificate files.  Called on any thread."""
     directory: Directory | None = None
     """The directory in which a program that embeds the member looks up its extensions."""
+    placement: Address[None] | None = None
+    """Gets a message on the thread of each new actor (daemon/wiring/placement.py)."""
 
     def log_of(self, actor: str) -> structlog.stdlib.BoundLogger:
         """Return the logger of one actor."""
@@ -125,7 +128,10 @@ class Environment(NamedTuple):
 class Spawner:
     """Spawns actors, and chooses their dispatchers.  The host stops them in the reverse order."""
 
-    def __init__(self, host: ActorSystem, ticker: Ticks, *, shares_loop: bool = True) -> None:
+    def __init__(
+        self, host: ActorSystem, ticker: Ticks, *, shares_loop: bool = True, placement: Address[None] | None = None
+    ) -> None:
+        self._placement = placement
         self._host = host
         self._shares_loop = shares_loop
         self._ticker = ticker
@@ -138,7 +144,12 @@ class Spawner:
         """Start an actor on the shared loop, or on a thread of its own."""
         address = self._host.spawn(self._dispatcher_for(make), make, *args, **kwargs)
         self._spawned.append((address, message_types(make)))
+        self._place(address, make)
         return address
+
+    def _place(self, address: Address[Any], make: Any) -> None:
+        if self._placement is not None and not make.starts_threads:
+            address.tell(Barrier(Delivery(self._placement, None)))
 
     def _dispatcher_for(self, make: Any) -> Dispatcher:
         if self._shares_loop:
@@ -182,7 +193,7 @@ class Wiring(Spawner):
     """Spawns the actors of one member, and provides their common settings."""
 
     def __init__(self, config: Config, booted: BootstrappedServer, env: Environment) -> None:
-        super().__init__(env.host, env.ticker, shares_loop=config.own.dispatcher == "loop")
+        super().__init__(env.host, env.ticker, shares_loop=config.own.dispatcher == "loop", placement=env.placement)
         self.config = config
         self.booted = booted
         self.env = env

@@ -28,16 +28,27 @@ TOPICS: Final = (
     Topic(
         "delete all|revoke",
         "deleting many keys at once",
-        "actcd updates its indexes on disk for each key, while etcd's index is in memory. Other writes wait meanwhile.",
+        "For each key, actcd builds a tombstone and three rows of its indexes in Python. Other writes wait meanwhile.",
     ),
-    Topic("overwrite all", "bulk overwrites", "Each put looks up the key's previous version in an index on disk."),
-    Topic("^mutex", "contended locks", "Each handover of the lock waits for single requests, which cannot be batched."),
+    Topic(
+        "overwrite all",
+        "bulk overwrites",
+        "Each put reads the key's previous version, and adds it to an index on disk.",
+    ),
+    Topic("with a lock each", "uncontended locks", "Each takes a transaction with a sorted range, and a deletion."),
+    Topic("compaction", "compaction", "Each removed version changes two rows of the indexes on disk."),
+    Topic(
+        "on one lock",
+        "one contended lock",
+        "Each handover of the lock waits for single requests, which cannot be batched.",
+    ),
     Topic(
         "lone put|1 client",
         "sequential puts of a single client",
         "actcd gains by handling requests in batches. A request that arrives alone bears the fixed costs of a batch.",
     ),
     Topic("^memory, empty", "the memory of an empty member", "It includes Python and its libraries."),
+    Topic("engine: grpcio", "puts through grpcio", "Each call passes through its threads and a coroutine of its own."),
     Topic(
         "^dispatcher", "puts with `dispatcher: threads`", "Under the GIL, each message then costs a switch of threads."
     ),
@@ -70,9 +81,10 @@ def _summary(speed: Results, losses: Iterable[Topic]) -> str:
     conditions = speed.rows[puts.row]
     text = (
         f"With 1,000 clients, three members serve {_rate(puts, 'puts')} or {_rate(by_name[cloud.READS], 'reads')}, "
-        f"using TLS, {sync_ms} ms per fsync and {conditions.processors} shared CPUs. The latency of a single put is "
+        f"using TLS and {sync_ms} ms per fsync. The latency of a single put is "
         f"{statistics.median(lone.actcd):.1f} ms, against {statistics.median(lone.etcd):.1f} ms "
-        f"with etcd {conditions.etcd}."
+        f"with etcd {conditions.etcd}. All servers and clients shared {conditions.processors} CPUs. "
+        f"etcd can use more, but no run had more than {max(each.processors for each in speed.rows.values())}."
     )
     listed = " and ".join(", ".join(topic.title for topic in losses).rsplit(", ", 1))
     return f"{text} etcd is ahead in {listed}." if listed else text

@@ -34,6 +34,10 @@ ROWS: Final[Mapping[str, PageRow]] = {
     "watch": PageRow(_LOADS["watch"]),
     "memory": PageRow(_LOADS["restart with 100,000 keys"], "^memory"),
     "threads": PageRow(_LOADS["put, 100 clients"], program=rounds.threads, prefix="dispatcher: threads, "),
+    "pinned": PageRow(_LOADS["put, 100 clients"], program=rounds.pinned, prefix="dispatcher: threads, pin-actors, "),
+    "grpcio": PageRow(
+        _LOADS["put, 100 clients"], program=rounds.grpcio, prefix="dispatcher: threads, pin-actors, engine: grpcio, "
+    ),
 }
 """The rows of the page. A row or figure is never removed because of its result."""
 

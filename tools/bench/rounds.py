@@ -8,10 +8,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 
+import grpc
+
 from actcd.daemon.process.compiled import ROOT, library_path
+from actcd.override import override
 from tests.e2e import releases
 from tests.e2e.harness import Program, Server, actcd, on_threads, real_etcd, running
-from tools.bench import h2load, report
+from tools.bench import h2load, load, report
 from tools.bench.rows import Bench, Row
 from tools.bench.steal_time import noting_steal_time
 
@@ -26,13 +29,36 @@ def threads() -> Program:
     return on_threads()._replace(name="threads")
 
 
+def pinned() -> Program:
+    """Return actcd with a thread for each actor, all on one CPU."""
+    return Program("pinned", threads().command, (*threads().settings, ("pin-actors", True)))
+
+
+def grpcio() -> Program:
+    """Return actcd in the shape of config/threads-grpcio.yaml."""
+    return Program("grpcio", pinned().command, (*pinned().settings, ("engine", "grpcio")))
+
+
 def etcd() -> Program:
     """Return the newest etcd that `make reference` has built, else that of the development environment."""
     program = real_etcd() if releases.missing(releases.NEWEST) else releases.etcd()
     return Program("etcd", program.command)  # without the settings for tests
 
 
-PROGRAMS = {"actcd": actcd, "plain": plain, "threads": threads, "etcd": etcd}
+PROGRAMS = {"actcd": actcd, "plain": plain, "threads": threads, "pinned": pinned, "grpcio": grpcio, "etcd": etcd}
+
+
+class AnyEngine(Server):
+    """A server whose port may serve only gRPC."""
+
+    @override
+    def is_ready(self) -> bool:
+        if self.config().get("engine") != "grpcio":
+            return super().is_ready()
+        try:
+            return load.revision(self.endpoint) > 0
+        except grpc.RpcError:
+            return False
 
 
 def measure(plan: Mapping[Program, Sequence[Row]], rounds: int, seconds: float) -> report.Figures:
@@ -56,7 +82,7 @@ def _round(plan: Mapping[Program, Sequence[Row]], seconds: float) -> Iterator[tu
         benches = {}
         for program in plan:
             directory = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=report.RESULTS_DIRECTORY))).resolve()
-            server = stack.enter_context(running(Server(program, directory / "server")))
+            server = stack.enter_context(running(AnyEngine(program, directory / "server")))
             benches[program] = Bench(server, seconds, directory)
         for row in max(plan.values(), key=len):
             for program, bench in benches.items():

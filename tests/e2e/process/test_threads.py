@@ -3,20 +3,24 @@
 `make test-threads` runs the suite e2e in this mode, and the release check also the simulation and the nemesis.
 """
 
+import os
 import signal
 import sys
 import threading
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 
 import pytest
 
 from actcd import Client, Node
 from actcd.client import Delete, Put
+from actcd.extension import ExtensionActor
 from actcd.proto import rpc_pb2
 from actcd.testing import Node as NodeForTests
 from tests.e2e.client import CALL_TIMEOUT_S, connect
-from tests.e2e.harness import Server, on_threads, reserve_port, running
+from tests.e2e.harness import Server, on_threads, reserve_port, running, wait_for
+from tests.linux import needs_linux
 
 pytestmark = pytest.mark.e2e
 
@@ -109,3 +113,41 @@ def test_a_defragmentation_frees_the_space_although_listeners_keep_pinned_views(
 def test_a_node_for_tests_refuses_threads_because_its_faults_need_one_loop():
     with pytest.raises(ValueError, match="dispatcher"):
         NodeForTests(settings=THREADS)
+
+
+class Idle(ExtensionActor):
+    pass
+
+
+@needs_linux
+def test_only_the_actors_are_pinned_and_no_two_members_share_a_cpu(tmp_path, monkeypatch):
+    """Only one CPU can be reserved here."""
+    monkeypatch.setattr("actcd.daemon.wiring.placement.CPU_FOLDER", f"{tmp_path}/{{}}")
+    cpus, usual = os.sched_getaffinity(0), os.sched_getscheduler(0)
+    batch = os.SCHED_BATCH if usual == os.SCHED_OTHER else usual
+    (tmp_path / str(max(cpus))).mkdir()
+
+    def start(node, actors_cpus):
+        before = set(threading.enumerate())
+        node.start()
+        wait_for(node.extension("Idle").is_alive, 60, "the extension runs")
+        found = {
+            each.name.partition("-")[0].split()[0]: (
+                os.sched_getaffinity(each.native_id),
+                os.sched_getscheduler(each.native_id),
+            )
+            for each in set(threading.enumerate()) - before
+            if each.name.startswith(("Serve", "Raft", "Apply", "Wal", "Worker", "Extension ", "log-syncer"))
+        }
+        assert found == {
+            **dict.fromkeys(("ServeActor", "RaftActor", "ApplyActor", "WalActor"), (actors_cpus, batch)),
+            **dict.fromkeys(("WorkerActor", "Extension", "log"), (cpus, usual)),
+        }
+
+    settings = {**THREADS, "pin-actors": True, "log-sync": "thread"}
+    with ExitStack() as stack:
+        first, second = (stack.push(Node(settings=settings, extensions=[{"actor": Idle}])) for _ in range(2))
+        start(first, {max(cpus)})
+        start(second, cpus)
+        first.stop()
+        start(first, {max(cpus)})
