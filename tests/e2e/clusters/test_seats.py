@@ -98,7 +98,7 @@ def test_an_audit_log_that_crashes_in_a_loop_shows_in_the_status_and_in_the_metr
     assert [each["name"] for each in status["seats"][0]["failingExtensions"]] == ["AuditActor"]
     assert "The extension AuditActor of a does not run" in seats["a"].command("status").stdout
     endpoint = seats["a"].endpoint
-    assert 'actcd_extension_failing{extension="AuditActor"} 1.0' in get(HTTPConnection(endpoint), "/metrics")[1]
+    assert 'actcd_extension_failing{extension="AuditActor"} 1' in get(HTTPConnection(endpoint), "/metrics")[1]
     assert get(HTTPConnection(endpoint), "/readyz")[0] == 200, "the store serves without it"
 
 

@@ -174,7 +174,7 @@ def put_by_gateway(server, key, size=1):
 
 
 def wait_until_full(server):
-    full = b'actcd_limit_used_ratio{limit="prefix /a/",report_only="false"} 1.0'
+    full = b'actcd_limit_used_ratio{limit="prefix /a/",report_only="false"} 1'
     wait_for(lambda: full in server.page("/metrics")[1], 60, "the count")
 
 

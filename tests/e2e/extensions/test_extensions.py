@@ -241,8 +241,8 @@ def read_pages(house: House, token: str) -> None:
         ("BackupActor", "running", 0),
     ]
     metrics = get("/metrics")[1]
-    assert 'actcd_extension_restarts_total{extension="Under"} 1.0' in metrics
-    assert 'actcd_extension_state{extension="AuditActor",state="running"} 1.0' in metrics
+    assert 'actcd_extension_restarts_total{extension="Under"} 1' in metrics
+    assert 'actcd_extension_state{extension="AuditActor",state="running"} 1' in metrics
 
 
 def read_audit(lines: list[dict[str, Any]]) -> None:

@@ -144,7 +144,7 @@ def test_metrics_are_shown_while_the_extension_is_blocked(node):
     Counter("orders", "Orders.", ["item"], registry=shop.node.registry).labels('"tea"').inc(2)
     Histogram("prices", "Prices.", buckets=[5], registry=shop.node.registry).observe(3)
     Gauge("etcd_server_has_leader", "The member's name.", registry=shop.node.registry)
-    lines = {'orders_total{extension="Shop",item="\\"tea\\""} 2.0', 'prices_bucket{extension="Shop",le="5.0"} 1.0'}
+    lines = {'orders_total{extension="Shop",item="\\"tea\\""} 2', 'prices_bucket{extension="Shop",le="5.0"} 1'}
     with shop.blocked():
         wait_for(lambda: lines <= set(ask(node, "/metrics")[1].splitlines()), WAIT_S, "the metrics are shown")
     with pytest.raises(ExtensionError, match="the member uses it"):
