@@ -53,7 +53,7 @@ class ReopeningWriter(LevelDbWriter):
     """Opens and writes the database in *directory*."""
 
     def __init__(self, directory: Path, make_room: Callable[[], None], *, durable: bool) -> None:
-        super().__init__(_recover_database(directory, durable=durable), directory, make_room, durable=durable)
+        super().__init__(_open_database(directory, durable=durable), directory, make_room, durable=durable)
         self._files = Listing(directory)
         self._cursors = Cursors(directory, self._gate)
         self._bookkeeping = Bookkeeping(directory)
@@ -142,7 +142,7 @@ class ReopeningWriter(LevelDbWriter):
     def _open_again(self) -> None:
         folder = self._directory
         try:
-            self._source = _recover_database(folder, durable=self._durable) if self.has_failed else _open(folder)
+            self._source = _open_database(folder, durable=self._durable, is_clean=not self.has_failed)
         except plyvel.IOError as error:
             if not is_disk_full(error):
                 raise
@@ -157,10 +157,13 @@ class ReopeningWriter(LevelDbWriter):
             self._unwritten.pop().release()
 
 
-def _open(directory: Path, *, may_create: bool = False) -> plyvel.DB:
-    return plyvel.DB(
+def _open_database(directory: Path, *, durable: bool, is_clean: bool = False) -> plyvel.DB:
+    """Open LevelDB. Unless it was just closed and *is_clean*, first repair what a power loss or full disk has torn."""
+    if not is_clean:
+        repair(directory)
+    database = plyvel.DB(
         str(directory),
-        create_if_missing=may_create,
+        create_if_missing=not is_clean,
         paranoid_checks=True,
         write_buffer_size=WRITE_BUFFER_SIZE_BYTES,
         lru_cache_size=BLOCK_CACHE_SIZE_BYTES,
@@ -169,17 +172,11 @@ def _open(directory: Path, *, may_create: bool = False) -> plyvel.DB:
         max_open_files=OPEN_FILES_MAX,
         compression=None,  # pointers do not compress, and trying it takes a third of the time of a bulk load
     )
-
-
-def _recover_database(directory: Path, *, durable: bool) -> plyvel.DB:
-    """Open LevelDB, after repairing its logs if a power loss or a full disk has torn them."""
-    repair(directory)
-    database = _open(directory, may_create=True)
     if durable:
         # When LevelDB opens, it writes the contents of its logs to synced tables, but does not sync their names or that
-        # of the directory, nor the list of tables of a new database.
+        # of the directory, nor the list of tables of a new database. CURRENT must be durable before the next log.
         try:
-            for path in [*directory.glob("MANIFEST-*"), directory, directory.parent]:
+            for path in [directory] if is_clean else [*directory.glob("MANIFEST-*"), directory, directory.parent]:
                 sync_path(path)
         except OSError:
             database.close()

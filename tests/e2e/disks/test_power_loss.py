@@ -76,6 +76,7 @@ def check_image(folder, synced_index, states):
     try:
         store = Store.open(backend)
         assert store.applied_index >= synced_index
+        assert store.build_key_index_step(1000)
         found = [decode_kv(untagged(record)) for record in store.view().range(b"\0", b"\0")]
         assert {kv.key: kv.value for kv in found} == states[store.applied_index]
         assert finish(check_integrity_steps(store.view())) == ""

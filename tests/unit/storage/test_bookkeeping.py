@@ -5,7 +5,7 @@ from contextlib import closing
 
 import pytest
 
-from actcd.storage import bookkeeping, leveldb_repair
+from actcd.storage import bookkeeping, leveldb_opening, leveldb_repair
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.leveldb_files import as_log, intact_records
 
@@ -61,6 +61,15 @@ def test_a_write_after_the_preparation_postpones_the_renewal(backend):
     write_table(backend, 1)
     backend.renew()
     assert backend.openings_count == 1
+
+
+def test_the_name_of_the_new_manifest_is_durable_before_any_write(tmp_path, monkeypatch):
+    with closing(open_leveldb(tmp_path)) as backend:
+        synced = []
+        monkeypatch.setattr(leveldb_opening, "sync_path", lambda path: synced.append((path, manifest_in(tmp_path))))
+        backend.prepare_renewal()
+        backend.renew()
+        assert synced == [(tmp_path, manifest_in(tmp_path))]
 
 
 def test_the_files_do_not_count_as_data_and_a_long_log_is_deleted(backend, tmp_path):
