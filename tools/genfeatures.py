@@ -263,6 +263,7 @@ def page() -> str:
         f"Of that release's RPCs, {', '.join(f'`{name}`' for name in missing_rpcs)} are missing.\n\n"
         if missing_rpcs
         else "All RPCs of that release work.\n\n",
+        "A range with `keys_only` has the keys' leases, as up to etcd 3.6; 3.7 omits them.\n\n",
         "| | in etcd | work in actcd | present, without effect | missing |\n| --- | --- | --- | --- | --- |\n",
     ]
     for title, _, rows in tables:
