@@ -42,7 +42,7 @@ class TlsProtocol(sslproto.SSLProtocol):
 
 
 class EventLoop(asyncio.SelectorEventLoop):
-    """The loop of members and proxies."""
+    """The loop of members and of the gRPC proxy."""
 
     def _make_socket_transport(self, *arguments: Any, **options: Any) -> Any:
         return _Transport(self, *arguments, **options)

@@ -24,7 +24,6 @@ from actcd.daemon.logging.logger import make_logger
 from actcd.daemon.process.rlimit import raise_limit
 from actcd.daemon.process.systemd import notify_ready
 from actcd.net.dns_srv import LookupFailed, Srv, find_clients, lookup_srv
-from actcd.net.event_loop import EventLoop
 from actcd.proxy.tcpproxy.remotes import Remotes
 from actcd.proxy.tcpproxy.secure_endpoints import validate_secure_endpoints
 from actcd.proxy.tcpproxy.tcp_proxy import TcpProxy
@@ -68,8 +67,7 @@ def run(arguments: Sequence[str]) -> int:
     notify_ready(logger)
     gateway = TcpProxy(Remotes(endpoints, SystemRandom()), flags.retry_delay or RETRY_DELAY_0_S, logger)
     try:
-        with asyncio.Runner(loop_factory=EventLoop) as runner:
-            runner.run(gateway.run(listener))
+        asyncio.run(gateway.run(listener))
     except OSError as error:
         logger.critical("the gateway's listener failed", error=str(error))
     return EXIT_FAILED

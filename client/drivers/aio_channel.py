@@ -101,6 +101,7 @@ class Channel:
         except BaseException as error:
             if channel is not None:
                 await channel.close()
+                channel._greeted = channel._leaving  # done, too, but without the error, which refers to the channel
                 if isinstance(error, TimeoutError):
                     raise TimeoutError("the server accepts the connection, but does not answer") from None
             raise

@@ -203,6 +203,8 @@ class Http1Connection(SharedBufferProtocol):
             self._read_open_body(self._open_body)
         if self._closing or self._response is not None or self._paused:
             return
+        if self._transport.is_closing():  # asyncio may be about to notify this protocol, and not one that takes over
+            return
         try:
             if self._server.take_over is not None and self._hand_over(self._server.take_over):
                 return

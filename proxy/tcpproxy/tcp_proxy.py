@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from actcd.config.durations import format_duration
 from actcd.net.accepting import accept_connections, cancel_and_wait
 from actcd.net.dialing import connect_async
+from actcd.net.event_loop import drop_tracebacks
 from actcd.net.lingering_close import unmapped
 
 if TYPE_CHECKING:
@@ -150,7 +151,8 @@ async def _pass_on(source: socket.socket, sink: socket.socket) -> bool:
         while data := await loop.sock_recv(source, PIECE_BYTES_MAX):
             await loop.sock_sendall(sink, data)
         sink.shutdown(socket.SHUT_WR)
-    except OSError:
+    except OSError as error:
+        drop_tracebacks(error)
         return False
     return True
 

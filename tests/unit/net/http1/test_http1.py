@@ -484,3 +484,12 @@ def test_an_open_body_is_endless_and_read_only_while_its_service_waits():
     body.wait(lambda: None)
     browser.ask(b"0\r\n\r\n")
     assert body.is_complete
+
+
+def test_a_lost_connection_is_not_handed_over():
+    """Its new protocol would never be notified of the loss."""
+    browser, offered = Browser(), []
+    browser.world.commons.take_over = offered.append
+    browser.transport.close()
+    browser.ask(GET)
+    assert offered == browser.requests == []

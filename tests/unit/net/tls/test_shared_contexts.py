@@ -1,7 +1,9 @@
 """Handshakes share their contexts, but no client gains anything from an earlier handshake."""
 
 import ssl
+import time
 from contextlib import suppress
+from datetime import timedelta
 
 import pytest
 import structlog
@@ -58,6 +60,16 @@ def test_new_certificates_of_an_authority_do_not_load_the_key_again(tls, authori
         connection = Connection(tls)
         connection.shake_hands(client_of(authority, authority.issue(name), version))
         assert connection.server.getpeercert()["subject"] == ((("commonName", name),),)
+
+
+@pytest.mark.extended
+def test_a_certificate_that_expires_between_two_handshakes_is_rejected(tls, authority, monkeypatch):
+    monkeypatch.setattr("tests.pki.DAY", timedelta(seconds=5))
+    client = client_of(authority, authority.issue("brief"), VERSIONS[1])
+    Connection(tls).shake_hands(client)
+    time.sleep(6)
+    with pytest.raises(ssl.SSLError, match="expired"):
+        Connection(tls).shake_hands(client)
 
 
 def test_handshakes_of_tls_1_3_share_one_context(tls, authority):
