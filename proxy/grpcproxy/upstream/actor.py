@@ -22,6 +22,7 @@ from actcd.client.errors import reason_of
 from actcd.client.outcome import Outcome, WireError
 from actcd.core.metrics import Sample
 from actcd.net import supervision
+from actcd.net.event_loop import drop_tracebacks
 from actcd.net.rpc import CRASHED, OK, Code, Status
 from actcd.override import override
 from actcd.proto.rpc_pb2 import MemberListRequest, MemberListResponse
@@ -306,7 +307,8 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
             return Outcome(Code.UNAVAILABLE, str(error), refused=True)
         try:
             answer = await channel.receive(call, until_s)
-        except TimeoutError:
+        except TimeoutError as error:
+            drop_tracebacks(error)
             await channel.cancel(call)
             return DEADLINE_EXCEEDED
         except BaseException:
@@ -387,7 +389,8 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
                 if self._streams.get(key) is streaming:
                     opening.tell.tell(MessageReceived(opening.number, message))
             outcome = call.outcome or LOST
-        except TimeoutError:
+        except TimeoutError as error:
+            drop_tracebacks(error)
             outcome = DEADLINE_EXCEEDED
         finally:
             await channel.cancel(call)
@@ -403,7 +406,11 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
 
     def _end(self, task: asyncio.Task[None]) -> None:
         self._tasks.discard(task)
-        error = None if task.cancelled() else task.exception()
+        try:
+            error = task.exception()
+        except asyncio.CancelledError as cancelled:  # on Python 3.12, its frames refer to the task
+            drop_tracebacks(cancelled)
+            return
         if error is not None:
             self._dispatcher.fatal(type(self).__name__, error)
 
