@@ -187,6 +187,10 @@ sim-archive: $(VENV)/dev.stamp ## archives of wiped, restored and copied stores,
 nemesis: compiled ## clusters of processes under kills, pauses, partitions and full disks, for MINUTES
 	$(BIN)/python -m tests.nemesis --minutes $(or $(MINUTES),10) $(if $(SEED),--seed $(SEED),--from $(FROM)) $(if $(PROGRAMS),--programs $(PROGRAMS))
 
+# MEMBERS_PYTHON is the interpreter of another installation of actcd, which then runs the members.
+age: compiled ## three members under the highest churn, for MINUTES: nothing may go on growing
+	$(BIN)/python -m tests.age --minutes $(or $(MINUTES),10) --seed $(or $(SEED),$(FROM)) $(if $(MEMBERS_PYTHON),--python $(MEMBERS_PYTHON))
+
 nemesis-extensions: compiled ## a schema, a webhook and a mirror under those faults, for MINUTES
 	ACTCD_NEMESIS_MINUTES=$(or $(MINUTES),10) ACTCD_NEMESIS_SEED=$(or $(SEED),$(FROM)) \
 		$(PYTEST) -q -s -o faulthandler_timeout=0 tests/e2e/extensions/test_under_faults.py -k no_change_is_missed

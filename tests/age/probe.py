@@ -4,6 +4,7 @@ The thread answers one word on each connection to the port AGE_PROBE_PORT, in JS
 tests, so that the Python of an earlier release can run it.
 """
 
+import asyncio
 import gc
 import json
 import os
@@ -12,6 +13,7 @@ import sys
 import threading
 import time
 from collections import Counter
+from itertools import chain, starmap
 from types import FrameType, FunctionType, MethodType
 
 
@@ -30,6 +32,17 @@ def on_cycles(garbage):
     return [each for each in garbage if id(each) in targets]
 
 
+def all_types():
+    """Return the type of each object, without a switch of threads.
+
+    A thread that is building a tuple would fail while the list of all objects refers to it.
+    """
+    gc.disable()
+    types = list(map(type, chain.from_iterable(starmap(gc.get_objects, [()]))))
+    gc.enable()
+    return types
+
+
 class Probe:
     def __init__(self):
         self._began_s = self._pause_s = 0.0
@@ -39,6 +52,14 @@ class Probe:
             self._began_s = time.thread_time()
         else:
             self._pause_s = max(self._pause_s, time.thread_time() - self._began_s)
+
+    def timed(self, run_callback):
+        def run(handle):
+            began_s = time.thread_time()
+            run_callback(handle)
+            self._pause_s = max(self._pause_s, time.thread_time() - began_s)
+
+        return run
 
     def garbage(self):
         """Turn the collector off, and count the objects on cycles that became unreachable since the last call."""
@@ -53,12 +74,13 @@ class Probe:
         return found
 
     def census(self):
-        """Count the objects, and return the processor time of the longest collection since the last call."""
+        """Count the objects. The pause is the processor time of the longest callback or collection since last time."""
         pause_s, self._pause_s = self._pause_s, 0.0
         objects = Counter()
-        for kind, count in Counter(map(type, gc.get_objects())).items():
+        for kind, count in Counter(all_types()).items():
             objects[kind.__qualname__] += count
-        return {"objects": objects, "blocks": sys.getallocatedblocks(), "pause_s": pause_s}
+        collected = gc.get_stats()[2]["collected"]
+        return {"objects": objects, "collected": collected, "blocks": sys.getallocatedblocks(), "pause_s": pause_s}
 
     def serve(self, listener):
         while True:
@@ -71,6 +93,7 @@ if __name__ == "__main__":
 
     probe = Probe()
     gc.callbacks.append(probe.time_collection)
+    asyncio.Handle._run = probe.timed(asyncio.Handle._run)
     listener = socket.create_server(("127.0.0.1", int(os.environ["AGE_PROBE_PORT"])))
     threading.Thread(target=probe.serve, args=[listener], daemon=True).start()
     main()

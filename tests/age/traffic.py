@@ -8,12 +8,12 @@ from contextlib import closing, suppress
 from http.client import HTTPConnection
 from typing import NamedTuple
 
-import hpack
 from google.protobuf.json_format import MessageToJson
 from google.protobuf.message_factory import GetMessageClass
 
 from actcd.net.http1.chunks import chunk
 from actcd.net.http2 import frames
+from actcd.net.http2.headers import encode_literal
 from tests.fuzz.odd.surface import JSON_PATHS, METHODS
 from tests.fuzz.odd.wire import head
 
@@ -99,7 +99,7 @@ def prepare(target):
 
 def header_block(path, headers):
     fields = {":method": "POST", ":scheme": "http", ":path": path, ":authority": "localhost", **headers}
-    return hpack.Encoder().encode([(*field, True) for field in fields.items()], huffman=False)  # never indexed
+    return b"".join([encode_literal(name.encode(), value.encode()) for name, value in fields.items()])
 
 
 def http2_stream(number, block, body, *, is_open):
@@ -155,6 +155,7 @@ class Call(NamedTuple):
     body: bytes = b""
     is_open: bool = False
     is_answered: bool = True
+    """Whether an answer must come. Otherwise the client leaves after a moment."""
 
     def make(self, target, end):
         """Make the call on a new connection, and end it in one of the ways of ENDS."""
@@ -162,8 +163,10 @@ class Call(NamedTuple):
         headers["grpc-timeout"] = "2m" if end == "deadline" else "24H"
         request = self.protocol(self.path, headers, b"\xff" if end == "bad message" else self.body, self.is_open)
         is_http2 = request.startswith(OPENING)
-        with target.connect() as link, suppress(ConnectionError, ssl.SSLError):
+        impatience = () if self.is_answered else (TimeoutError,)
+        with target.connect() as link, suppress(ConnectionError, ssl.SSLError, *impatience):
             link.sendall(request[:-1] if end == "half a request" else request)
+            link.settimeout(PATIENCE_S if self.is_answered else 0.05)
             if end == "reset":
                 link.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
             elif end == "cancel" and is_http2:
@@ -178,8 +181,7 @@ class Call(NamedTuple):
                 self._await_answer(link, is_http2)
 
     def _await_answer(self, link, is_http2):
-        link.settimeout(PATIENCE_S if self.is_answered else 0.05)
-        with link.makefile("rb") as reader, suppress(() if self.is_answered else TimeoutError):
+        with link.makefile("rb") as reader:
             if is_http2:
                 while read_frame(reader)[0] not in {frames.HEADERS, frames.RST_STREAM}:
                     pass
@@ -200,10 +202,13 @@ def calls_of(path):
                 yield Call(protocol, JSON_PATHS[path], MessageToJson(request).encode(), is_open, fields is not WAITING)
 
 
+ROUTES = [call for path in sorted(METHODS) if "AuthDisable" not in path for call in calls_of(path)]
+
+
 def fail_handshakes(port):
     """Leave a TLS port without a word, within the first message, without TLS, and for an unknown authority."""
     for data in (b"", b"\x16\x03\x01", b"\x16\x03\x01\x00\x04junk", b"GET / HTTP/1.0\r\n\r\n"):
-        with Target(port).connect() as link:
+        with Target(port).connect() as link, suppress(ConnectionError):
             link.sendall(data)
     with suppress(OSError):
         Target(port, ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)).connect().close()

@@ -66,6 +66,7 @@ PARTS: Final = (
     Part("archive", "test-archive", 2, needs=ETCD),
     Part("neighbours", "test-neighbours", 2, needs=ETCD),
     Part("lives", "test-lives", 2, ("SEEDS", 6)),
+    Part("age", "age", 2, ("MINUTES", 60)),
     *PYTHONS,
 )
 """In the order in which they start."""

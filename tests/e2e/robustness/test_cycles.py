@@ -5,24 +5,24 @@ objects on the cycles. They must appear in each of three rounds, because imports
 """
 
 import re
-from contextlib import ExitStack
+import socket
+from contextlib import ExitStack, suppress
 from functools import partial
 
 import pytest
 
 from tests.age import traffic
 from tests.age.probed import add_probe
-from tests.age.traffic import ENDS, Call, Target
+from tests.age.traffic import ENDS, ROUTES, Call, Target
 from tests.e2e.grpc_proxies import GrpcProxy, actcd_proxy
-from tests.e2e.harness import ROOT, Server, actcd, reserve_port, running, wait_for
+from tests.e2e.harness import ACTCD, ROOT, Program, Server, actcd, reserve_port, running, wait_for
 from tests.e2e.life.site import PASSWORD, Site
-from tests.fuzz.odd.surface import METHODS, PAGES
+from tests.fuzz.odd.surface import PAGES
 from tests.pki import Authority
 from tests.samples import sampled
 
 pytestmark = [pytest.mark.e2e, pytest.mark.long, pytest.mark.timeout(900)]
 
-ROUTES = [call for path in sorted(METHODS) if "AuthDisable" not in path for call in traffic.calls_of(path)]
 OTHERS = [Call(traffic.page, path) for path in (*PAGES, "/busy")]
 OTHERS += [Call(traffic.grpc, f"/age.Busy/{name}") for name in ("Refuse", "Greet", "Unknown")]
 IN_GRPCIO = re.compile(r"__pyx_scope_struct_\d+__find_method_handler|cython_function_or_method")
@@ -119,6 +119,28 @@ def test_the_proxy(flag, stack, tmp_path):
         wait_until_idle(target, proxy.metrics_path)
 
     assert_no_garbage([probe], drive)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("command", ["grpc-proxy", "gateway"])
+def test_proxies_with_a_dead_and_a_broken_endpoint(command, stack, tmp_path):
+    server, dead = stack.enter_context(running(Server(actcd(), tmp_path))), stack.enter_context(reserve_port())
+    broken = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
+    broken.settimeout(0.1)
+    behind = [server.endpoint, *(f"127.0.0.1:{each.getsockname()[1]}" for each in (dead, broken))]
+    proxy = GrpcProxy(Program("actcd", (*ACTCD, command, "start")), tmp_path / "proxy", behind=behind)
+    probe, target = add_probe(stack, proxy), Target(proxy.client_port)
+    stack.callback(proxy.close)
+    proxy.launch()
+    wait_for(lambda: proxy.page("/version", timeout_s=0.5)[0], 60, "the proxy serves")
+
+    def hangs_up():
+        for end in ("answer", "close", "reset"):
+            Call(traffic.page, "/version", is_answered=False).make(target, end)
+        with suppress(TimeoutError), broken.accept()[0]:
+            return True
+
+    assert_no_garbage([probe], lambda: [wait_for(hangs_up, 60, "the proxy dials") for _ in range(3)])
 
 
 def test_handshakes_elections_and_dead_peers(stack, tmp_path):
