@@ -8,6 +8,7 @@ import pytest
 
 from actcd import Node
 from actcd.proto import rpc_pb2 as pb
+from actcd.storage import plyvel
 from tests.e2e.client import connect
 from tests.e2e.harness import wait_for
 
@@ -16,9 +17,10 @@ pytestmark = pytest.mark.e2e
 KEYS_COUNT = 3000
 
 
-def objects_of_leveldb():
+def databases_of(node):
+    """Each batch and iterator of LevelDB keeps its database."""
     gc.collect()
-    return [each for each in gc.get_objects() if str(type(each).__module__).startswith("plyvel")]
+    return [each for each in gc.get_objects() if type(each) is plyvel.DB and node.data_dir.name in each.name]
 
 
 def put_all(stubs):
@@ -33,8 +35,9 @@ def test_no_call_fails_during_renewals(dispatcher, monkeypatch):
     monkeypatch.setattr("actcd.storage.bookkeeping.Bookkeeping.fullness", lambda _: 1.0)
     monkeypatch.setattr("actcd.storage.bookkeeping._PAUSE_FACTOR", 0)
     monkeypatch.setattr("actcd.storage.bookkeeping.WAIT_S", 30.0)
-    earlier, ends, manifests = objects_of_leveldb(), Event(), set()
+    ends, manifests = Event(), set()
     with Node(settings={"dispatcher": dispatcher}) as node, connect(node.endpoint) as stubs:
+        assert databases_of(node)
         old = pb.RangeRequest(key=b"k", range_end=b"l", revision=put_all(stubs))
         expected = list(stubs.kv.Range(old).kvs)
         checks = [
@@ -62,4 +65,4 @@ def test_no_call_fails_during_renewals(dispatcher, monkeypatch):
             list(results)
         actors = [each for each in gc.get_objects() if type(each).__name__ in {"ApplyActor", "ServeActor"}]
     assert actors, "they stay, as in a program that refers to them"
-    assert {id(each) for each in objects_of_leveldb()} <= {id(each) for each in earlier}
+    assert databases_of(node) == []
