@@ -63,6 +63,9 @@ class SessionContext(ssl.SSLContext):
             if rejection := vars(made)["rejection"]:
                 raise _error(rejection) from error
             raise
+        if rejection := vars(made)["rejection"]:  # it became valid before OpenSSL looked at the clock
+            made.close()
+            raise _error(rejection)
         return made
 
 
