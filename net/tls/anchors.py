@@ -63,8 +63,10 @@ def _is_plain(leaf: Certificate, use: Use, issuer: Certificate) -> bool:
     usage, uses = leaf.value(ExtensionOID.KEY_USAGE), leaf.value(ExtensionOID.EXTENDED_KEY_USAGE)
     named = leaf.value(ExtensionOID.AUTHORITY_KEY_IDENTIFIER)
     known = issuer.value(ExtensionOID.SUBJECT_KEY_IDENTIFIER)
+    has_key_ids = named is not None and ExtensionOID.SUBJECT_KEY_IDENTIFIER in leaf.extensions
     return (
-        (usage is None or usage.digital_signature)
+        (has_key_ids or _letters(leaf) != _letters(issuer))  # else OpenSSL takes the leaf for self-signed
+        and (usage is None or usage.digital_signature)
         and (uses is None or USES[use] in uses)
         and (named is None or named.authority_cert_serial_number in {None, issuer.serial})
         and (named is None or known is None or named.key_identifier in {None, known.digest})
@@ -78,11 +80,11 @@ def _is_usual(leaf: Certificate, issuer: Certificate) -> bool:
     return (
         _USUAL.issuperset((*leaf.extensions, *issuer.extensions))
         and ExtensionOID.BASIC_CONSTRAINTS in issuer.extensions
-        and (named is None or named.authority_cert_issuer in (None, [x509.DirectoryName(issuer.parsed.issuer)]))
+        and (named is None or named.authority_cert_issuer in (None, [x509.DirectoryName(issuer.issuer_name)]))
         and _letters(leaf) != _letters(issuer)  # OpenSSL would take the leaf for self-signed
     )
 
 
 def _letters(certificate: Certificate) -> set[str]:
     """Return the values of the subject without case and spaces, which OpenSSL ignores when it compares names."""
-    return {"".join(str(each.value).lower().split()) for each in certificate.parsed.subject}
+    return {"".join(str(each.value).lower().split()) for each in certificate.subject_name}

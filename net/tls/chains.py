@@ -15,12 +15,12 @@ from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple
 
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
-from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
-from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
-from cryptography.utils import CryptographyDeprecationWarning
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID, ExtensionOID, NameOID, SignatureAlgorithmOID
 
-from actcd.net.tls.constraints import names_permitted, policies_permitted
+from actcd.net.tls.constraints import KNOWN_NAMES, names_permitted, policies_permitted
+from actcd.net.tls.syntax import RSA_KEY, check_syntax, fields_of
 
 if TYPE_CHECKING:
     import datetime as dt
@@ -33,6 +33,7 @@ SIGNATURE_CHECKS_MAX: Final = 100
 
 RSA_BITS_MIN: Final = 1024
 RSA_BITS_MAX: Final = 8192
+RSA_EXPONENT_MAX: Final = (1 << 31) - 1
 
 USES: Final = {"client": ExtendedKeyUsageOID.CLIENT_AUTH, "server": ExtendedKeyUsageOID.SERVER_AUTH}
 
@@ -78,26 +79,33 @@ class Rejected(Exception):
 
 
 class Certificate:
-    """A parsed certificate.  Raises Rejected if Go would not parse it."""
+    """A parsed certificate.  Raises Rejected if it cannot be read."""
+
+    syntax_error = ""
+    """Why Go would not parse it.  It is then part of no chain, but the others in a file of authorities stay usable."""
 
     def __init__(self, der: bytes) -> None:
         self.der = der
         try:
             with warnings.catch_warnings():
-                # A serial number of zero, which some old authorities have.
-                warnings.simplefilter("ignore", CryptographyDeprecationWarning)
+                # For a serial number of zero, which some old authorities have, and for long names.
+                warnings.filterwarnings("ignore", category=UserWarning, module="cryptography|actcd.net.tls")
                 self.parsed = parsed = x509.load_der_x509_certificate(der)
                 self.serial = parsed.serial_number
-                self.extensions = {each.oid: each for each in parsed.extensions}
-            self.subject = parsed.subject.public_bytes()
-            self.issuer = parsed.issuer.public_bytes()
+                self.extensions = {each.oid: each for each in parsed.extensions if parsed.version is x509.Version.v3}
+                self.subject_name, self.issuer_name = parsed.subject, parsed.issuer
             self.key: Any = parsed.public_key()
-            self.key_info = self.key.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
-        except (ValueError, TypeError, UnsupportedAlgorithm, x509.DuplicateExtension) as error:
+            self.since, self.until = parsed.not_valid_before_utc, parsed.not_valid_after_utc
+            self.fields = fields_of(der)
+        except Exception as error:  # cryptography raises many types, even KeyError
             raise Rejected(f"tls: failed to parse certificate: {error}") from error
         if self.serial < 0:
             raise Rejected("tls: failed to parse certificate: x509: negative serial number")
-        self.since, self.until = parsed.not_valid_before_utc, parsed.not_valid_after_utc
+        self.subject, self.issuer = self.fields.subject, self.fields.issuer
+        try:
+            check_syntax(self.fields, self.key, self.extensions.values())
+        except ValueError as error:
+            self.syntax_error = f"x509: {error}"
 
     def value(self, oid: x509.ObjectIdentifier) -> Any:  # each extension has its own type
         """Return the extension's value, or None."""
@@ -107,11 +115,11 @@ class Certificate:
     @property
     def identity(self) -> tuple[bytes, bytes, x509.SubjectAlternativeName | None]:
         """Subject, key and names.  A chain has none of them twice, so cross-signed authorities form no loop."""
-        return self.subject, self.key_info, self.value(ExtensionOID.SUBJECT_ALTERNATIVE_NAME)
+        return self.subject, self.fields.key, self.value(ExtensionOID.SUBJECT_ALTERNATIVE_NAME)
 
     def names(self) -> dict[str, Any]:
         """Return the common names and alternative names in the form of `ssl.SSLObject.getpeercert`."""
-        common = self.parsed.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
+        common = self.subject_name.get_attributes_for_oid(NameOID.COMMON_NAME)
         alternatives = self.value(ExtensionOID.SUBJECT_ALTERNATIVE_NAME) or ()
         found = [("DNS", name.value) for name in alternatives if isinstance(name, x509.DNSName)]
         found += [("IP Address", str(name.value)) for name in alternatives if isinstance(name, x509.IPAddress)]
@@ -154,7 +162,13 @@ class Authorities:
         """Return the chain of the first certificate in *shown*; the others may be part of it.  Raises Rejected."""
         sent = tuple(map(self._certificate, shown))
         leaf, *others = sent
-        _check_leaf_key(leaf.key)
+        for each in sent:
+            if each.syntax_error:
+                raise Rejected(f"tls: failed to parse certificate: {each.syntax_error}")
+            if isinstance(each.key, rsa.RSAPublicKey) and each.key.key_size > RSA_BITS_MAX:
+                raise Rejected(f"tls: certificate contains an RSA key larger than {RSA_BITS_MAX} bits")
+        if not _has_usable_key(leaf):
+            raise Rejected("tls: certificate contains an unsupported public key")
         _check(leaf, (), now, is_intermediate=False)
         if leaf.der in self._ders:
             found: Iterator[tuple[Certificate, ...]] = iter([(leaf,)])
@@ -162,7 +176,9 @@ class Authorities:
             found = _Search(self, others, now).chains((leaf,))
         rejected = Rejected("x509: certificate signed by unknown authority", "unknown")
         for chain in found:
-            if not policies_permitted(chain):
+            if chain[-1].syntax_error:
+                rejected = Rejected(f"tls: failed to parse the trusted certificate: {chain[-1].syntax_error}")
+            elif not policies_permitted(chain):
                 rejected = Rejected("x509: no valid chains built: 1 candidate chains with invalid policies")
             elif not _is_usable(chain, use):
                 rejected = Rejected("x509: certificate specifies an incompatible key usage")
@@ -234,12 +250,11 @@ def _check(
 
 def _is_partly_unknown(value: object) -> bool:
     """Whether an extension that must be understood has only, or also, names of other kinds than those known here."""
-    known = (x509.DNSName, x509.RFC822Name, x509.UniformResourceIdentifier, x509.IPAddress)
     if isinstance(value, x509.SubjectAlternativeName):
-        return not any(isinstance(name, known) for name in value)
+        return not any(isinstance(name, KNOWN_NAMES) for name in value)
     if isinstance(value, x509.NameConstraints):
         names = (*(value.permitted_subtrees or ()), *(value.excluded_subtrees or ()))
-        return not all(isinstance(name, known) for name in names)
+        return not all(isinstance(name, KNOWN_NAMES) for name in names)
     return False
 
 
@@ -250,23 +265,31 @@ def _has_signed(parent: Certificate, child: Certificate) -> bool:
         return False
     if (constraints is not None and not constraints.ca) or (usage is not None and not usage.key_cert_sign):
         return False
-    if child.parsed.signature_algorithm_oid not in _SIGNATURES:
+    if child.parsed.signature_algorithm_oid not in _SIGNATURES or not _has_usable_key(parent):
         return False
-    if isinstance(parent.key, rsa.RSAPublicKey) and parent.key.key_size < RSA_BITS_MIN:
+    if not child.fields.signature.startswith(b"\0"):  # bits of padding, which cryptography ignores
         return False
+    signed = child.parsed
     try:
-        child.parsed.verify_directly_issued_by(parent.parsed)
+        signed.verify_directly_issued_by(parent.parsed)
+        if signed.signature_algorithm_oid == SignatureAlgorithmOID.RSASSA_PSS:
+            # In Go, the digest determines the other parameters.  cryptography does not show them.
+            digest = signed.signature_hash_algorithm
+            if not isinstance(digest, hashes.SHA256 | hashes.SHA384 | hashes.SHA512):
+                return False
+            scheme = padding.PSS(padding.MGF1(digest), digest.digest_size)
+            parent.key.verify(signed.signature, signed.tbs_certificate_bytes, scheme, digest)
     except (InvalidSignature, UnsupportedAlgorithm, TypeError, ValueError):
         return False
     return True
 
 
-def _check_leaf_key(key: object) -> None:
-    if isinstance(key, rsa.RSAPublicKey):
-        if key.key_size > RSA_BITS_MAX:
-            raise Rejected(f"tls: certificate contains an RSA key larger than {RSA_BITS_MAX} bits")
-    elif not isinstance(key, ec.EllipticCurvePublicKey | ed25519.Ed25519PublicKey):
-        raise Rejected("tls: certificate contains an unsupported public key")
+def _has_usable_key(certificate: Certificate) -> bool:
+    """Whether Go verifies signatures with the certificate's key."""
+    key = certificate.key
+    if certificate.fields.key_algorithm == RSA_KEY:
+        return bool(key.key_size >= RSA_BITS_MIN and key.public_numbers().e <= RSA_EXPONENT_MAX)
+    return isinstance(key, ec.EllipticCurvePublicKey | ed25519.Ed25519PublicKey)
 
 
 def _is_usable(chain: tuple[Certificate, ...], use: Use) -> bool:

@@ -1,126 +1,133 @@
 """Limits that authorities set for the certificates below them: names (RFC 5280, 4.2.1.10) and policies (6.1).
 
-Pure, and as strict as Go's library.  Its rules for mapped policies are not implemented: such chains are rejected if an
-authority requires a policy.
+Pure, and as strict as Go's library.  A chain begins with the other side's certificate, and has passed syntax.py.
 """
 
 from __future__ import annotations
 
-import ipaddress
 from typing import TYPE_CHECKING, Any, Final
-from urllib.parse import urlsplit
 
 from cryptography import x509
 from cryptography.x509.oid import ExtensionOID
+
+from actcd.net.tls.certificates import address_in
+from actcd.net.tls.name_syntax import host_in, is_domain, mailbox_in
+from actcd.net.tls.syntax import mappings_in, policy_ids
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from actcd.net.tls.chains import Certificate
 
-_ANY_POLICY: Final = x509.ObjectIdentifier("2.5.29.32.0")
+KNOWN_NAMES: Final = (x509.DNSName, x509.RFC822Name, x509.UniformResourceIdentifier, x509.IPAddress)
+"""Go ignores the other kinds of names."""
+
+_ANY_POLICY: Final = bytes.fromhex("551d2000")
 
 
 def names_permitted(chain: Sequence[Certificate]) -> str | None:
-    """Return why a name in the *chain* is not permitted by an authority above it, or None.
-
-    The chain begins with the other side's certificate.
-    """
+    """Return why a name in the *chain* is not permitted by an authority above it, or None."""
     for position, authority in enumerate(chain):
         limits = authority.value(ExtensionOID.NAME_CONSTRAINTS)
         if limits is None:
             continue
         for certificate in chain[:position]:
             for name in certificate.value(ExtensionOID.SUBJECT_ALTERNATIVE_NAME) or ():
-                reason = _fault(name, limits)
-                if reason is not None:
+                if isinstance(name, KNOWN_NAMES) and (reason := _fault(name, limits)) is not None:
                     return reason
     return None
 
 
 def _fault(name: x509.GeneralName, limits: x509.NameConstraints) -> str | None:
+    try:
+        domain = _domain_of(name)
+    except ValueError as error:
+        return str(error)
     permitted = _of_kind(name, limits.permitted_subtrees)
-    if isinstance(name, x509.UniformResourceIdentifier) and _host_of(name) is None:
-        return f"URI {name.value!r} has no host name that can be compared"
-    if isinstance(name, x509.DNSName) and not _is_domain(name.value):
-        return f"cannot parse dnsName {name.value!r}"
-    if permitted and not any(_matches(name, limit, permits=True) for limit in permitted):
+    if permitted and not any(_matches(name, domain, limit, permits=True) for limit in permitted):
         return f"{name.value!r} is not permitted by any constraint"
-    if any(_matches(name, limit, permits=False) for limit in _of_kind(name, limits.excluded_subtrees)):
+    if any(_matches(name, domain, limit, permits=False) for limit in _of_kind(name, limits.excluded_subtrees)):
         return f"{name.value!r} is excluded"
     return None
 
 
-def _of_kind(name: x509.GeneralName, subtrees: Iterable[x509.GeneralName] | None) -> list[x509.GeneralName]:
-    return [limit for limit in subtrees or () if type(limit) is type(name)]
-
-
-def _matches(name: x509.GeneralName, limit: x509.GeneralName, *, permits: bool) -> bool:
-    value: Any = name.value
-    wanted: Any = limit.value
+def _domain_of(name: x509.GeneralName) -> str:
+    """Return the domain in lower case; empty for an IP address.  Raises ValueError if there is none to compare."""
     if isinstance(name, x509.IPAddress):
-        return bool(value in wanted)
-    if isinstance(name, x509.DNSName):
-        return _is_below(value, wanted) or (not permits and _may_be(value, wanted))
-    if isinstance(name, x509.UniformResourceIdentifier):
-        return _is_below(_host_of(name) or "", wanted)
+        return ""
     if isinstance(name, x509.RFC822Name):
-        mailbox, _, domain = value.rpartition("@")
-        if "@" in wanted:
-            own, _, own_domain = wanted.rpartition("@")
-            return bool(mailbox == own and domain.lower() == own_domain.lower())
-        return _is_below(domain, wanted)
-    return False
+        return mailbox_in(name.value)[1]
+    domain: str = name.value
+    if isinstance(name, x509.UniformResourceIdentifier):
+        domain = host_in(name.value)
+        if not domain or ":" in domain or "]" in domain or address_in(domain) is not None:
+            raise ValueError(f"URI {name.value!r} has no host name that can be compared")
+    if not is_domain(domain):
+        raise ValueError(f"cannot parse dnsName {domain!r}")
+    return domain.lower()
+
+
+def _of_kind(name: x509.GeneralName, subtrees: Iterable[x509.GeneralName] | None) -> list[Any]:
+    return [limit.value for limit in subtrees or () if type(limit) is type(name)]
+
+
+def _matches(name: x509.GeneralName, domain: str, limit: Any, *, permits: bool) -> bool:
+    if isinstance(name, x509.IPAddress):
+        return name.value in limit and _is_mapped(name.value) == _is_mapped(limit.network_address)
+    if isinstance(name, x509.RFC822Name) and "@" in limit:
+        return mailbox_in(name.value) == mailbox_in(limit)
+    return _is_below(domain, limit.lower()) or (not permits and _may_be(domain, limit.lower()))
+
+
+def _is_mapped(address: object) -> bool:
+    """Whether this is an IPv4 address in the form of IPv6, which Go does not count as a part of ::/0."""
+    return getattr(address, "ipv4_mapped", None) is not None
 
 
 def _is_below(name: str, limit: str) -> bool:
     """Whether *name* is in the domain *limit*.  With a leading period, the domain itself is not."""
-    name, limit = name.lower(), limit.lower()
     return not limit or name == limit or name.endswith(limit if limit.startswith(".") else f".{limit}")
 
 
 def _may_be(pattern: str, excluded: str) -> bool:
     """Whether a wildcard covers the *excluded* name."""
-    return pattern.startswith("*.") and excluded.lower().partition(".")[2] == pattern[2:].lower()
-
-
-def _host_of(name: x509.UniformResourceIdentifier) -> str | None:
-    """Return the host name in a URI; None if there is none, or an address."""
-    try:
-        host = urlsplit(name.value).hostname
-    except ValueError:
-        return None
-    return host if host and _address(host) is None else None
-
-
-def _address(text: str) -> object | None:
-    try:
-        return ipaddress.ip_address(text)
-    except ValueError:
-        return None
-
-
-def _is_domain(name: str) -> bool:
-    return all(label and all("!" <= letter <= "~" for letter in label) for label in name.split("."))
+    return pattern.startswith("*") and "." in pattern and excluded.partition(".")[2] == pattern.partition(".")[2]
 
 
 def policies_permitted(chain: Sequence[Certificate]) -> bool:
-    """Whether the *chain* has a common policy, if an authority requires one."""
-    common: set[x509.ObjectIdentifier] | None = None  # any
-    left: int | None = None
-    """Certificates that may follow without a common policy.  None: any number."""
-    is_any_permitted = not any(ExtensionOID.INHIBIT_ANY_POLICY in each.extensions for each in chain)
+    """Whether a policy is valid through the whole *chain*, if an authority requires one.
+
+    Every policy is acceptable, so the last level of the RFC's tree suffices.
+    """
+    valid = {_ANY_POLICY}
+    has_policies = True
+    # The number of further certificates that may lack a policy, map policies, and use "any policy".
+    implicit_left = mapping_left = any_left = len(chain)
     for certificate in reversed(chain[:-1]):
-        found = {policy.policy_identifier for policy in certificate.value(ExtensionOID.CERTIFICATE_POLICIES) or ()}
-        if _ANY_POLICY not in found or not is_any_permitted:
-            common = found if common is None else common & found
-        if left == 0 and common is not None and not common:
-            return False
         is_leaf = certificate is chain[0]
-        if left and (is_leaf or certificate.subject != certificate.issuer):
-            left -= 1
-        limits = certificate.value(ExtensionOID.POLICY_CONSTRAINTS)
-        required = None if limits is None else limits.require_explicit_policy
-        if required is not None and (not is_leaf or required == 0):
-            left = required if left is None else min(left, required)
-    return left != 0 or common is None or bool(common)
+        is_counted = is_leaf or certificate.subject != certificate.issuer
+        policies = certificate.value(ExtensionOID.CERTIFICATE_POLICIES)
+        named = set(policy_ids(policies) if policies else ())
+        has_policies &= bool(named)
+        inherited = valid if _ANY_POLICY in named and (any_left > 0 or not is_counted) else set()
+        valid = inherited | ((named if _ANY_POLICY in valid else named & valid) - {_ANY_POLICY})
+        mappings = certificate.value(ExtensionOID.POLICY_MAPPINGS)
+        if mappings is not None and has_policies and not is_leaf:
+            pairs = mappings_in(mappings.public_bytes())
+            allowed = pairs if mapping_left > 0 else []
+            if any(_ANY_POLICY in pair for pair in allowed):
+                return False
+            mapped = {new for old, new in allowed if old in valid or _ANY_POLICY in valid}
+            valid = (valid - {old for old, _ in pairs}) | mapped
+        if is_counted:
+            implicit_left, mapping_left, any_left = implicit_left - 1, mapping_left - 1, any_left - 1
+        if (limits := certificate.value(ExtensionOID.POLICY_CONSTRAINTS)) is not None:
+            implicit_left = _at_most(implicit_left, limits.require_explicit_policy)
+            mapping_left = _at_most(mapping_left, limits.inhibit_policy_mapping)
+        if (limit := certificate.value(ExtensionOID.INHIBIT_ANY_POLICY)) is not None:
+            any_left = min(any_left, limit.skip_certs)
+    return implicit_left > 0 or bool(valid)
+
+
+def _at_most(count: int, limit: int | None) -> int:
+    return count if limit is None else min(count, limit)

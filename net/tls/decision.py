@@ -119,6 +119,8 @@ def certificates_in(message: bytes, version: int) -> tuple[bytes, ...]:
     """
     has_extensions = version >= _TLS_1_3
     position = 4 + (1 + message[4] if has_extensions and len(message) > 4 else 0) + 3
+    if position + int.from_bytes(message[position - 3 : position], "big") != len(message):
+        return ()
     found = []
     while position < len(message):
         size = int.from_bytes(message[position : position + 3], "big")
@@ -156,7 +158,7 @@ def authorities_in(content: bytes) -> Authorities:
 
 def ask_for_issuers(context: ssl.SSLContext, content: bytes) -> None:
     """Name the authorities of a valid PEM file to clients, which choose among their certificates by that list."""
-    by_subject = {Certificate(der).parsed.subject.public_bytes(): der for der in blocks(content, CERTIFICATE)}
+    by_subject = {Certificate(der).subject_name.public_bytes(): der for der in blocks(content, CERTIFICATE)}
     if sum(2 + len(subject) for subject in by_subject) <= NAMES_BYTES_MAX:
         name_authorities(context, by_subject.values())
 

@@ -26,7 +26,7 @@ MODULES: Final = (
     "net/tls/internals.py",
     "net/dns_srv.py",
     "net/http_proxy.py",
-    *(f"net/tls/{name}.py" for name in ("anchors", "certificates")),
+    *(f"net/tls/{name}.py" for name in ("anchors", "certificates", "name_syntax", "syntax")),
     *(f"net/tls/{name}.py" for name in ("__init__", "chains", "constraints", "decision", "leniency", "pem", "session")),
     "proto/__init__.py",
     "proto/descriptor_pool.py",

@@ -4,7 +4,9 @@ A check fails if the decoder raises an error that its callers do not expect, or 
 it accepts. Decoders may reject more than protobuf. tests/properties/test_net_wire.py covers the server's HTTP.
 """
 
+import datetime as dt
 import io
+import ssl
 import struct
 import time
 from collections.abc import Callable
@@ -30,6 +32,10 @@ from actcd.core.raft.messages import Entry, EntryType, HardState, Message, Messa
 from actcd.core.wire.varint import field, varint
 from actcd.net.rafthttp import stream_codec
 from actcd.net.rafthttp.messages import EntryEncoder
+from actcd.net.tls import certificates, leniency, name_syntax, pem, syntax
+from actcd.net.tls.anchors import anchor_of
+from actcd.net.tls.chains import Authorities, Rejected
+from actcd.net.tls.decision import authorities_in, certificates_in
 from actcd.proto import raft_pb2, wal_pb2
 from actcd.proto import rpc_pb2 as pb
 from actcd.proto.kv_pb2 import KeyValue
@@ -41,6 +47,9 @@ from actcd.wal import codec
 from actcd.wal import record as wal_record
 from actcd.wal.errors import WalCorrupt
 from tests.encoders import encode_entry
+from tests.fuzz.chains import traits
+from tests.fuzz.chains.encoding import element
+from tests.fuzz.chains.generator import straight
 from tests.fuzz.mutations import nested
 from tests.segments import segment_in
 
@@ -353,3 +362,97 @@ def client_connection(data):
     with suppress(WireError):
         connection.receive(data[:15])
         connection.receive(data[15:])
+
+
+# -- TLS ---------------------------------------------------------------------------------------------------------------
+
+# Fixed dates, and a key with deterministic signatures, give the same samples in each run.
+FIXED = {"key": "Ed25519"} | traits.TRAITS["since 1950"] | traits.TRAITS["never expires"]
+CHAIN = straight(
+    FIXED
+    | traits.names("mail:a@b.test", "uri:x://b.test", "ip:::1")
+    | traits.TRAITS["usage 0520"]
+    | {"key": "SECP256R1"},
+    FIXED | traits.limits(["dns:b.test", "ip:::/0"], ["mail:b@b.test"]) | traits.policies("a") | traits.mappings("ab"),
+    FIXED,
+)
+
+
+def vector(length_bytes, content):
+    return len(content).to_bytes(length_bytes) + content
+
+
+def take_vector(stream, length_bytes):
+    length = stream.read(length_bytes)
+    content = stream.read(int.from_bytes(length))
+    if (len(length), len(content)) != (length_bytes, int.from_bytes(length)):
+        raise EOFError
+    return content
+
+
+@decoder(
+    b"\x0b" + vector(3, vector(3, vector(3, b"leaf") + vector(3, b"issuer"))),
+    b"\x0b" + vector(3, vector(1, b"id") + vector(3, (vector(3, b"leaf") + vector(2, b"more")) * 2)),
+)
+def certificate_message(data):
+    """The result is that of a reader of the RFCs' grammar. OpenSSL checks the message's type and length."""
+    for version, context_bytes, extensions_bytes in ((0x0303, 0, 0), (0x0304, 1, 2)):
+        stream, expected = io.BytesIO(data[4:]), []
+        try:
+            take_vector(stream, context_bytes)
+            listed = take_vector(stream, 3)
+            entries = io.BytesIO(listed)
+            while entries.tell() < len(listed):
+                expected.append(take_vector(entries, 3))
+                take_vector(entries, extensions_bytes)
+        except EOFError:
+            expected = []
+        assert certificates_in(data, version) == (() if stream.read() else tuple(expected))
+
+
+@decoder(*CHAIN.shown)
+def certificate(data):
+    """No changed certificate is accepted. As a trusted one it needs no signature, and so reaches the later checks."""
+    now = dt.datetime.now(dt.UTC)
+    with suppress(Rejected):
+        Authorities(CHAIN.trusted).verify([data, CHAIN.shown[1]], "client", now)
+        assert data in CHAIN.shown + CHAIN.trusted
+    for leaf in (data, CHAIN.shown[0]):
+        with suppress(Rejected):
+            chain = Authorities([data]).verify([leaf], "client", now)
+            anchor_of(chain, "client")
+            certificates.names_host(chain.shown[0].names(), traits.HOST)
+
+
+@decoder(element(4, bytes(130)) + element(5), element(0x30, element(0x30, element(6, b"a") * 2)))
+def der_elements(data):
+    with suppress(ValueError):
+        found = syntax.elements(data)
+        assert len(data) > 0xFFFF or b"".join(element(*each) for each in found) == data
+        syntax.mappings_in(data)
+
+
+@decoder(b"https://a:b@b.test:80/%20?a#b", b"x://[::1%25a]:80", b'"a\\ b"@b.test', b"a.b@b.test", b"*.b.test")
+def certificate_name(data):
+    """`make fuzz-chains` compares the results with Go's."""
+    text = data.decode("latin-1")
+    for parse in (name_syntax.host_in, name_syntax.mailbox_in):
+        with suppress(ValueError):
+            parse(text)
+            assert text.isascii()
+    if certificates.names_host({"subjectAltName": [("DNS", text), ("IP Address", text)]}, traits.HOST):
+        assert text.lower() in {traits.HOST, "*.b.test"}
+    certificates.address_in(text)
+
+
+@decoder(
+    ssl.DER_cert_to_PEM_cert(CHAIN.shown[0]).encode(),
+    b"text\r\n-----BEGIN CERTIFICATE-----\nName: value\n\n YWJj\r\n-----END CERTIFICATE-----",
+)
+def pem_file(data):
+    """OpenSSL gets the same certificates as actcd reads."""
+    tidied = pem.tidy(data)
+    leniency._is_ec_without_signatures(pem.Pair(data, b""))
+    with suppress(ValueError, Rejected):
+        assert pem.blocks(data, pem.CERTIFICATE) == pem.blocks(tidied, pem.CERTIFICATE)
+        authorities_in(data)
