@@ -5,11 +5,12 @@ from __future__ import annotations
 import asyncio
 import errno
 import os
+import threading
 from typing import TYPE_CHECKING
 
 import pytest
 
-from actcd.wal import background_sync
+from actcd.wal import background_sync, thread_backend
 from actcd.wal.background_sync import BACKENDS, THREAD, BackgroundSync, error_number, probe_backend
 
 if TYPE_CHECKING:
@@ -37,6 +38,7 @@ def test_the_loop_notices_the_end_of_each_sync(backend: BackgroundSync, tmp_path
             for _ in range(3):
                 file.write(b"x" * 5000)
                 backend.begin(file.fileno())
+                backend.stay_awake()
                 assert backend.busy
                 told.append(await asyncio.wait_for(ends.get(), WAIT_S))
                 assert not backend.busy
@@ -104,3 +106,34 @@ def test_a_backend_whose_first_sync_fails_is_not_used(tmp_path: Path, monkeypatc
 
     monkeypatch.setattr(BackgroundSync, "begin", refused)
     assert probe_backend(tmp_path) is None
+
+
+def test_a_wait_for_a_blocked_disk_ends_and_can_be_repeated(monkeypatch: pytest.MonkeyPatch) -> None:
+    unblocked, backend, ends = threading.Event(), BackgroundSync(THREAD), []
+    monkeypatch.setattr(thread_backend, "datasync", lambda _: unblocked.wait())
+    backend.ended = ends.append
+    backend.begin(-1)
+    assert not backend.wait(0)
+    assert not ends
+    unblocked.set()
+    assert backend.wait(WAIT_S)
+    assert ends == [None]
+
+
+def test_the_thread_ends_when_its_backend_is_released() -> None:
+    before = set(threading.enumerate())
+    backend = BackgroundSync(THREAD)
+    [thread] = [each for each in set(threading.enumerate()) - before if each.name == "log-syncer"]
+    backend.close()
+    backend.release()
+    thread.join(WAIT_S)
+    assert not thread.is_alive()
+
+
+def test_a_refused_context_is_an_error_of_the_system(monkeypatch: pytest.MonkeyPatch) -> None:
+    def refuse(_thread: threading.Thread) -> None:
+        raise RuntimeError("no more threads")
+
+    monkeypatch.setattr(threading.Thread, "start", refuse)
+    with pytest.raises(OSError, match="no more threads"):
+        BackgroundSync(THREAD)

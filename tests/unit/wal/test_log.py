@@ -20,6 +20,7 @@ from actcd.wal.codec import Metadata
 from actcd.wal.errors import DiskFull, SnapshotNotFound, WalCorrupt, WalFailed
 from actcd.wal.log import WriteAheadLog, exists, valid_snapshots
 from actcd.wal.record import CRC, ENTRY, METADATA, SNAPSHOT, STATE, RecordReader, frame_crc, frame_record
+from actcd.wal.segment import reserve
 from tests.encoders import encode_entry
 from tests.memory_filesystem import MemoryFile, MemoryFileSystem
 
@@ -925,3 +926,35 @@ def test_a_segments_end_is_durable_before_the_next_one_has_a_name() -> None:
     fs.crash()
     assert len(segments(fs)) == 2
     assert reopened(fs).entries == [entry(index) for index in range(1, 28)]
+
+
+def test_a_torn_segment_stays_as_it_is_if_the_disk_fails_to_copy_it() -> None:
+    fs = MemoryFileSystem()
+    log = new_log(fs)
+    fill(log, 1, 5)
+    log.close()
+    torn = content(fs, FIRST_NAME).rstrip(b"\0")[:-60]
+    replace(fs, FIRST_NAME, torn)
+    fs.next_sync_error = errno.EIO
+    with pytest.raises(WalFailed):
+        open_log(fs)
+    assert content(fs, FIRST_NAME) == torn
+
+
+def test_closed_segments_within_max_wals_can_be_taken_once() -> None:
+    fs = MemoryFileSystem()
+    log = new_log(fs, max_wals=50)
+    fill(log, 1, 70)
+    assert log.release(before=Index(70)) == []
+    assert [path.name for path in log.take_needless()] == segments(fs)[:-1] != []
+    assert log.take_needless() == []
+    log.close()
+
+
+def test_a_segment_needs_no_reserve_if_the_free_space_has_gone_meanwhile() -> None:
+    fs = MemoryFileSystem(capacity_bytes=100)
+    fs.make_folder(FOLDER)
+    file = fs.create(FOLDER / FIRST_NAME)
+    reserve(file, SEGMENT_SIZE_BYTES, free_bytes=1 << 30)
+    file.write_at(0, b"entry")
+    assert file.read_at(0, 5) == b"entry"

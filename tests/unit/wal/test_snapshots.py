@@ -9,6 +9,7 @@ import pytest
 
 from actcd.core.raft.messages import ConfState, Snapshot, SnapshotMetadata
 from actcd.core.types import Index, MemberId, Term
+from actcd.files.filesystem import PosixFileSystem
 from actcd.wal.errors import DiskFull, WalFailed
 from actcd.wal.snapshots import Snapshotter
 from tests.memory_filesystem import MemoryFileSystem
@@ -170,3 +171,17 @@ def test_other_failures_are_final(fs: MemoryFileSystem) -> None:
     assert snapshots.newest(at((30, 1))) is None
     with pytest.raises(WalFailed, match="power failed"):
         snapshots.set_damaged_aside()
+
+
+def test_a_removal_that_is_not_durable_fails(fs: MemoryFileSystem) -> None:
+    snapshots = Snapshotter(FOLDER, fs, 0)
+    snapshots.save(snapshot(10))
+    fs.changes_left = 1
+    with pytest.raises(WalFailed, match="power failed"):
+        snapshots.forget_after(Index(5), Term(1))
+
+
+def test_an_unreadable_file_is_not_skipped_like_a_damaged_one(tmp_path: Path) -> None:
+    (tmp_path / "0000000000000001-000000000000000a.snap").mkdir()
+    with pytest.raises(WalFailed, match=r"000a\.snap"):
+        Snapshotter(tmp_path, PosixFileSystem(), 0).newest()

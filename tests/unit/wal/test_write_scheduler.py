@@ -48,7 +48,9 @@ def test_a_members_own_snapshot_joins_the_next_write(order: WriteScheduler) -> N
     assert order.next_file() == snapshot(5)
     stage(order, 6)
     assert written(order) == (None, [6], None)
+    assert order.has_files
     order.file_saved()
+    assert not order.has_files
     assert written(order) == (5, [], state(5))
     assert order.idle
 

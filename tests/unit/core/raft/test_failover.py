@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from actcd.core.raft.candidate import SPLIT_VOTE_TICKS
+from actcd.core.raft.leader_absence import Absence, absence_after
 from actcd.core.raft.messages import EntryType, MessageType
 from actcd.core.raft.open_proposals import OpenProposals
 from actcd.core.raft.role import Role, bare_entry
@@ -109,3 +110,34 @@ def test_a_proposal_is_lost_when_a_later_term_commits_without_it():
     assert proposals.take_lost(log[1:3]) == [("first", [2])]
     assert proposals.take_lost(log[3:]) == proposals.take_up_to_tick(0) == []
     assert proposals.take_up_to_tick(1) == [("second", [3])]
+
+
+def test_a_learner_forgets_a_leader_that_is_gone_without_a_poll():
+    node = follower(voters=(2, 3), learners=(1,))
+    node.report_gone(3)
+    assert (node.leader_id, node.progress, drain(node).messages) == (0, {}, [])
+
+
+@pytest.mark.parametrize(("has_answered", "term", "asked_count"), [(False, 2, 1), (True, 2, 0), (False, 3, 0)])
+def test_a_rival_is_asked_again_only_for_a_missing_answer_in_the_same_poll(has_answered, term, asked_count):
+    node = follower()
+    node.report_gone(3)
+    if has_answered:
+        node.step(message(MessageType.PRE_VOTE_RESPONSE, term=1, reject=True))
+    drain(node)
+    node.step(message(MessageType.PRE_VOTE, term=term))
+    assert len(drain(node).of(MessageType.PRE_VOTE)) == asked_count
+    assert node.role is Role.PRE_CANDIDATE
+
+
+def test_a_committed_proposal_is_not_lost_by_later_terms():
+    proposals, committed = OpenProposals(), entries([1, 2])
+    proposals.add([(7, committed[0].data)], "proposer", 1, 0)
+    assert len(proposals) == 1
+    assert proposals.take_lost(committed) == []
+    assert len(proposals) == 0
+
+
+def test_the_absence_of_a_leader_is_measured_in_election_timeouts():
+    stages = [absence_after(leaderless_s, 2.0) for leaderless_s in (1.9, 2.0, 4.9, 5.0)]
+    assert stages == [Absence.ELECTING, Absence.OVERDUE, Absence.OVERDUE, Absence.LASTING]

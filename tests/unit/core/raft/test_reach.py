@@ -1,5 +1,6 @@
 """When a follower that cannot dial its leader asks for the leadership."""
 
+from actcd.core.raft.fitness import COOLDOWN_TIMEOUTS
 from actcd.core.raft.reach import Reach
 from tests.unit.core.raft.test_failover import follower
 
@@ -29,3 +30,12 @@ def test_a_member_that_would_lead_no_better_does_not_ask():
     assert not requests(stalled, {2}, unreached_term=1)
     assert not requests(follower(), set(), unreached_term=1)
     assert not requests(follower(voters=(2, 3), learners=(1,)), {2}, unreached_term=1)
+
+
+def test_the_pauses_are_short_again_after_a_quiet_time():
+    reach, ticks, again = Reach(follower()), [], 40 + 2 * COOLDOWN_TIMEOUTS * 10
+    reach.dialled = frozenset({2, 3})
+    for tick in range(again + 40):
+        reach.note_unreached(0 if 40 <= tick < again else 1)
+        ticks += [tick] * reach.tick()
+    assert ticks == [0, 30, again, again + 30]

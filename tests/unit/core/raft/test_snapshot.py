@@ -240,3 +240,12 @@ def test_7_an_acknowledgement_ends_the_wait_for_a_snapshot(index: int, state: Pr
     drain(node)
     acknowledge(node, 3, index)
     assert node.progress[MemberId(3)].state is state
+
+
+def test_an_earlier_change_has_no_effect_while_a_snapshot_is_restored() -> None:
+    node = make_node([1])
+    node.step(snapshot(9, 1))
+    assert (node.awaits_snapshot(9), node.awaits_snapshot(10)) == (True, False)
+    assert node.apply_conf_change(ConfChange(ConfChangeType.REMOVE_NODE, MemberId(3))).voters == VOTERS
+    drain(node)
+    assert not node.awaits_snapshot(9)

@@ -15,6 +15,7 @@ from actcd.net.tls.certificates import (
     is_allowed,
     names_host,
 )
+from actcd.net.tls.handshake import addresses_of
 from tests.pki import Authority
 
 if TYPE_CHECKING:
@@ -61,6 +62,7 @@ def test_allow_lists() -> None:
         ("::1", True),
         ("10.0.0.2", False),
         ("other.test", False),
+        ("\N{KELVIN SIGN}.example.com", False),
     ],
 )
 def test_hosts(host: str, expected: bool) -> None:
@@ -126,3 +128,8 @@ def test_revocation_list(tmp_path: Path) -> None:
     path.unlink()
     with pytest.raises(UnreadableList, match="No such file"):
         listed.serials()
+
+
+def test_a_name_that_cannot_be_looked_up_has_no_addresses() -> None:
+    assert addresses_of("127.0.0.1") == ["127.0.0.1"]
+    assert addresses_of("a..test") == []

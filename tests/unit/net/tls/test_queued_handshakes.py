@@ -1,6 +1,14 @@
 """Handshakes that are queued at a busy member."""
 
-from actcd.net.tls.handshake import HELLO_BYTES, HandshakeConnection, HandshakeTracker, TlsPolicy
+from structlog.testing import CapturingLogger
+
+from actcd.net.tls.handshake import (
+    HELLO_BYTES,
+    REFUSALS_REMEMBERED_MAX,
+    HandshakeConnection,
+    HandshakeTracker,
+    TlsPolicy,
+)
 from tests.unit.net.harness import FakeTransport, World
 
 
@@ -25,3 +33,21 @@ def test_the_buffer_is_bounded():
     connection, transport = queued_handshake()
     connection.data_received(bytes(HELLO_BYTES))
     assert not transport.is_reading()
+
+
+def test_a_draining_listener_closes_queued_and_new_connections():
+    connection, queued = queued_handshake()
+    connection.drain()
+    server, new = World().commons, FakeTransport()
+    server.draining = True
+    HandshakeConnection(HandshakeTracker(server, TlsPolicy(None))).connection_made(new)
+    assert (queued.aborted, new.aborted, len(server.connections)) == (True, True, 0)
+
+
+def test_only_the_latest_refusals_are_remembered():
+    server = World().commons
+    server.log = CapturingLogger()
+    tracker, reasons = HandshakeTracker(server, TlsPolicy(None)), list(map(str, range(REFUSALS_REMEMBERED_MAX + 1)))
+    for reason in (*reasons, "1", "0"):
+        tracker.refused("192.0.2.1:1", reason)
+    assert [call.kwargs["reason"] for call in server.log.calls] == [*reasons, "0"]
