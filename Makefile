@@ -203,7 +203,11 @@ test-lives: compiled ## SEEDS clusters with every feature on, each through five 
 
 ## Fuzzers
 
-fuzz: fuzz-decoders fuzz-odd fuzz-requests fuzz-wire ## all four
+fuzz: fuzz-chains fuzz-decoders fuzz-odd fuzz-requests fuzz-wire ## all five
+
+fuzz-chains: $(VENV)/dev.stamp ## SEEDS certificate chains: actcd's verdict against Go's, in handshakes
+	go build -o build/chains/peer tests/fuzz/chains/peer.go
+	$(BIN)/python -m tests.fuzz.chains build/chains/peer $(if $(SEED),$(SEED) 1,$(FROM) $(or $(SEEDS),3000))
 
 fuzz-decoders: $(VENV)/dev.stamp ## the handwritten decoders against protobuf's, with atheris, for FUZZ_S seconds
 	$(INSTALL) --group fuzz
@@ -221,6 +225,12 @@ fuzz-wire: $(VENV)/dev.stamp ## EXAMPLES random inputs for HTTP/2, HTTP/1.1 and 
 		--hypothesis-seed $(or $(SEED),$(FROM)) tests/properties/test_net_wire.py tests/properties/test_rafthttp_frames.py
 
 ## Measuring
+
+# Takes two minutes, without servers or simulations. TESTS=tests/unit/wal measures other tests.
+TESTS ?= $(addprefix tests/,unit/core unit/wal unit/storage unit/net/tls contracts scenarios fuzz properties/test_wal_*.py properties/test_write_scheduler.py)
+coverage: $(VENV)/dev.stamp ## the branches of core/, wal/, storage/ and net/tls/ that their tests do not reach
+	ACTCD_PURE=1 $(BIN)/coverage run --branch --source=core,wal,storage,net/tls -m pytest -q --suite=fast $(TESTS)
+	$(BIN)/coverage report --show-missing --skip-covered
 
 # make bench ROWS='put|txn' measures some rows, ROWS=. all rows (an hour). PROGRAMS=actcd,threads,etcd adds a column
 # for `dispatcher: threads`.
